@@ -1,6 +1,8 @@
-//! The modules of `broker/src` depend on each other in one direction only.
+//! The modules of `broker/src`, and those of `storage/src/log`, depend on each other in one direction only.
 
 use std::path::{Path, PathBuf};
+
+use regex::Regex;
 
 /// Each module may use only those after it.
 const LAYERS: &[&str] = &[
@@ -26,6 +28,29 @@ const LAYERS: &[&str] = &[
     "join",
 ];
 
+/// The same for `storage::log`.
+const LOG_LAYERS: &[&str] = &[
+    "tests",
+    "offline",
+    "copy",
+    "offload",
+    "retention",
+    "repair",
+    "compaction",
+    "open",
+    "write",
+    "read",
+    "state",
+    "segment",
+    "epochs",
+    "partition_metadata",
+    "identity",
+    "io",
+    "names",
+    "config",
+    "defaults",
+];
+
 fn sources(path: &Path) -> Vec<PathBuf> {
     if path.is_file() {
         return vec![path.to_owned()];
@@ -33,26 +58,48 @@ fn sources(path: &Path) -> Vec<PathBuf> {
     path.read_dir().unwrap().flat_map(|entry| sources(&entry.unwrap().path())).collect()
 }
 
-fn rank(module: &str) -> usize {
-    LAYERS.iter().position(|layer| *layer == module).unwrap_or_else(|| panic!("{module} has no layer"))
+/// Checks the modules in `directory`, which is the module `parent`, and the paths that begin with `parent`
+/// or lead to it through `super`. A name that `parent` re-exports counts as the module that it comes from.
+fn assert_layered(directory: &str, parent: &str, layers: &[&str]) {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(directory);
+    let rank = |module: &str| layers.iter().position(|layer| *layer == module);
+    let root_source = std::fs::read_to_string(root.join("mod.rs")).unwrap_or_default();
+    let export = Regex::new(r"pub\S* use (\w+)::([^;]*);").unwrap();
+    let exports: Vec<[&str; 2]> = export.captures_iter(&root_source).map(|found| found.extract().1).collect();
+    let exporter = |name: &str| {
+        let has_name = |names: &str| names.split([':', '{', '}', ',']).any(|it| it.trim() == name);
+        exports.iter().find(|[_, names]| has_name(names)).and_then(|[module, _]| rank(module))
+    };
+
+    for file in sources(&root) {
+        let relative = file.strip_prefix(&root).unwrap().with_extension("");
+        let module = relative.iter().next().unwrap().to_str().unwrap();
+        if ["lib", "main", "mod", "deprecated"].contains(&module) {
+            continue;
+        }
+        let own_rank = rank(module).unwrap_or_else(|| panic!("{module} has no layer"));
+
+        let depth = relative.iter().filter(|part| *part != "mod").count();
+        let prefix = format!("{parent}::|(?:super::){{{depth}}}");
+        let import = Regex::new(&format!(r"[^\w:](?:{prefix})(?:(\w+)|\{{([\w,\s]+)\}})")).unwrap();
+        let source = std::fs::read_to_string(&file).unwrap();
+        let code: Vec<_> = source.lines().filter(|line| !line.trim_start().starts_with("//!")).collect();
+        let source = code.join("\n");
+        for (_, [names]) in import.captures_iter(&source).map(|found| found.extract()) {
+            for used in names.split(',').map(str::trim).filter(|used| !used.is_empty()) {
+                let used_rank = rank(used).or_else(|| exporter(used));
+                assert!(used_rank.is_none_or(|rank| rank >= own_rank), "{} uses {used}", file.display());
+            }
+        }
+    }
 }
 
 #[test]
 fn no_module_uses_a_higher_layer() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let import = regex::Regex::new(r"\bcrate::(?:(\w+)|\{([\w, ]+)\})").unwrap();
-    for file in sources(&root) {
-        let relative = file.strip_prefix(&root).unwrap().with_extension("");
-        let module = relative.iter().next().unwrap().to_str().unwrap();
-        if ["lib", "main", "deprecated"].contains(&module) {
-            continue;
-        }
-        let source = std::fs::read_to_string(&file).unwrap();
-        for (_, [names]) in import.captures_iter(&source).map(|found| found.extract()) {
-            // Every layer re-exports its own former names from `deprecated`.
-            for used in names.split(", ").filter(|used| *used != "deprecated") {
-                assert!(rank(used) >= rank(module), "{} uses {used}", file.display());
-            }
-        }
-    }
+    assert_layered("src", "crate", LAYERS);
+}
+
+#[test]
+fn no_module_of_the_storage_log_uses_a_higher_layer() {
+    assert_layered("storage/src/log", "crate::log", LOG_LAYERS);
 }

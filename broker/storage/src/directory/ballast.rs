@@ -23,8 +23,8 @@ use rand::{Rng as _, SeedableRng as _};
 
 use super::space::Space;
 use crate::FileError;
+use crate::log::Identity;
 use crate::log::io::{self, DiskFile};
-use crate::log::presence::Identity;
 
 pub(super) use inodes::RESERVE_INODE;
 

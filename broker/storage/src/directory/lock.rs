@@ -9,7 +9,7 @@ use nix::libc;
 use rustix::fs::{Mode, OFlags};
 
 use crate::FileError;
-use crate::log::presence::Identity;
+use crate::log::Identity;
 
 const FILE: &str = ".lock";
 

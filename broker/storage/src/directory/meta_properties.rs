@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use wire::ids::{BrokerId, DirectoryId};
 
 use crate::FileError;
+use crate::log::Identity;
 use crate::log::io::{self, DiskFile};
-use crate::log::presence::Identity;
 use crate::log::put_aside;
 
 const FILE: &str = "meta.properties";

@@ -9,8 +9,8 @@ use rustix::fs::{Mode, OFlags};
 use super::lock::DirectoryLock;
 use super::{LogDirectory, MetaProperties, State};
 use crate::FileError;
+use crate::log::Identity;
 use crate::log::io;
-use crate::log::presence::Identity;
 
 /// Why a directory's files cannot be put back.
 #[derive(Debug, thiserror::Error)]

@@ -4,8 +4,7 @@ use std::path::Path;
 
 use wire::ids::{LeaderEpoch, Offset};
 
-use super::io;
-use super::names;
+use super::{io, names};
 use crate::FileError;
 
 /// The first offset that was appended in an epoch.

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use rustix::buffer::spare_capacity;
 use rustix::fs::{FallocateFlags, Mode, OFlags};
 use rustix::io::Errno;
+use wire::ids::Offset;
 
 use crate::FileError;
 use crate::simulation::{self, Change};
@@ -337,4 +338,10 @@ pub(crate) fn list(folder: &Path) -> Result<Vec<String>, FileError> {
         }
     }
     Ok(names)
+}
+
+/// The offset that a file of the log says.
+pub(super) fn read_offset(folder: &Path, name: &str) -> Result<Option<Offset>, FileError> {
+    let found = read(&folder.join(name))?;
+    Ok(found.map(|text| Offset(String::from_utf8_lossy(&text).trim().parse().unwrap_or(0))))
 }

@@ -5,103 +5,63 @@
 //! failed, the files are truncated to the last whole batch; if even that fails, the log takes no more writes
 //! until it is opened again.
 
-mod aborted;
-mod append;
 mod compaction;
 mod config;
-mod damage;
+mod copy;
 pub mod defaults;
-mod duplicate;
-mod epoch_rebuild;
 mod epochs;
-mod evidence;
-mod filler;
-mod fresh;
-mod gaps;
-mod history;
-mod incoming;
-mod index;
-mod index_check;
-mod indexer;
-mod inherit;
-mod invariants;
+mod identity;
 pub(crate) mod io;
-mod listing;
 mod names;
 pub mod offline;
 mod offload;
 mod open;
-mod outcome;
 pub(crate) mod partition_metadata;
-pub(crate) mod presence;
-mod producers;
 mod read;
-mod recovery;
 mod repair;
-mod replay;
-mod restore;
 mod retention;
-mod roll;
-mod scan;
-mod scrub;
-mod seek;
 mod segment;
-mod segment_file;
-mod segment_view;
-mod sending;
-mod slice;
-mod tail_cache;
-mod time_search;
-mod transaction_index;
-mod transactions;
-mod truncate;
-mod unsynced;
-mod untimed;
-mod validate;
-mod verified;
-mod view;
-mod walk;
-mod window;
+mod state;
+mod write;
 
-pub use append::{AppendError, Appended, Origin};
 pub use compaction::{Compacted, Compaction, CompactionError};
 pub(crate) use compaction::{Relief, ReliefPolicy, Split, SplitBudget, Step, TombstoneHold};
 pub use config::{ConfigError, LogConfig};
-pub use damage::Damage;
-pub(crate) use filler::without_dropped;
-pub use history::{History, LocalSegment};
-pub use incoming::{Incoming, RejectedRecords};
+pub(crate) use identity::Identity;
 pub(crate) use names::{PARTITION_METADATA, is_log_file, with_unique_suffix};
 pub(crate) use offload::has_remote_records;
+pub(crate) use open::missing_files::Missing;
+pub use open::restore::Restored;
+pub(crate) use open::restore::put_aside;
 pub use open::{LastStop, OpenError};
-pub(crate) use producers::Producers;
-pub use producers::{Producer, ProducerError};
+pub use read::history::{History, LocalSegment};
+pub use read::slice::{SendError, Slice};
+pub use read::time_search::TimedOffset;
+pub use read::view::Offsets;
 pub use read::{LogReader, ReadError};
+pub use repair::Truncated;
 pub(crate) use repair::{Patch, Remaining, Superseded};
-pub use restore::Restored;
-pub(crate) use restore::put_aside;
 pub use retention::Reclaimed;
-pub use slice::{SendError, Slice};
-pub use time_search::TimedOffset;
-pub use transaction_index::AbortedTransaction;
-pub use unsynced::Truncated;
-pub use validate::RejectedRecord;
-pub use view::Offsets;
+pub use segment::transaction_index::AbortedTransaction;
+pub use state::damage::Damage;
+pub use state::origin::Origin;
+pub(crate) use state::producers::Producers;
+pub use state::producers::{Producer, ProducerError};
+pub use write::append::{AppendError, Appended};
+pub(crate) use write::filler::without_dropped;
+pub use write::incoming::{Incoming, RejectedRecords};
+pub use write::validate::RejectedRecord;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use wire::batch::BatchHeader;
 use wire::ids::{LeaderEpoch, Offset, ProducerId, TopicId};
 
 use crate::FileError;
-use damage::DamageList;
-use io::DiskFile;
-use names::Kind;
-use roll::Tail;
-use segment::Segment;
-use view::Shared;
+use read::view::Shared;
+use segment::tail::Tail;
+use state::damage::DamageList;
 
 /// The writer of one partition's log.
 #[derive(Debug)]
@@ -143,20 +103,6 @@ pub struct Log {
     compacted_until: Offset,
     /// The errno of the write that could not be undone.
     poisoned: Option<i32>,
-}
-
-impl Incoming {
-    /// The size of the batches.
-    #[must_use]
-    pub fn size_bytes(&self) -> usize {
-        self.batches.len()
-    }
-
-    /// Whether they are a transaction marker, or are [said](Self::freeing_space) to free space.
-    pub(crate) fn frees_space(&self) -> bool {
-        self.frees_space
-            || BatchHeader::parse(&self.batches).is_ok_and(|header| header.attributes.is_control())
-    }
 }
 
 impl Log {
@@ -248,114 +194,10 @@ impl Log {
         self.poison()
     }
 
-    /// Writes the epochs' checkpoint if they changed.
-    fn save_epochs(&mut self) -> Result<(), FileError> {
-        if self.epochs_changed {
-            let epochs = self.shared.read().epochs.clone();
-            epochs.save(&self.folder)?;
-            self.epochs_changed = false;
-        }
-        Ok(())
-    }
-
-    /// As [`save_epochs`](Self::save_epochs), but on a full disk it removes the outdated file. A missing one
-    /// is rebuilt.
-    fn save_or_remove_epochs(&mut self) -> Result<(), FileError> {
-        if let Err(error) = self.save_epochs() {
-            io::unless_full(Err(error))?;
-            io::remove(&self.folder.join(names::EPOCHS))?;
-        }
-        Ok(())
-    }
-
-    /// Whether more is not synced yet than `flush.messages` and `flush.ms` allow.
-    #[must_use]
-    pub fn is_flush_due(&self, now_ms: i64) -> bool {
-        let unsynced = self.unsynced_records();
-        // A clock that was set back must not postpone the flush.
-        let is_late = !(0..self.config.flush_ms).contains(&now_ms.saturating_sub(self.unsynced_ms));
-        unsynced >= self.config.flush_messages || self.has_timed_flush() && is_late
-    }
-
-    /// Whether a flush can become due by the passing of time alone.
-    pub(crate) fn has_timed_flush(&self) -> bool {
-        self.config.flush_ms < i64::MAX && self.unsynced_records() > 0
-    }
-
-    fn unsynced_records(&self) -> i64 {
-        let view = self.shared.read();
-        view.end_offset.0 - view.recovery_point.0
-    }
-
-    /// Makes everything survive a crash, and returns the offset up to which it does.
-    ///
-    /// # Errors
-    /// When a sync fails. It is not tried again: the log takes no more writes.
-    pub fn flush(&mut self) -> Result<Offset, FileError> {
-        self.check_writable()?;
-        let (segments, recovery_point, end_offset) = {
-            let view = self.shared.read();
-            // A segment that ended at the recovery point had its indexes written since.
-            (view.segments_from(view.recovery_point.plus(-1)), view.recovery_point, view.end_offset)
-        };
-        if end_offset > recovery_point {
-            // The epochs first: recovery finds only those again that lie behind the recovery point.
-            self.save_epochs()?;
-            self.save_unsynced_damage()?;
-            if self.is_new {
-                partition_metadata::sync(&self.folder).inspect_err(|error| self.poison_after(error))?;
-                self.is_new = false;
-            }
-            self.sync(&segments, recovery_point).inspect_err(|error| self.poison_after(error))?;
-            self.shared.write().recovery_point = end_offset;
-            self.checkpointed = self.checkpointed.max(end_offset);
-        }
-        self.forget_truncation()?;
-        self.save_damage()?;
-        Ok(end_offset)
-    }
-
-    fn sync(&self, segments: &[Arc<Segment>], recovery_point: Offset) -> Result<(), FileError> {
-        let Some((active, older)) = segments.split_last() else { return Ok(()) };
-        older.iter().try_for_each(|segment| segment.sync())?;
-        segments.iter().skip(1).try_for_each(|segment| self.sync_snapshot(segment.base_offset))?;
-        // Recovery writes the indexes of the segment again that the recovery point is in.
-        active.log.get()?.sync()?;
-        if active.base_offset >= recovery_point { io::sync_folder(&self.folder) } else { Ok(()) }
-    }
-
-    /// Rolling leaves that to the next flush, so that no append waits for it.
-    fn sync_snapshot(&self, offset: Offset) -> Result<(), FileError> {
-        match DiskFile::open(Kind::Snapshot.path(&self.folder, offset)).and_then(|file| file.sync()) {
-            Err(error) if io::is_not_found(&error) => Ok(()),
-            result => result,
-        }
-    }
-
-    /// Flushes and writes what lets the next [`open`](Self::open) be quick. Only if this succeeds was the
-    /// stop clean.
-    ///
-    /// # Errors
-    /// When something cannot be written; the log is whole anyway, and is recovered when it is opened.
-    pub fn close(mut self) -> Result<Offset, FileError> {
-        let end_offset = self.flush()?;
-        self.save_local_start()?;
-        if self.is_new {
-            return Ok(end_offset);
-        }
-        self.save_epochs()?;
-        // With a snapshot of its end, the log is as the last clean stop left it.
-        let is_indexed =
-            self.tail.latest.is_none_or(|latest| latest.timestamp_ms <= self.tail.indexed_timestamp_ms);
-        if self.snapshot != Some(end_offset) || !is_indexed {
-            self.finish_indexes()?;
-            let active = self.shared.read().active.clone();
-            active.sync_indexes()?;
-            self.save_producers(end_offset)?;
-            self.sync_snapshot(end_offset)?;
-            io::sync_folder(&self.folder)?;
-        }
-        Ok(end_offset)
+    /// Replaces a missing or damaged topic id.
+    pub(crate) fn set_topic_id(&mut self, topic_id: TopicId) -> Result<(), FileError> {
+        self.topic_id = Some(topic_id);
+        partition_metadata::save(&self.folder, topic_id)
     }
 }
 

@@ -101,6 +101,16 @@ impl Kind {
     }
 }
 
+/// The offset in the name of that file.
+pub(super) fn parse_rolled(name: &str) -> Option<Offset> {
+    name.strip_prefix(ROLLED)?.parse().ok().map(Offset)
+}
+
+/// The offset in the name of a local start file.
+pub(super) fn parse_local_start(name: &str) -> Option<Offset> {
+    name.strip_prefix(LOCAL_START)?.parse().ok().map(Offset)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,58 +4,23 @@
 //! leader epoch. The local start offset is in the name of an empty file, which takes no block to write.
 //! Without that file, the missing segments count as damage, never as deleted.
 
-use std::ops::Range;
 use std::path::Path;
 
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::epochs::Epochs;
-use super::history::History;
-use super::io::{self, DiskFile};
-use super::names::{Kind, LOCAL_START};
-use super::producers::Producers;
-use super::replay::State;
-use super::{LastStop, Log, LogReader, evidence};
+use super::names::{Kind, parse_local_start};
+use super::read::LogReader;
+use super::read::history::History;
+use super::state::producers::Producers;
+use super::state::replay::State;
+use super::write::start_offset::write_local_start;
+use super::{Log, io};
 use crate::FileError;
-
-/// The offset in the name of a local start file.
-pub(super) fn parse_local_start(name: &str) -> Option<Offset> {
-    name.strip_prefix(LOCAL_START)?.parse().ok().map(Offset)
-}
 
 /// Whether the log in `directory` has records that are only in remote storage.
 pub(crate) fn has_remote_records(directory: &Path) -> Result<bool, FileError> {
     Ok(io::list(directory)?.iter().any(|name| parse_local_start(name).is_some()))
-}
-
-/// The offsets that are only in remote storage, given the `local_start` that a file names.
-pub(super) fn remote_range(
-    folder: &Path,
-    local_start: Option<Offset>,
-    last_stop: LastStop,
-    epochs: &Epochs,
-) -> Option<Range<Offset>> {
-    let local_start = local_start?;
-    Some(evidence::confirmed_start(folder, last_stop, epochs, Offset(0))..local_start)
-        .filter(|it| !it.is_empty())
-}
-
-fn write_local_start(folder: &Path, offset: Option<Offset>) -> Result<(), FileError> {
-    let wanted = offset.map(|offset| format!("{LOCAL_START}{offset}"));
-    let mut present = io::list(folder)?;
-    present.retain(|name| parse_local_start(name).is_some());
-    if present == wanted.as_slice() {
-        return Ok(());
-    }
-    if let Some(wanted) = &wanted {
-        match present.pop() {
-            Some(old) => io::rename(&folder.join(old), &folder.join(wanted))?,
-            None => drop(DiskFile::create(folder.join(wanted))?),
-        }
-    }
-    let mut others = present.iter().filter(|name| Some(*name) != wanted.as_ref());
-    others.try_for_each(|name| io::remove(&folder.join(name)))?;
-    io::sync_folder(folder)
 }
 
 impl LogReader {
@@ -71,17 +36,6 @@ impl Log {
     pub(crate) fn forget_remote_records(&mut self) -> Result<(), FileError> {
         let local_start = self.shared.read().start_offset;
         self.save_start_offset(local_start).map(drop)
-    }
-
-    /// Makes the local start file agree with the log.
-    pub(super) fn save_local_start(&mut self) -> Result<(), FileError> {
-        let wanted = self.shared.read().offloaded_end();
-        if wanted.is_some() || self.may_have_local_start {
-            self.may_have_local_start = true;
-            write_local_start(&self.folder, wanted)?;
-            self.may_have_local_start = wanted.is_some();
-        }
-        Ok(())
     }
 
     /// Gives up the local records before `offset`, which remote storage has. Does nothing unless the last of
@@ -108,13 +62,6 @@ impl Log {
         self.move_local_start(offset)?;
         self.shared.write().lacks_start_snapshot = lacks_snapshot;
         Ok(())
-    }
-
-    /// Syncs the producer snapshot that follows the remote records, if there are any.
-    pub(super) fn sync_local_start(&self) -> Result<(), FileError> {
-        let Some(offset) = self.shared.read().offloaded_end() else { return Ok(()) };
-        self.sync_snapshot(offset)?;
-        io::sync_folder(&self.folder)
     }
 
     /// Replaces the snapshot at `offset`, the local start, with the one that remote storage has. A repair of the
@@ -149,19 +96,6 @@ impl Log {
         if start < local_start && local_start == end && Producers::load(&self.folder, end)?.is_none() {
             self.truncate_fully_and_start_at(start, now_ms)?;
         }
-        Ok(())
-    }
-
-    /// Moves the local start up to `offset`, and leaves the log's start where it is.
-    pub(super) fn move_local_start(&mut self, offset: Offset) -> Result<(), FileError> {
-        self.may_have_local_start = true;
-        write_local_start(&self.folder, Some(offset))?;
-        let mut view = self.shared.write();
-        let log_start = view.log_start();
-        debug_assert!(offset <= view.end_offset, "the local start passes the end");
-        view.start_at(offset);
-        view.set_remote_start(log_start);
-        debug_assert_eq!(view.log_start(), log_start, "offloading deletes records");
         Ok(())
     }
 

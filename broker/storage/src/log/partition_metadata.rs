@@ -4,8 +4,8 @@ use std::path::Path;
 
 use wire::ids::TopicId;
 
-use super::io::DiskFile;
-use super::{Log, io, names};
+use super::io::{self, DiskFile};
+use super::names;
 use crate::FileError;
 
 /// Reads the topic id. The file is absent in logs older than topic ids, and may be empty after a power loss.
@@ -25,14 +25,6 @@ pub(super) fn parse(content: &[u8]) -> Option<TopicId> {
     let version = lines.next()?.strip_prefix("version:")?.trim();
     let topic_id = lines.next()?.strip_prefix("topic_id:")?.trim();
     if version == "0" { topic_id.parse().ok() } else { None }
-}
-
-impl Log {
-    /// Replaces a missing or damaged topic id.
-    pub(crate) fn set_topic_id(&mut self, topic_id: TopicId) -> Result<(), FileError> {
-        self.topic_id = Some(topic_id);
-        save(&self.folder, topic_id)
-    }
 }
 
 pub(crate) fn save(folder: &Path, topic_id: TopicId) -> Result<(), FileError> {

@@ -16,7 +16,7 @@ use crate::PartitionLog;
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, State, checkpoint};
 use crate::log::Log;
-use crate::log::presence::Missing;
+use crate::log::Missing;
 use crate::partition::Condition;
 
 /// The interval at which inotify is polled.

@@ -8,11 +8,8 @@ use wire::ids::{Offset, ProducerEpoch, ProducerId};
 
 use super::keys::Keys;
 use super::transactions::Transactions;
-use crate::log::AbortedTransaction;
-use crate::log::append::marker;
-
-/// The most that a batch may inflate to; a larger one stays as it is.
-pub(in crate::log) const INFLATED_BYTES_MAX: usize = 128 << 20;
+use crate::log::segment::records::{INFLATED_BYTES_MAX, marker};
+use crate::log::segment::transaction_index::AbortedTransaction;
 
 /// The last record of each active producer: its batch stays, even empty, for the sequence and the epoch that
 /// it has.

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::log::LogReader;
-use crate::log::view::Shared;
+use crate::log::read::LogReader;
+use crate::log::read::view::Shared;
 
 /// Compactions that are planned while this exists remove no tombstone and no marker for its age.
 #[derive(Debug)]

@@ -7,23 +7,16 @@
 mod filter;
 mod hold;
 mod keys;
-mod output;
 mod relief;
 mod split;
 mod steps;
-mod swap;
 mod transactions;
-mod upgrade;
 
-pub(super) use filter::INFLATED_BYTES_MAX;
 pub(crate) use hold::TombstoneHold;
 pub(super) use keys::Keys;
 pub(crate) use relief::{Relief, ReliefPolicy};
-pub(super) use split::truncate_segment;
 pub(crate) use split::{Split, SplitBudget};
 pub(crate) use steps::Step;
-pub(super) use swap::{complete as complete_swap, finish_interrupted};
-pub(super) use upgrade::upgrade;
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -35,13 +28,17 @@ use wire::batch::{Batch, BatchError};
 use wire::ids::{Offset, ProducerId};
 
 use super::names::Kind;
-use super::roll::is_countable;
-use super::segment::Segment;
-use super::view::Shared;
-use super::{AbortedTransaction, Damage, Log, LogConfig, aborted};
+use super::read::aborted;
+use super::read::view::Shared;
+use super::segment::output::Output;
+use super::segment::records::INFLATED_BYTES_MAX;
+use super::segment::tail::is_countable;
+use super::segment::transaction_index::AbortedTransaction;
+use super::segment::{Segment, swap};
+use super::state::damage::Damage;
+use super::{Log, LogConfig};
 use crate::FileError;
 use filter::{Filter, LastOfProducers};
-use output::Output;
 use transactions::{Open, Transactions};
 
 /// The compactable part of a log.

@@ -13,15 +13,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use wire::ids::Offset;
 
-use super::output::Output;
-use super::{CompactionError, for_each_batch_from, swap};
+use super::{CompactionError, for_each_batch_from};
 use crate::FileError;
-use crate::log::outcome::Aborts;
-use crate::log::segment::Segment;
-use crate::log::view::Shared;
-use crate::log::walk::Entry;
-use crate::log::{AbortedTransaction, Log, LogConfig, io};
+use crate::log::read::view::Shared;
+use crate::log::segment::output::Output;
+use crate::log::segment::transaction_index::{AbortedTransaction, Aborts};
+use crate::log::segment::truncate::{truncate_indexes, truncate_records};
+use crate::log::segment::{Segment, swap};
+use crate::log::{Log, LogConfig, io};
 use cuts::Cut;
+
 pub(crate) use cuts::SplitBudget;
 
 /// The split of one segment.
@@ -207,63 +208,4 @@ impl Split {
         let found = view.older.iter().find(|segment| segment.base_offset == self.base_offset);
         found.filter(|_| view.generation == self.generation).cloned().ok_or(CompactionError::Stopped)
     }
-}
-
-/// Completes an interrupted split: removes the batches from `offset` on from the segment at `base_offset`.
-pub(super) fn finish_split(folder: &Path, base_offset: Offset, offset: Offset) -> Result<(), FileError> {
-    let segment = Segment::open(&folder.into(), base_offset, true)?;
-    position_from(&segment, offset)?.map_or(Ok(()), |position| truncate_segment(&segment, position, offset))
-}
-
-/// The position of the first batch or hole from `offset` on, unless a batch spans that offset.
-fn position_from(segment: &Segment, offset: Offset) -> Result<Option<u64>, FileError> {
-    let bounds = segment.bounds();
-    // From the batch before, so that a hole at the offset is not passed.
-    for entry in segment.walk_from(segment.log.get()?, &bounds, offset.plus(-1))? {
-        match entry? {
-            Entry::Batch(position, batch) if batch.header.last_offset() >= offset => {
-                return Ok((batch.header.base_offset >= offset).then_some(position));
-            }
-            Entry::Hole(hole) if hole.offsets.start >= offset && !hole.bytes.is_empty() => {
-                return Ok(Some(hole.bytes.start));
-            }
-            _ => {}
-        }
-    }
-    Ok(None)
-}
-
-/// Ends a closed segment at `position`, where `end_offset` begins. A `.swap` file must have the rest.
-pub(in crate::log) fn truncate_segment(
-    segment: &Segment,
-    position: u64,
-    end_offset: Offset,
-) -> Result<(), FileError> {
-    truncate_indexes(segment, end_offset)?;
-    truncate_records(segment, position, end_offset)
-}
-
-/// Comes before the records' truncation: an index entry without its batch is evidence of a loss.
-fn truncate_indexes(segment: &Segment, end_offset: Offset) -> Result<(), FileError> {
-    let end = segment.relative(end_offset);
-    segment.offsets.truncate_where(|entry| entry.relative_offset < end)?;
-    segment.times.truncate_where(|entry| entry.relative_offset < end)?;
-    segment.offsets.sync()?;
-    segment.times.sync()
-}
-
-fn truncate_records(segment: &Segment, position: u64, end_offset: Offset) -> Result<(), FileError> {
-    match segment.transactions.truncate(end_offset).and_then(|()| segment.transactions.sync()) {
-        Err(error) if io::is_not_found(&error) => {}
-        result => result?,
-    }
-    segment.publish(position);
-    // Kafka takes the last entry of a closed segment's time index for its latest time.
-    let indexed_ms = segment.times.last()?.map(|entry| entry.timestamp_ms);
-    let latest = segment.read_latest_time()?.filter(|latest| Some(latest.timestamp_ms) > indexed_ms);
-    io::unless_full(segment.times.append(latest.as_slice()).and_then(|()| segment.times.write_pending()))?;
-    segment.times.sync()?;
-    let file = segment.log.get()?;
-    file.truncate(position)?;
-    file.sync()
 }

@@ -11,11 +11,11 @@ use wire::ids::Offset;
 
 use super::filter::Filter;
 use super::keys::Keys;
-use super::output::Output;
 use super::transactions::Transactions;
-use super::{Compacted, Compaction, CompactionError, Group, for_each_batch, swap};
-use crate::log::roll::is_countable;
-use crate::log::segment::Segment;
+use super::{Compacted, Compaction, CompactionError, Group, for_each_batch};
+use crate::log::segment::output::Output;
+use crate::log::segment::tail::is_countable;
+use crate::log::segment::{Segment, swap};
 
 /// A compaction whose keys are read.
 #[derive(Debug)]

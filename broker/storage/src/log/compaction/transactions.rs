@@ -8,9 +8,10 @@ use wire::batch::{BatchHeader, Marker};
 use wire::ids::{Offset, ProducerId};
 
 use crate::FileError;
+use crate::log::io;
 use crate::log::names::Kind;
-use crate::log::producers::Producers;
-use crate::log::{AbortedTransaction, io};
+use crate::log::segment::transaction_index::AbortedTransaction;
+use crate::log::state::producers::Producers;
 
 /// The first offset of each producer's open transaction.
 pub(super) type Open = BTreeMap<ProducerId, Offset>;

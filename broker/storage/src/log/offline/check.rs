@@ -8,20 +8,21 @@ use wire::ids::Offset;
 
 use super::decode_index;
 use crate::FileError;
-use crate::log::damage::{Damage, DamageList};
-use crate::log::epoch_rebuild::EpochRuns;
 use crate::log::epochs::Epochs;
-use crate::log::evidence::{self, EndEvidence};
-use crate::log::index::{self, OffsetEntry, TimeEntry};
-use crate::log::index_check::IndexCheck;
-use crate::log::io::{self, DiskFile};
-use crate::log::listing::Listing;
+use crate::log::io::{self, DiskFile, read_offset};
 use crate::log::names::{EPOCHS, HOLES, Kind, PARTITION_METADATA};
-use crate::log::replay::State;
-use crate::log::restore::read_offset;
-use crate::log::seek::names_batch_in;
-use crate::log::walk::{Bounds, Entry, Fault, Hole, Walk};
-use crate::log::{AbortedTransaction, LastStop, gaps, offload, partition_metadata, transaction_index};
+use crate::log::open::evidence::{self, EndEvidence};
+use crate::log::open::{LastStop, gaps};
+use crate::log::partition_metadata;
+use crate::log::segment::batches::{Bounds, Entry, Fault, Hole, Walk};
+use crate::log::segment::index::{self, OffsetEntry, TimeEntry};
+use crate::log::segment::index_check::IndexCheck;
+use crate::log::segment::listing::Listing;
+use crate::log::segment::lookup::names_batch_in;
+use crate::log::segment::transaction_index::{self, AbortedTransaction};
+use crate::log::state::damage::{Damage, DamageList};
+use crate::log::state::epoch_rebuild::EpochRuns;
+use crate::log::state::replay::State;
 
 const LEGACY_BYTES_MAX: usize = 16 << 20;
 
@@ -96,7 +97,7 @@ pub(crate) fn check_partition(
         return Ok(());
     }
     let remote =
-        offload::remote_range(folder, listing.local_start(), last_stop, &epochs.clone().unwrap_or_default());
+        evidence::remote_range(folder, listing.local_start(), last_stop, &epochs.clone().unwrap_or_default());
     if let Some(remote) = &remote {
         last_stop.offsets.start = remote.end;
     }

@@ -9,12 +9,12 @@ use wire::ids::{Offset, ProducerId};
 
 use super::decode_index;
 use crate::FileError;
-use crate::log::index::{Entry as _, OffsetEntry, TimeEntry};
 use crate::log::io::DiskFile;
 use crate::log::names::Kind;
-use crate::log::producers::Producers;
-use crate::log::walk::{Bounds, Entry, Walk};
-use crate::log::{AbortedTransaction, Producer, transaction_index};
+use crate::log::segment::batches::{Bounds, Entry, Walk};
+use crate::log::segment::index::{Entry as _, OffsetEntry, TimeEntry};
+use crate::log::segment::transaction_index::{self, AbortedTransaction};
+use crate::log::state::producers::{Producer, Producers};
 
 /// One entry of a file.
 #[derive(Debug)]

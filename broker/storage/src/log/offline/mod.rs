@@ -10,7 +10,7 @@ pub use dump::{DumpEntry, dump};
 pub(crate) use spare::spare_in_partition;
 pub use spare::{Spare, SpareKind};
 
-use super::index::Entry;
+use super::segment::index::Entry;
 
 /// The entries of an index file, without the zeros that Kafka preallocates.
 fn decode_index<E: Entry>(content: &[u8]) -> Vec<E> {

@@ -8,15 +8,15 @@ use wire::batch::BatchError;
 use wire::ids::Offset;
 
 use crate::FileError;
-use crate::log::LastStop;
-use crate::log::damage::DamageList;
 use crate::log::epochs::Epochs;
-use crate::log::evidence::EndEvidence;
 use crate::log::io::{self, DiskFile};
-use crate::log::listing::Listing;
 use crate::log::names::{CLEANED, DELETED, EPOCHS, Kind, is_temporary};
+use crate::log::open::LastStop;
+use crate::log::open::evidence::EndEvidence;
 use crate::log::segment::Segment;
-use crate::log::walk::{Bounds, Entry, Fault};
+use crate::log::segment::batches::{Bounds, Entry, Fault};
+use crate::log::segment::listing::Listing;
+use crate::log::state::damage::DamageList;
 
 /// The kinds of spare bytes, from the most to the least dispensable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,9 +5,11 @@
 
 use std::io::IoSlice;
 
-use super::{COPY_BYTES, Patch, first_hole, temporary_file};
+use super::{COPY_BYTES, Patch, temporary_file};
 use crate::FileError;
-use crate::log::{Log, Split, io};
+use crate::log::compaction::Split;
+use crate::log::read::segment_view::first_hole;
+use crate::log::{Log, io};
 
 impl Log {
     /// Plans the split that leaves the patch's hole at the end of its file; `None` if it is there.

@@ -8,19 +8,18 @@ use wire::ids::Offset;
 
 use super::{Patch, temporary_file};
 use crate::FileError;
-use crate::log::compaction::{complete_swap, truncate_segment};
-use crate::log::damage::overlap;
-use crate::log::epoch_rebuild::EpochRuns;
-use crate::log::indexer::Indexer;
-use crate::log::listing::Listing;
 use crate::log::names::{Kind, SWAP};
-use crate::log::producers::Producers;
-use crate::log::roll::SMALL_SNAPSHOT_BYTES;
-use crate::log::segment::Segment;
-use crate::log::segment_view::SegmentView;
-use crate::log::view::Shared;
-use crate::log::walk::{Entry, Hole};
-use crate::log::{Log, aborted, io};
+use crate::log::read::aborted;
+use crate::log::read::segment_view::{SegmentView, first_hole};
+use crate::log::read::view::Shared;
+use crate::log::segment::batches::Hole;
+use crate::log::segment::indexer::Indexer;
+use crate::log::segment::listing::Listing;
+use crate::log::segment::truncate::truncate_segment;
+use crate::log::segment::{Segment, swap};
+use crate::log::state::epoch_rebuild::EpochRuns;
+use crate::log::state::producers::{Producers, SMALL_SNAPSHOT_BYTES};
+use crate::log::{Log, io};
 
 impl Log {
     /// Starts on the first hole in `offsets`. If none is left, the range no longer counts as damaged.
@@ -142,7 +141,7 @@ impl Log {
         old.withdraw(patch.hole.bytes.start);
         truncate_segment(old, patch.hole.bytes.start, patch.base_offset)?;
         old.set_latest_time(old.read_latest_time()?);
-        complete_swap(&self.folder, patch.base_offset)
+        swap::complete(&self.folder, patch.base_offset)
     }
 
     /// Serves `offsets` again, after recomputing all that was derived without their records.
@@ -211,24 +210,6 @@ fn first_batch(shared: &Shared, from: Offset) -> Result<Option<Offset>, FileErro
         })?;
         if let Some(found) = found {
             return Ok(found);
-        }
-    }
-    Ok(None)
-}
-
-pub(in crate::log) fn first_hole(
-    shared: &Shared,
-    offsets: &Range<Offset>,
-) -> Result<Option<(SegmentView, Hole)>, FileError> {
-    for view in shared.views_from(offsets.start).take_while(|view| view.segment.base_offset < offsets.end) {
-        for entry in view.segment.walk_from(view.segment.log.get()?, &view.bounds, offsets.start)? {
-            match entry? {
-                Entry::Hole(hole) if overlap(&hole.offsets, offsets) => {
-                    return Ok(Some((view.clone(), hole)));
-                }
-                Entry::Batch(_, batch) if batch.header.base_offset >= offsets.end => break,
-                _ => {}
-            }
         }
     }
     Ok(None)

@@ -12,9 +12,11 @@ use wire::ids::Offset;
 
 use super::{Patch, retain};
 use crate::FileError;
-use crate::log::compaction::INFLATED_BYTES_MAX;
-use crate::log::walk::{Entry, Fault, Hole, Walk};
-use crate::log::{Log, LogReader, filler};
+use crate::log::Log;
+use crate::log::read::LogReader;
+use crate::log::segment::batches::{Entry, Fault, Hole, Walk};
+use crate::log::segment::records::INFLATED_BYTES_MAX;
+use crate::log::write::filler;
 
 /// The records that another replica has, or may have, among some offsets of one segment.
 #[derive(Clone, Debug)]

@@ -13,9 +13,9 @@ use wire::ids::{Offset, ProducerId};
 
 use super::{Patch, retain};
 use crate::FileError;
-use crate::log::append::marker;
-use crate::log::compaction::{INFLATED_BYTES_MAX, Keys};
-use crate::log::filler;
+use crate::log::compaction::Keys;
+use crate::log::segment::records::{INFLATED_BYTES_MAX, marker};
+use crate::log::write::filler;
 
 /// The records of a patch that later ones supersede.
 #[derive(Debug)]

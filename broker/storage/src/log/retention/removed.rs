@@ -8,13 +8,15 @@ use std::sync::Arc;
 use wire::ids::Offset;
 
 use super::Reclaimed;
-use crate::log::io::DiskFile;
-use crate::log::listing::Listing;
+use crate::log::Log;
+use crate::log::identity::Identity;
+use crate::log::io::{self, DiskFile};
 use crate::log::names::{Kind, PARTIAL};
-use crate::log::presence::{Identity, Missing};
-use crate::log::restore::SegmentOutcome;
+use crate::log::open::OpenError;
+use crate::log::open::missing_files::Missing;
+use crate::log::open::restore::{Restored, SegmentOutcome};
 use crate::log::segment::Segment;
-use crate::log::{Log, OpenError, Restored, io};
+use crate::log::segment::listing::Listing;
 use crate::{FileError, Released};
 
 impl Missing {

@@ -165,7 +165,7 @@ fn a_gap_that_no_index_can_count_begins_a_segment() {
     let expected = [0, 7, far, far + 1, far * 2].map(|offset| format!("{offset}=v"));
     for clean in [true, false] {
         assert_eq!(records(&log, 0), expected);
-        let bases = listing::Listing::read(log.folder()).unwrap().segments;
+        let bases = segment::listing::Listing::read(log.folder()).unwrap().segments;
         assert_eq!(Vec::from_iter(bases), [Offset(0), Offset(far), Offset(far * 2)]);
         log = reopen(log, clean);
     }

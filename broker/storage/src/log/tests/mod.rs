@@ -20,6 +20,8 @@ use tempfile::TempDir;
 use wire::batch::{BatchBuilder, Batches};
 use wire::ids::{LeaderEpoch, Offset, TopicId};
 
+use super::io::DiskFile;
+use super::names::Kind;
 use super::*;
 
 const EPOCH: LeaderEpoch = LeaderEpoch(1);

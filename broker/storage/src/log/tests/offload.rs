@@ -2,9 +2,9 @@
 
 use rustix::io::Errno;
 
-use super::super::io::fault::{self, Fault};
-use super::super::offline::{CheckReport, check_partition};
 use super::*;
+use crate::log::io::fault::{self, Fault};
+use crate::log::offline::{CheckReport, check_partition};
 
 /// Four segments of two records, of the epochs 1 to 4. The last one is active.
 fn written(folder: &TempDir) -> Log {

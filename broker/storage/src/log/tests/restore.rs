@@ -86,7 +86,7 @@ fn a_file_that_was_moved_away_is_linked() {
     std::fs::rename(&first, &elsewhere).unwrap();
     assert_eq!(log.missing().unwrap().records, std::slice::from_ref(&first));
     log.restore(NOW_MS).unwrap();
-    assert_eq!(presence::Identity::named(&first).unwrap(), presence::Identity::named(&elsewhere).unwrap());
+    assert_eq!(Identity::named(&first).unwrap(), Identity::named(&elsewhere).unwrap());
     check(log, expected);
 }
 

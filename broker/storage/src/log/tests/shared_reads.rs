@@ -6,8 +6,8 @@ use std::time::Instant;
 use rustix::io::Errno;
 
 use super::*;
-use crate::log::fresh::TRUSTED;
 use crate::log::io::fault::{self, Fault};
+use crate::log::read::recent_appends::TRUSTED;
 
 /// Three batches fit into a read.
 const READ_BYTES: usize = 350_000;

@@ -8,12 +8,12 @@ use wire::ids::Offset;
 
 use super::Split;
 use crate::log::compaction::{CompactionError, bytes_before, for_each_batch_from};
+use crate::log::io;
 use crate::log::names::Kind;
-use crate::log::producers::Producers;
-use crate::log::replay::State;
-use crate::log::roll::SMALL_SNAPSHOT_BYTES;
+use crate::log::read::aborted;
 use crate::log::segment::Segment;
-use crate::log::{aborted, io};
+use crate::log::state::producers::{Producers, SMALL_SNAPSHOT_BYTES};
+use crate::log::state::replay::State;
 
 /// The records and the two indexes of a piece each end in a partly used block.
 const FILES_PER_PIECE: u64 = 3;

@@ -1,0 +1,32 @@
+//! The device and inode number of a file.
+
+use std::os::fd::AsFd;
+use std::path::Path;
+
+use rustix::io::Errno;
+
+use crate::FileError;
+
+/// Which file it is, by whatever name. No other has the same for as long as this one is open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Identity {
+    pub(crate) device: u64,
+    pub(crate) inode: u64,
+}
+
+impl Identity {
+    /// That of an open file; `path` is for the error.
+    pub(crate) fn of(file: impl AsFd, path: &Path) -> Result<Self, FileError> {
+        let stat = rustix::fs::fstat(file).map_err(|errno| FileError::of("stat", path)(errno.into()))?;
+        Ok(Self { device: stat.st_dev, inode: stat.st_ino })
+    }
+
+    /// That of the file which has the name now.
+    pub(crate) fn named(path: &Path) -> Result<Option<Self>, FileError> {
+        match rustix::fs::stat(path) {
+            Ok(stat) => Ok(Some(Self { device: stat.st_dev, inode: stat.st_ino })),
+            Err(Errno::NOENT | Errno::NOTDIR) => Ok(None),
+            Err(errno) => Err(FileError::of("stat", path)(errno.into())),
+        }
+    }
+}

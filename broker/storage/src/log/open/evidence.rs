@@ -1,0 +1,136 @@
+//! Evidence of the offsets that a log once held. It tells lost records from a torn tail. The checkpoints have
+//! no checksum, so none of them alone makes records count as lost or as deleted.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::path::Path;
+
+use wire::batch::{BatchHeader, HEADER_BYTES, LENGTH_PREFIX_BYTES};
+use wire::ids::Offset;
+
+use super::LastStop;
+use crate::FileError;
+use crate::log::epochs::Epochs;
+use crate::log::io::{self, DiskFile, read_offset};
+use crate::log::names::{DELETED, Kind, TRUNCATED};
+use crate::log::segment::batches::{Hole, MAGIC, MAGIC_AT};
+use crate::log::segment::read_buffer::Window;
+
+/// A power loss leaves unwritten blocks as zeros. Records themselves rarely end with this many.
+const ZEROS_MIN: usize = 16;
+
+/// The witnesses of a log's end.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EndEvidence {
+    /// No crash tears what lies before this offset.
+    pub(crate) synced: Offset,
+    /// The highest offset that a second file vouches for.
+    witnessed: Offset,
+    /// The end of damage that was found earlier.
+    pub(crate) damaged: Offset,
+}
+
+impl EndEvidence {
+    pub(crate) fn read(
+        folder: &Path,
+        last_stop: LastStop,
+        snapshots: &BTreeSet<Offset>,
+        damaged: Offset,
+    ) -> Result<Self, FileError> {
+        let snapshot = snapshots.last().copied().unwrap_or_default();
+        let truncated = if last_stop.clean { None } else { read_offset(folder, TRUNCATED)? };
+        let synced = last_stop.offsets.recovery_point.min(truncated.unwrap_or(Offset(i64::MAX)));
+        Ok(Self { synced, witnessed: snapshot.max(last_stop.offsets.high_watermark), damaged })
+    }
+
+    /// The end that the log had, if that is later than the `end` of its intact batches.
+    pub(crate) fn lost_end(&self, end: Offset, has_garbage: bool) -> Option<Offset> {
+        let synced = if has_garbage || self.witnessed > end { self.synced } else { end };
+        Some(synced.max(self.damaged)).filter(|lost| *lost > end)
+    }
+
+    /// The end of the records that were lost in the `hole` at the end of a log. `None` for a torn tail.
+    pub(crate) fn damaged_end(&self, file: &DiskFile, hole: &Hole) -> Result<Option<Offset>, FileError> {
+        let lost_end = self.lost_end(hole.offsets.start, !hole.bytes.is_empty());
+        Ok(lost_end.max(complete_batch_end(file, hole, lost_end.is_some())?))
+    }
+}
+
+/// The offset after the batch at the start of `hole`, if that batch fills it and was written completely: it is
+/// then damaged, not torn. With `has_witness` of the end, a last offset that nothing confirms is not believed.
+pub(crate) fn complete_batch_end(
+    file: &DiskFile,
+    hole: &Hole,
+    has_witness: bool,
+) -> Result<Option<Offset>, FileError> {
+    let mut window = Window::new(file, hole.bytes.end);
+    let stored = window.get(hole.bytes.start, HEADER_BYTES)?;
+    let Some(mut bytes) = stored.first_chunk::<HEADER_BYTES>().copied() else { return Ok(None) };
+    let length = (hole.bytes.end - hole.bytes.start) as usize - LENGTH_PREFIX_BYTES;
+    bytes[8..LENGTH_PREFIX_BYTES].copy_from_slice(&(length as i32).to_be_bytes());
+    bytes[MAGIC_AT] = MAGIC;
+    let Ok(header) = BatchHeader::parse(&bytes) else { return Ok(None) };
+    let end = |header: BatchHeader| {
+        (header.last_offset_delta >= 0)
+            .then(|| hole.offsets.start.plus(i64::from(header.last_offset_delta) + 1))
+    };
+    // An interrupted reuse of a segment file leaves batches from before its base offset.
+    if hole.bytes.start == 0 && (Offset(0)..hole.offsets.start).contains(&header.base_offset) {
+        return Ok(None);
+    }
+    for guess in [header, BatchHeader { last_offset_delta: header.record_count.saturating_sub(1), ..header }]
+    {
+        if window.crc(&guess, hole.bytes.clone())? == header.crc {
+            return Ok(end(guess));
+        }
+    }
+    let is_complete = *stored == bytes
+        && header.base_offset == hole.offsets.start
+        && window.get(hole.bytes.end - ZEROS_MIN as u64, ZEROS_MIN)?.iter().any(|byte| *byte != 0);
+    let is_confirmed = header.record_count.checked_sub(1) == Some(header.last_offset_delta);
+    Ok(end(header).filter(|_| is_complete && (is_confirmed || !has_witness)))
+}
+
+/// The checkpointed log start offset, as far as the first leader epoch, which moves with it, confirms it.
+pub(crate) fn confirmed_start(folder: &Path, last_stop: LastStop, epochs: &Epochs, first: Offset) -> Offset {
+    let claimed = last_stop.offsets.start;
+    let committed = Some(claimed).filter(|claimed| *claimed <= last_stop.offsets.high_watermark);
+    let confirmed = epochs.starts().next().or(committed).unwrap_or(first).min(claimed).max(first);
+    if confirmed < claimed {
+        tracing::warn!(
+            directory = %folder.display(), %claimed, %confirmed,
+            "log-start-offset-checkpoint is not confirmed by leader-epoch-checkpoint: keeping the records"
+        );
+    }
+    confirmed
+}
+
+/// The start of the log, if two files record that it is before the `first` segment.
+pub(crate) fn lost_start(
+    folder: &Path,
+    last_stop: LastStop,
+    epochs: &Epochs,
+    first: Offset,
+) -> Option<Offset> {
+    let start = last_stop.offsets.start;
+    let is_recorded = last_stop.offsets.recovery_point >= first && epochs.starts().next() == Some(start);
+    // Kafka and release 0.1.0 delete segments before they update those files, and may have crashed in
+    // between.
+    let is_deleted = |name: &String| {
+        name.strip_suffix(DELETED).and_then(Kind::parse).is_some_and(|(base, _)| base < first)
+    };
+    let was_deleting =
+        || !last_stop.clean && io::list(folder).is_ok_and(|names| names.iter().any(is_deleted));
+    (is_recorded && start < first && !was_deleting()).then_some(start)
+}
+
+/// The offsets that are only in remote storage, given the `local_start` that a file names.
+pub(crate) fn remote_range(
+    folder: &Path,
+    local_start: Option<Offset>,
+    last_stop: LastStop,
+    epochs: &Epochs,
+) -> Option<Range<Offset>> {
+    let local_start = local_start?;
+    Some(confirmed_start(folder, last_stop, epochs, Offset(0))..local_start).filter(|it| !it.is_empty())
+}

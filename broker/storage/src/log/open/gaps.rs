@@ -1,0 +1,69 @@
+//! Tells gaps between segments from lost records.
+//!
+//! This broker begins a segment where the last one ends, and records every exception in `plimsoll.holes`. Apache
+//! Kafka's followers leave gaps without any record. The name of an empty file says up to which segment this broker
+//! has rolled the log. Behind it, a gap is a loss only if an index says so.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use wire::ids::Offset;
+
+use super::LastStop;
+use crate::FileError;
+use crate::log::segment::Segment;
+use crate::log::segment::batches::{Fault, Hole};
+use crate::log::segment::listing::Listing;
+use crate::log::state::damage::DamageList;
+use crate::log::{Log, io};
+
+/// Whether nothing says that the segment before `base_offset` once reached it. After a crash, an unsynced one
+/// may have lost its end.
+pub(crate) fn is_unverified(listing: &Listing, last_stop: LastStop, base_offset: Offset) -> bool {
+    listing.rolled() < Some(base_offset)
+        && (last_stop.clean || base_offset <= last_stop.offsets.recovery_point)
+}
+
+/// The end of the last gap that another program may have left on purpose.
+pub(crate) fn last_foreign(
+    folder: &Arc<Path>,
+    listing: &Listing,
+    last_stop: LastStop,
+    damage: &DamageList,
+    gaps_until: Offset,
+) -> Result<Option<Offset>, FileError> {
+    let pairs = listing.segments.iter().rev().skip(1).zip(listing.segments.iter().rev());
+    for (&base_offset, &next) in pairs.take_while(|(_, next)| **next > gaps_until) {
+        if !is_unverified(listing, last_stop, next) {
+            continue;
+        }
+        // Its files are closed again when it is dropped.
+        let segment = Segment::open(folder, base_offset, false)?;
+        let (position, end) = segment.intact_end_before(next)?;
+        let hole = Hole { bytes: position..position, offsets: end..next, fault: Fault::Missing };
+        let is_gap = end < next && position == segment.size_bytes() && damage.find(&hole.offsets).is_none();
+        if is_gap && !segment.is_indexed(&hole)? {
+            tracing::warn!(
+                directory = %folder.display(), first_offset = %end, last_offset = %next.plus(-1),
+                "no segment has these offsets, and nothing shows that one had: consumers skip them, as after compaction"
+            );
+            return Ok(Some(next));
+        }
+    }
+    Ok(None)
+}
+
+impl Log {
+    /// Takes over the segments that others have rolled, so that a later loss among them is noticed.
+    pub(in crate::log) fn adopt_segments(&mut self, has_foreign_gaps: bool) -> Result<(), FileError> {
+        let (base_offset, gaps_until) = {
+            let view = self.shared.read();
+            if view.older.is_empty() || self.rolled >= Some(view.active.base_offset) {
+                return Ok(());
+            }
+            (view.active.base_offset, view.gaps_until)
+        };
+        let saved = if has_foreign_gaps { self.save_gaps_until(gaps_until) } else { Ok(()) };
+        io::unless_full(saved.and_then(|()| self.note_roll(base_offset)))
+    }
+}

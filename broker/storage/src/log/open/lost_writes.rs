@@ -1,0 +1,47 @@
+//! Recognizes the holes that a power loss leaves in unsynced data.
+
+use std::ops::Range;
+
+use super::evidence::complete_batch_end;
+use crate::FileError;
+use crate::log::io::DiskFile;
+use crate::log::segment::batches::Hole;
+
+/// The size of every disk's blocks is a multiple of this.
+const BLOCK_BYTES: u64 = 128;
+
+/// So many zeros in a row are taken for a block that was never written.
+const ZEROS_MIN: usize = 64;
+const READ_BYTES: usize = 1 << 20;
+
+/// Whether writes that never reached the disk explain the hole. They do not explain a changed byte in a batch
+/// that was written completely.
+pub(crate) fn is_lost_write(file: &DiskFile, hole: &Hole) -> Result<bool, FileError> {
+    let Range { start, end } = hole.bytes;
+    if complete_batch_end(file, hole, false)?.is_none() {
+        return Ok(true);
+    }
+    let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
+
+    // A block that was written back before the batch was appended to it has zeros from there on.
+    let first = file.read_at(start, ((start + 1).next_multiple_of(BLOCK_BYTES).min(end) - start) as usize)?;
+    let expected = hole.offsets.start.0.to_be_bytes();
+    if is_zero(&first) && !expected.starts_with(&first) {
+        return Ok(true);
+    }
+    let last_block = ((end - 1) / BLOCK_BYTES * BLOCK_BYTES).max(start);
+    if end == file.size_bytes()? && is_zero(&file.read_at(last_block, (end - last_block) as usize)?) {
+        return Ok(true);
+    }
+
+    let mut zeros = 0;
+    for position in (start..end).step_by(READ_BYTES) {
+        for byte in file.read_at(position, READ_BYTES.min((end - position) as usize))? {
+            zeros = if byte == 0 { zeros + 1 } else { 0 };
+            if zeros >= ZEROS_MIN {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}

@@ -1,0 +1,158 @@
+//! Whether a log's files still go by their names. Someone may delete or replace them while the broker runs:
+//! writes would then go to files that nobody can open again.
+
+use std::collections::HashMap;
+use std::os::unix::fs::DirEntryExt as _;
+use std::path::{Path, PathBuf};
+
+use crate::FileError;
+use crate::log::identity::Identity;
+use crate::log::names::{EPOCHS, Kind, PARTITION_METADATA};
+use crate::log::segment::file::SegmentFile;
+use crate::log::segment::{Segment, indexer};
+use crate::log::{Log, io, partition_metadata};
+
+/// The files of a log that are not where they were.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Missing {
+    /// Those with records: their names are gone, or stand for other files.
+    pub(crate) records: Vec<PathBuf>,
+    /// All others follow from the records, or from memory.
+    pub(crate) others: Vec<PathBuf>,
+}
+
+/// The names in a log's directory, with the inode of each.
+type Names = HashMap<String, u64>;
+
+fn names(folder: &Path) -> Result<Names, FileError> {
+    let list = || -> std::io::Result<Names> {
+        std::fs::read_dir(folder)?
+            .map(|entry| entry.map(|entry| (entry.file_name().to_string_lossy().into_owned(), entry.ino())))
+            .collect()
+    };
+    match list().map_err(FileError::of("list", folder)) {
+        Err(error) if io::is_not_found(&error) => Ok(Names::new()),
+        names => names,
+    }
+}
+
+impl SegmentFile {
+    /// Whether its name stands for the file that is open here; for one that is not open, whether there is
+    /// any.
+    fn is_in_place(&self, names: &Names) -> Result<bool, FileError> {
+        let path = self.path();
+        let Some(inode) = path.file_name().and_then(|name| names.get(&*name.to_string_lossy())) else {
+            return Ok(false);
+        };
+        let Some(open) = self.opened() else { return Ok(true) };
+        let open = Identity::of(open, &path)?;
+        // Some filesystems list other inodes than they stat.
+        Ok(open.inode == *inode || Identity::named(&path)? == Some(open))
+    }
+
+    /// Whether the file that is open here has any name in the directory.
+    fn has_name(&self, names: &Names) -> Result<bool, FileError> {
+        let Some(open) = self.opened() else { return Ok(false) };
+        let open = Identity::of(open, &self.path())?;
+        Ok(names.values().any(|inode| *inode == open.inode))
+    }
+}
+
+impl Segment {
+    /// Whether a file that nobody has open cannot be the segment's.
+    fn is_shorter_on_disk(&self) -> Result<bool, FileError> {
+        Ok(self.log.opened().is_none() && io::size_bytes(&self.log.path())? < self.size_bytes())
+    }
+}
+
+impl Log {
+    /// Compares the names in the log's directory with what it has open.
+    pub(crate) fn missing(&self) -> Result<Missing, FileError> {
+        let names = names(&self.folder)?;
+        let mut missing = Missing::default();
+        let view = self.shared.read();
+        let segments: Vec<_> = view.segments().cloned().collect();
+        let has_epochs = view.epochs.latest().is_some() && !self.epochs_changed;
+        drop(view);
+        for segment in segments {
+            // An error half-way through a change of names is repaired by opening the log again.
+            let is_renamed = !self.is_writable() && segment.log.has_name(&names)?;
+            if !is_renamed && (!segment.log.is_in_place(&names)? || segment.is_shorter_on_disk()?) {
+                missing.records.push(segment.log.path());
+            }
+            for index in segment.indexes() {
+                if !index.is_in_place(&names)? {
+                    missing.others.push(index.path());
+                }
+            }
+        }
+        let snapshot = self.snapshot.map(|offset| Kind::Snapshot.path(&self.folder, offset));
+        let expected = [
+            has_epochs.then(|| self.folder.join(EPOCHS)),
+            self.topic_id.map(|_| self.folder.join(PARTITION_METADATA)),
+            snapshot,
+        ];
+        let is_gone = |path: &PathBuf| {
+            path.file_name().is_some_and(|name| !names.contains_key(&*name.to_string_lossy()))
+        };
+        missing.others.extend(expected.into_iter().flatten().filter(is_gone));
+        Ok(missing)
+    }
+
+    /// Writes everything again that follows from the records or from memory, where it is missing.
+    ///
+    /// # Errors
+    /// When a file cannot be written.
+    pub(crate) fn repair_files(&mut self, missing: &Missing) -> Result<(), FileError> {
+        let is_missing = |path: PathBuf| missing.others.contains(&path);
+        if let Some(topic_id) = self.topic_id.filter(|_| is_missing(self.folder.join(PARTITION_METADATA))) {
+            partition_metadata::save(&self.folder, topic_id)?;
+        }
+        if is_missing(self.folder.join(EPOCHS)) {
+            self.epochs_changed = true;
+            self.save_epochs()?;
+        }
+        if self.snapshot.is_some_and(|offset| is_missing(Kind::Snapshot.path(&self.folder, offset))) {
+            let end_offset = self.shared.read().end_offset;
+            self.snapshot = None;
+            self.save_producers(end_offset)?;
+        }
+        let segments: Vec<_> = self.shared.read().segments().cloned().collect();
+        for segment in segments.iter().filter(|segment| segment.indexes().any(|file| is_missing(file.path())))
+        {
+            self.renew(segment)?;
+        }
+        Ok(())
+    }
+
+    /// Puts a segment with indexes of its own in the place of one that writes to files without a name.
+    fn renew(&self, old: &std::sync::Arc<Segment>) -> Result<(), FileError> {
+        let has_aborted =
+            Identity::named(&Kind::TransactionIndex.path(&self.folder, old.base_offset))?.is_some();
+        let segment = Segment::open(&self.folder, old.base_offset, has_aborted)?;
+        // If the indexes were deleted, the segments may be next.
+        segment.log.share(&old.log)?;
+        // The file may be longer: room that was taken beforehand.
+        segment.publish(old.size_bytes());
+        indexer::rebuild_indexes(&segment, &self.config)?;
+        segment.transactions.inherit(&old.transactions)?;
+        segment.latest_time()?;
+        self.shared.write().exchange(old, segment.into());
+        // A later cut is told to the new one only.
+        old.withdraw(old.size_bytes());
+        Ok(())
+    }
+
+    /// Opens the files of records that are not open yet, up to `files_max` in all: as long as they are open,
+    /// a deleted one can be restored. Says how many are.
+    pub(crate) fn hold_records(&self, files_max: usize) -> Result<usize, FileError> {
+        let segments: Vec<_> = self.shared.read().segments().cloned().collect();
+        let mut held = 0;
+        // The newest are the ones that other replicas may not have yet.
+        for segment in segments.iter().rev().take(files_max) {
+            segment.log.get()?;
+            held += 1;
+        }
+        Ok(held)
+    }
+}

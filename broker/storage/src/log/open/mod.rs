@@ -1,0 +1,397 @@
+//! Opening a log: quick after a clean stop; after any other, what was not synced is checked, and a torn end
+//! cut off.
+
+pub(super) mod evidence;
+pub(super) mod gaps;
+mod lost_writes;
+pub(super) mod missing_files;
+mod recovery;
+pub(super) mod restore;
+mod upgrade;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use wire::ids::{Offset, TopicId};
+
+use super::epochs::Epochs;
+use super::io::{self, read_offset};
+use super::names::{EPOCHS, HOLES, Kind, LACKING, TRUNCATED, with_unique_suffix};
+use super::read::recent_appends::Fresh;
+use super::read::tail_cache::TailCache;
+use super::read::view::{Offsets, Shared, View};
+use super::segment::listing::Listing;
+use super::segment::{Segment, indexer};
+use super::state::damage::{Damage, DamageList};
+use super::state::epoch_rebuild;
+use super::state::producers::Producers;
+use super::{Log, LogConfig, partition_metadata};
+use crate::FileError;
+use evidence::EndEvidence;
+use recovery::{Found, Recovery};
+use upgrade::upgrade;
+
+/// A log's state at the last shutdown.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LastStop {
+    /// Whether the broker closed all logs before it ended (`.kafka_cleanshutdown`).
+    pub clean: bool,
+    /// The checkpointed offsets; zero if a checkpoint was lost, which only slows recovery.
+    pub offsets: Offsets,
+}
+
+/// Why a log cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// The disk: the directory decides what follows.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// A file is not what it should be, and no repair is safe: someone has to look at it.
+    #[error("{} is damaged at byte {position}: {reason}", path.display())]
+    Damaged {
+        /// The file.
+        path: PathBuf,
+        /// Where in it.
+        position: u64,
+        /// The problem.
+        reason: String,
+    },
+}
+
+impl OpenError {
+    pub(super) fn damaged(path: &Path, position: u64, reason: impl ToString) -> Self {
+        Self::Damaged { path: path.to_owned(), position, reason: reason.to_string() }
+    }
+}
+
+/// The use of a log, which decides how far recovery may go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// It may be the only copy of its records: no intact batch is discarded.
+    Replica,
+    /// A replica of the running process, which no power loss can have touched.
+    Reopened,
+    /// Its source still exists: it ends at the first hole after the recovery point, as in Kafka.
+    Copy,
+}
+
+impl Log {
+    /// Makes a log in a new directory, or opens the one that is there. A log of another topic is renamed
+    /// `-stray`.
+    ///
+    /// # Errors
+    /// When a file cannot be made; what was made stays and is used next time.
+    pub fn create(
+        folder: &Path,
+        topic_id: TopicId,
+        start_offset: Offset,
+        config: LogConfig,
+        now_ms: i64,
+    ) -> Result<Self, OpenError> {
+        io::create_folder(folder)?;
+        let known = partition_metadata::load(folder)?;
+        match known {
+            Some(known) if known == topic_id => {}
+            Some(other) => {
+                let name = folder.file_name().unwrap_or_default().to_string_lossy();
+                let stray = folder.with_file_name(with_unique_suffix(&name, "stray"));
+                io::rename(folder, &stray)?;
+                tracing::warn!(path = %stray.display(), topic_id = %other, "kept another topic's log as a stray");
+                io::create_folder(folder)?;
+                partition_metadata::save(folder, topic_id)?;
+                folder.parent().map_or(Ok(()), io::sync_folder)?;
+            }
+            None => partition_metadata::begin(folder, topic_id)?,
+        }
+        let offsets = Offsets { recovery_point: start_offset, start: start_offset, ..Offsets::default() };
+        let last_stop = LastStop { clean: true, offsets };
+        let opened = Self::open(folder, config, last_stop, now_ms)?;
+        Ok(Self { is_new: known.is_none(), ..opened })
+    }
+
+    /// Opens the log in `folder`. After an unclean stop every batch from the recovery point on is checked,
+    /// and the log ends at the first hole there. Holes before the recovery point are [damage](super::Damage).
+    ///
+    /// # Errors
+    /// When the disk fails, or a file is damaged in a way that no repair is safe for.
+    pub fn open(
+        folder: &Path,
+        config: LogConfig,
+        last_stop: LastStop,
+        now_ms: i64,
+    ) -> Result<Self, OpenError> {
+        Self::open_for(Purpose::Copy, folder, config, last_stop, now_ms)
+    }
+
+    /// As [`open`](Self::open), but keeps intact batches behind any hole, and cross-checks the log start
+    /// offset.
+    pub(crate) fn open_replica(
+        folder: &Path,
+        config: LogConfig,
+        last_stop: LastStop,
+        now_ms: i64,
+    ) -> Result<Self, OpenError> {
+        Self::open_for(Purpose::Replica, folder, config, last_stop, now_ms)
+    }
+
+    fn open_for(
+        purpose: Purpose,
+        folder: &Path,
+        config: LogConfig,
+        last_stop: LastStop,
+        now_ms: i64,
+    ) -> Result<Self, OpenError> {
+        let folder: Arc<Path> = folder.into();
+        let topic_id = partition_metadata::load(&folder)?;
+        let saved_epochs = Epochs::load(&folder)?;
+        let saved_damage = DamageList::load(&folder)?;
+        if saved_epochs.is_none() {
+            tracing::warn!(path = %folder.join(EPOCHS).display(), "the file is damaged and is rebuilt from the log");
+        }
+        let mut opening = Opening {
+            listing: Listing::read_completed(&folder)?,
+            epochs: saved_epochs.clone().unwrap_or_default(),
+            damage: saved_damage.clone(),
+            gaps_until: read_offset(&folder, HOLES)?.unwrap_or_default(),
+            folder: &folder,
+            config: &config,
+            purpose,
+            last_stop,
+            remote_start: None,
+        };
+        opening.prepare()?;
+        let has_foreign_gaps = opening.accept_foreign_gaps()?;
+        let rolled = opening.listing.rolled();
+        let start_offset = opening.remote_start.unwrap_or(opening.last_stop.offsets.start);
+        let may_have_local_start = opening.listing.local_start().is_some();
+        let is_truncation_noted = opening.listing.has(TRUNCATED);
+        let is_lacking = opening.listing.has(LACKING);
+        let (segments, mut found) = opening.recover(now_ms)?;
+        let end_offset = found.end_offset.max(opening.damage.end_offset());
+        let view = opening.into_view(segments, &mut found)?;
+        let recovered = view.recovery_point..end_offset;
+        let epochs_changed = Some(&view.epochs) != saved_epochs.as_ref();
+        let has_forgotten_producers = view.lacks_start_snapshot;
+        let mut log = Self {
+            folder,
+            topic_id,
+            config,
+            shared: Arc::new(Shared::new(view)),
+            tail: found.tail,
+            producers: found.state.producers,
+            unsynced_ms: now_ms,
+            checkpointed: last_stop.offsets.recovery_point,
+            snapshot: found.state.snapshot,
+            epochs_changed,
+            deleted: Vec::new(),
+            is_new: false,
+            saved_damage,
+            is_truncation_noted,
+            may_have_local_start,
+            has_forgotten_producers,
+            rolled,
+            recovered,
+            compacted_until: Offset(0),
+            poisoned: None,
+        };
+        log.adopt_segments(has_foreign_gaps)?;
+        log.go_on_at(end_offset, now_ms)?;
+        // New records must not get offsets that the file calls offloaded.
+        log.save_local_start()?;
+        log.save_damage()?;
+        log.reader().damage().iter().for_each(Damage::log);
+        if is_lacking {
+            io::remove(&log.folder.join(LACKING))?;
+        }
+        if end_offset < start_offset {
+            tracing::warn!(
+                folder = %log.folder.display(), %end_offset, %start_offset,
+                "the log end offset is below the log start offset; truncating fully"
+            );
+            log.truncate_fully_and_start_at(start_offset, now_ms)?;
+        }
+        log.assert_invariants();
+        Ok(log)
+    }
+
+    /// Opens the log again in place, as after a crash; its readers continue.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open), and when someone has deleted files, which are still open here; the log is as
+    /// it was.
+    pub fn reopen(&mut self, now_ms: i64) -> Result<(), OpenError> {
+        if let Some(path) = self.missing()?.records.first() {
+            return Err(FileError::of("open", path)(std::io::ErrorKind::NotFound.into()).into());
+        }
+        self.recover_in_place(now_ms)
+    }
+
+    pub(super) fn recover_in_place(&mut self, now_ms: i64) -> Result<(), OpenError> {
+        let last_stop = LastStop { clean: false, offsets: self.shared.read().offsets() };
+        self.save_damage()?;
+        self.save_local_start()?;
+        let opened = Self::open_for(Purpose::Reopened, &self.folder, self.config.clone(), last_stop, now_ms)?;
+        let shared = self.shared.clone();
+        let checkpointed = self.checkpointed;
+        shared.replace(&opened.shared);
+        *self =
+            Self { shared, checkpointed, is_new: self.is_new, recovered: self.recovered.clone(), ..opened };
+        Ok(())
+    }
+}
+
+/// The steps of opening a log.
+struct Opening<'a> {
+    folder: &'a Arc<Path>,
+    config: &'a LogConfig,
+    purpose: Purpose,
+    last_stop: LastStop,
+    listing: Listing,
+    epochs: Epochs,
+    damage: DamageList,
+    gaps_until: Offset,
+    /// The log start offset, if it is before the local one. `last_stop` then has the local one.
+    remote_start: Option<Offset>,
+}
+
+impl Opening<'_> {
+    /// Determines the log's segments and its start offset.
+    fn prepare(&mut self) -> Result<(), OpenError> {
+        if let Some(remote) =
+            evidence::remote_range(self.folder, self.listing.local_start(), self.last_stop, &self.epochs)
+        {
+            (self.remote_start, self.last_stop.offsets.start) = (Some(remote.start), remote.end);
+        }
+        if self.purpose != Purpose::Copy || self.last_stop.clean {
+            self.find_lost_segments()?;
+        }
+        self.listing.remove_leftovers(self.folder)?;
+        let Some(&first) = self.listing.segments.first() else { return Ok(()) };
+        self.last_stop.offsets.start = match self.purpose {
+            Purpose::Replica | Purpose::Reopened if self.remote_start.is_none() => {
+                evidence::confirmed_start(self.folder, self.last_stop, &self.epochs, first)
+            }
+            _ => self.last_stop.offsets.start.max(first),
+        };
+        // Messages from before Kafka 0.11 have no epoch.
+        if self.epochs.epoch_at(first).is_none() {
+            upgrade(self.folder, self.listing.segments.iter().copied(), self.config)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether there are any that are not recorded yet.
+    fn accept_foreign_gaps(&mut self) -> Result<bool, FileError> {
+        let known = self.gaps_until.max(self.last_stop.offsets.first_dirty);
+        let found = gaps::last_foreign(self.folder, &self.listing, self.last_stop, &self.damage, known)?;
+        self.gaps_until = found.unwrap_or(self.gaps_until);
+        Ok(found.is_some())
+    }
+
+    fn find_lost_segments(&mut self) -> Result<(), FileError> {
+        let mut lost = self.listing.orphans(self.folder)?;
+        let first = self.listing.segments.first().into_iter().chain(lost.first()).min().copied();
+        lost.extend(
+            first.and_then(|first| evidence::lost_start(self.folder, self.last_stop, &self.epochs, first)),
+        );
+        let start = self.last_stop.offsets.start;
+        lost.extend((self.remote_start.is_some() && first > Some(start)).then_some(start));
+        for &base_offset in lost.iter().rev() {
+            if let Some(offsets) = self.listing.lost_range(self.folder, base_offset)?
+                && offsets.end > self.last_stop.offsets.start
+            {
+                self.damage.add(Damage::missing(self.folder, offsets));
+                self.listing.add_placeholder(self.folder, base_offset)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn recover(&mut self, now_ms: i64) -> Result<(Vec<Arc<Segment>>, Found), OpenError> {
+        let Self { folder, config, purpose, last_stop, ref listing, .. } = *self;
+        let mut segments = open_segments(folder, listing, last_stop, config)?;
+        let snapshots = &listing.snapshots;
+        let evidence = EndEvidence::read(folder, last_stop, snapshots, self.damage.end_offset())?;
+        self.last_stop.offsets.recovery_point = evidence.synced;
+        let gaps_until = self.gaps_until.max(last_stop.offsets.first_dirty);
+        let damage = &mut self.damage;
+        let may_have_lost_power = purpose == Purpose::Replica && !last_stop.clean;
+        let mut recovery = Recovery {
+            folder,
+            config,
+            snapshots,
+            purpose,
+            may_have_lost_power,
+            evidence,
+            gaps_until,
+            damage,
+            now_ms,
+        };
+        let lacking = read_offset(folder, LACKING)?;
+        let resumed = if last_stop.clean && lacking.is_none() { recovery.resume(&segments)? } else { None };
+        let from = lacking.map_or(evidence.synced, |lacking| lacking.plus(-1).min(evidence.synced));
+        let found = resumed.map_or_else(|| recovery.recover(&mut segments, from, &mut self.epochs), Ok)?;
+        // Each clean stop leaves one. Only those at a segment's start go with their segment.
+        for &snapshot in snapshots.difference(&listing.segments) {
+            if found.state.snapshot != Some(snapshot) {
+                io::remove(&Kind::Snapshot.path(folder, snapshot))?;
+            }
+        }
+        Ok((segments, found))
+    }
+
+    fn into_view(mut self, mut segments: Vec<Arc<Segment>>, found: &mut Found) -> Result<View, OpenError> {
+        let Offsets { start, high_watermark, recovery_point, first_dirty } = self.last_stop.offsets;
+        let end = found.end_offset.max(self.damage.end_offset());
+        epoch_rebuild::verify(&mut self.epochs, &segments, start..found.end_offset)?;
+        // A log that retention has emptied keeps the epoch of its last record: a leader tells by it whether
+        // it has diverged.
+        let log_start = self.remote_start.unwrap_or(start);
+        self.epochs.truncate(end.max(log_start.plus(1)));
+        self.epochs.advance_start(log_start);
+        let active = segments.pop().ok_or_else(|| OpenError::damaged(self.folder, 0, "it has no segment"))?;
+        active.transactions.track_from(end);
+        Ok(View {
+            tail_cache: TailCache::default(),
+            fresh: Fresh::default(),
+            older: segments,
+            active,
+            start_offset: start.min(end),
+            remote_start: self.remote_start.filter(|start| *start < end),
+            end_offset: found.end_offset,
+            high_watermark: high_watermark.max(start).min(end),
+            recovery_point: recovery_point.min(end),
+            first_dirty: first_dirty.min(end),
+            epochs: self.epochs,
+            transactions: std::mem::take(&mut found.state.transactions),
+            damage: self.damage,
+            may_be_compacted: self.config.compact,
+            gaps_until: self.gaps_until,
+            generation: 0,
+            is_truncating: false,
+            lacks_start_snapshot: self.remote_start.is_some()
+                && Producers::load(self.folder, start)?.is_none(),
+        })
+    }
+}
+
+fn open_segments(
+    folder: &Arc<Path>,
+    listing: &Listing,
+    last_stop: LastStop,
+    config: &LogConfig,
+) -> Result<Vec<Arc<Segment>>, OpenError> {
+    if listing.segments.is_empty() {
+        return Ok(vec![Arc::new(Segment::create(folder, last_stop.offsets.start, config)?)]);
+    }
+    let mut segments = Vec::with_capacity(listing.segments.len());
+    for &base_offset in &listing.segments {
+        let has = |kind| listing.indexes.contains(&(base_offset, kind));
+        let segment = Segment::open(folder, base_offset, has(Kind::TransactionIndex))?;
+        if !has(Kind::OffsetIndex) || !has(Kind::TimeIndex) {
+            indexer::rebuild_indexes(&segment, config)?;
+        }
+        segments.push(Arc::new(segment));
+    }
+    Ok(segments)
+}

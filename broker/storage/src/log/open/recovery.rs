@@ -1,0 +1,265 @@
+//! Recovery finds a log's end and producers. It truncates a torn tail, and records any other hole as damage.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use wire::batch::{BatchError, legacy};
+use wire::ids::Offset;
+
+use super::evidence::EndEvidence;
+use super::lost_writes::is_lost_write;
+use super::{OpenError, Purpose};
+use crate::FileError;
+use crate::log::LogConfig;
+use crate::log::epochs::Epochs;
+use crate::log::io::{self, DiskFile};
+use crate::log::names::Kind;
+use crate::log::segment::batches::{Bounds, Entry, Fault, Hole, Walk};
+use crate::log::segment::indexer::Indexer;
+use crate::log::segment::tail::{Tail, read_tail};
+use crate::log::segment::{Segment, transaction_index};
+use crate::log::state::damage::{Damage, DamageList};
+use crate::log::state::epoch_rebuild::EpochRuns;
+use crate::log::state::replay::{State, replay};
+
+/// An old message up to this size is told from garbage, and not cut off.
+const LEGACY_BYTES_MAX: usize = 16 << 20;
+
+/// The result of recovery.
+#[derive(Debug)]
+pub(crate) struct Found {
+    /// The offset after the last intact batch. Damage may reach further.
+    pub(crate) end_offset: Offset,
+    pub(crate) tail: Tail,
+    pub(crate) state: State,
+}
+
+/// The recovery of one log.
+pub(crate) struct Recovery<'a> {
+    pub(crate) folder: &'a Path,
+    pub(crate) config: &'a LogConfig,
+    pub(crate) snapshots: &'a BTreeSet<Offset>,
+    pub(crate) purpose: Purpose,
+    pub(crate) may_have_lost_power: bool,
+    pub(crate) evidence: EndEvidence,
+    /// Compaction explains gaps between segments up to this offset.
+    pub(crate) gaps_until: Offset,
+    pub(crate) damage: &'a mut DamageList,
+    pub(crate) now_ms: i64,
+}
+
+/// The meaning of a hole.
+enum Diagnosis {
+    /// No record is missing.
+    Harmless,
+    /// An unfinished write: the log ends here.
+    Torn,
+    /// The records up to this offset are damaged.
+    Damaged(Offset),
+}
+
+impl Recovery<'_> {
+    /// Checks only the end of a log that was closed. `None` if it does not look like that.
+    pub(crate) fn resume(&mut self, segments: &[Arc<Segment>]) -> Result<Option<Found>, FileError> {
+        let Some(active) = segments.last() else { return Ok(None) };
+        let (position, end_offset) = active.intact_end_before(Offset(i64::MAX))?;
+        let was_closed = end_offset == self.evidence.synced || self.snapshots.last() == Some(&end_offset);
+        if !was_closed
+            || position < active.size_bytes()
+            || self.evidence.lost_end(end_offset, false).is_some()
+        {
+            return Ok(None);
+        }
+        let tail = read_tail(active, self.config, self.now_ms)?;
+        let state = replay(self.folder, segments, self.snapshots, end_offset, self.damage)?;
+        Ok(Some(Found { end_offset, tail, state }))
+    }
+
+    /// Checks every batch from the segment that holds `from` on.
+    pub(crate) fn recover(
+        &mut self,
+        segments: &mut Vec<Arc<Segment>>,
+        from: Offset,
+        epochs: &mut Epochs,
+    ) -> Result<Found, OpenError> {
+        let first = segments.partition_point(|segment| segment.base_offset <= from).saturating_sub(1);
+        let (checked, mut rest) = segments.split_at(first);
+        let end_offset = rest.first().map_or(Offset(0), |segment| segment.base_offset);
+        let state = replay(self.folder, checked, self.snapshots, end_offset, self.damage)?;
+        let mut found = Found { end_offset, tail: Tail::new(self.config, self.now_ms), state };
+        let mut runs = EpochRuns::default();
+        while let Some((segment, later)) = rest.split_first() {
+            rest = later;
+            if !self.check(segment, later, &mut found, &mut runs)? {
+                break;
+            }
+            // A snapshot behind damage knows the records that are missing.
+            let end =
+                later.first().map_or(found.end_offset.max(self.damage.end_offset()), |it| it.base_offset);
+            if self.damage.find(&(segment.base_offset..end)).is_some()
+                && let Some(state) = State::load(self.folder, end)?
+            {
+                found.state = state;
+            }
+        }
+        runs.apply(epochs);
+        let removed = segments.split_off(segments.len() - rest.len());
+        self.remove(&removed, found.end_offset.max(self.damage.end_offset()))?;
+        Ok(found)
+    }
+
+    /// Checks one segment and rewrites its indexes. False if the log ends in it with a torn tail.
+    fn check(
+        &mut self,
+        segment: &Segment,
+        later: &[Arc<Segment>],
+        found: &mut Found,
+        runs: &mut EpochRuns,
+    ) -> Result<bool, OpenError> {
+        let file = segment.log.get()?;
+        let base_offset = segment.base_offset;
+        let bounds =
+            Bounds::new(base_offset, later.first().map(|next| next.base_offset), segment.size_bytes());
+        let bounds = Bounds { boundary: later.is_empty().then_some(self.evidence.synced), ..bounds };
+        let mut indexer = Indexer::new(base_offset, self.config, self.now_ms);
+        let mut aborted = Vec::new();
+        let mut is_torn = false;
+        found.end_offset = base_offset;
+        let mut walk = Walk::new(file, &bounds);
+        while !is_torn && let Some(entry) = walk.next().transpose()? {
+            match entry {
+                Entry::Batch(position, batch) => {
+                    aborted.extend(found.state.add(&batch));
+                    runs.add(&batch.header);
+                    indexer.add(&batch.header, position);
+                    found.end_offset = batch.header.next_offset();
+                }
+                Entry::Hole(hole) => is_torn = self.handle(segment, later, hole)?,
+            }
+        }
+        indexer.write(segment)?;
+        let is_damaged = self.damage.find(&bounds.offsets).is_some();
+        if is_damaged {
+            aborted = transaction_index::merge(aborted, segment.transactions.read_file()?);
+            aborted.retain(|entry| entry.last_offset < found.end_offset.max(self.damage.end_offset()));
+        }
+        segment.transactions.rewrite(aborted)?;
+        if is_damaged {
+            // The entries may lack markers, so readers must look at the holes first.
+            segment.transactions.invalidate();
+        }
+        segment.set_latest_time(indexer.tail.latest);
+        found.tail = indexer.tail;
+        Ok(!is_torn)
+    }
+
+    /// Records a hole as damage or truncates the segment at it. True in the latter case.
+    fn handle(
+        &mut self,
+        segment: &Segment,
+        later: &[Arc<Segment>],
+        mut hole: Hole,
+    ) -> Result<bool, OpenError> {
+        let file = segment.log.get()?;
+        refuse_legacy(file, &hole)?;
+        match self.diagnose(segment, later, &hole)? {
+            Diagnosis::Harmless => Ok(false),
+            Diagnosis::Damaged(end) => {
+                hole.offsets.end = end;
+                // The snapshot that a roll left there shows that the next file is missing, not a part of this
+                // one.
+                let is_next_file = hole.bytes.is_empty() && self.snapshots.contains(&hole.offsets.start);
+                let damage = if is_next_file {
+                    Damage::missing(self.folder, hole.offsets.clone())
+                } else {
+                    Damage::new(segment.log.path(), &hole)
+                };
+                let damage = if self.is_power_loss(file, &hole)? { damage.unsynced() } else { damage };
+                self.damage.add(damage.tainting());
+                Ok(false)
+            }
+            Diagnosis::Torn => {
+                let position = hole.bytes.start;
+                let cut_bytes = segment.size_bytes() - hole.bytes.start;
+                if cut_bytes > 0 {
+                    let path = file.path().display();
+                    let offset = hole.offsets.start;
+                    let reason = hole.fault;
+                    tracing::warn!(%path, position, %offset, cut_bytes, %reason, "truncating a torn, unsynced tail");
+                    file.truncate(position)?;
+                    segment.publish(position);
+                }
+                Ok(true)
+            }
+        }
+    }
+
+    /// Compaction syncs the log, whatever the checkpoint says.
+    fn is_power_loss(&self, file: &DiskFile, hole: &Hole) -> Result<bool, FileError> {
+        let was_unsynced = hole.offsets.start >= self.evidence.synced.max(self.gaps_until)
+            && self.damage.find(&hole.offsets).is_none_or(Damage::was_unsynced);
+        Ok(self.may_have_lost_power && was_unsynced && is_lost_write(file, hole)?)
+    }
+
+    fn diagnose(
+        &self,
+        segment: &Segment,
+        later: &[Arc<Segment>],
+        hole: &Hole,
+    ) -> Result<Diagnosis, FileError> {
+        let ends_file = hole.bytes.end == segment.size_bytes();
+        if ends_file && later.is_empty() {
+            let end = match self.purpose {
+                Purpose::Replica | Purpose::Reopened => {
+                    self.evidence.damaged_end(segment.log.get()?, hole)?
+                }
+                Purpose::Copy => self.evidence.lost_end(hole.offsets.start, !hole.bytes.is_empty()),
+            };
+            return Ok(end.map_or(Diagnosis::Torn, Diagnosis::Damaged));
+        }
+        let is_gap = hole.fault == Fault::Missing
+            && (self.config.compact || hole.offsets.end <= self.gaps_until)
+            && self.damage.find(&hole.offsets).is_none();
+        if hole.offsets.is_empty() || is_gap && !segment.is_indexed(hole)? {
+            return Ok(Diagnosis::Harmless);
+        }
+        let is_unsynced = hole.offsets.start >= self.evidence.synced.max(self.evidence.damaged);
+        let is_tail = ends_file && later.iter().all(|segment| segment.size_bytes() == 0);
+        let is_torn = is_unsynced && (is_tail || self.purpose == Purpose::Copy);
+        Ok(if is_torn { Diagnosis::Torn } else { Diagnosis::Damaged(hole.offsets.end) })
+    }
+
+    /// Removes the segments and snapshots behind a torn tail.
+    fn remove(&self, segments: &[Arc<Segment>], end_offset: Offset) -> Result<(), FileError> {
+        for segment in segments.iter().rev() {
+            tracing::warn!(path = %segment.log.path().display(), "removed: the log ends before this segment");
+            // The indexes go first, because without their segment they would be evidence of a loss.
+            for kind in Kind::SEGMENT.into_iter().rev() {
+                io::remove(&kind.path(self.folder, segment.base_offset))?;
+            }
+        }
+        if !segments.is_empty() {
+            // Or another crash would bring them back among what is written from now on.
+            io::sync_folder(self.folder)?;
+        }
+        let mut snapshots = self.snapshots.range(end_offset.plus(1)..);
+        snapshots.try_for_each(|offset| io::remove(&Kind::Snapshot.path(self.folder, *offset)))
+    }
+}
+
+/// Old messages at the start of a log were converted. One behind newer batches is intact, and must not be
+/// dropped.
+fn refuse_legacy(file: &DiskFile, hole: &Hole) -> Result<(), OpenError> {
+    let position = hole.bytes.start;
+    if let Fault::Batch(BatchError::Magic(magic)) = hole.fault
+        && legacy::take_batch(&mut file.read_at(position, LEGACY_BYTES_MAX)?.into(), LEGACY_BYTES_MAX).is_ok()
+    {
+        return Err(OpenError::damaged(
+            file.path(),
+            position,
+            format!("a message of format {magic} behind newer ones"),
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,284 @@
+//! Puts a log's files back under their names, from where they are still open.
+//!
+//! A file that has another name still is linked. One that has none cannot be: the system gives no name to a
+//! file that lost its last. It is cloned where the filesystem shares blocks, else moved piece by piece, each
+//! piece leaving its old place once it is on disk in the new one, so that a full disk has room for the
+//! largest log.
+
+use std::io::IoSlice;
+use std::ops::Range;
+use std::os::fd::{AsFd as _, AsRawFd as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rustix::fs::{AtFlags, CWD, FallocateFlags};
+use wire::ids::{LeaderEpoch, Offset};
+
+use super::OpenError;
+use crate::FileError;
+use crate::log::identity::Identity;
+use crate::log::io::{self, DiskFile};
+use crate::log::names::{ASIDE, Kind, PARTIAL};
+use crate::log::segment::Segment;
+use crate::log::segment::batches::{Bounds, Walk};
+use crate::log::state::damage::Damage;
+use crate::log::{Log, partition_metadata};
+
+/// The size of the chunk that exists twice on disk during a restore.
+const PIECE_BYTES: usize = 4 << 20;
+
+/// The result of restoring a log's deleted or replaced files.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Restored {
+    /// The size of the files that have their names again.
+    pub bytes: u64,
+    /// The offsets whose records are gone: their files were not open.
+    pub lost: Vec<Range<Offset>>,
+    /// Other files that had the names, under those that they have now.
+    pub put_aside: Vec<PathBuf>,
+}
+
+/// The result for one segment.
+pub(crate) enum SegmentOutcome {
+    /// Its file was there.
+    InPlace,
+    /// Its file is there again.
+    Back,
+    /// Its file was not open, and is gone.
+    Gone,
+}
+
+impl Log {
+    /// Puts the log's files back, and opens it again as after a crash: every record that was put back is
+    /// checked, and indexes, epochs and producers follow from them.
+    ///
+    /// # Errors
+    /// When a file cannot be written or linked. What is back stays, and another attempt continues from there.
+    pub(crate) fn restore(&mut self, now_ms: i64) -> Result<Restored, OpenError> {
+        let mut restored = Restored::default();
+        io::create_folder(&self.folder)?;
+        let segments: Vec<_> = self.shared.read().segments().cloned().collect();
+        self.clear_strangers(&segments, &mut restored)?;
+        self.rebuild(restored, put_back, now_ms)
+    }
+
+    /// Lets `reconcile` handle the file of each segment, told whether it is the last, and reopens the log.
+    pub(in crate::log) fn rebuild(
+        &mut self,
+        mut restored: Restored,
+        reconcile: impl Fn(&Segment, bool, &mut Restored) -> Result<SegmentOutcome, FileError>,
+        now_ms: i64,
+    ) -> Result<Restored, OpenError> {
+        let (segments, end_offset) = {
+            let view = self.shared.read();
+            (view.segments().cloned().collect::<Vec<_>>(), view.end_offset)
+        };
+        let next_offsets = segments.iter().skip(1).map(|segment| segment.base_offset).chain([end_offset]);
+        let mut changed_from = None;
+        for (segment, next_offset) in segments.iter().zip(next_offsets) {
+            match reconcile(segment, next_offset == end_offset, &mut restored)? {
+                SegmentOutcome::InPlace => continue,
+                SegmentOutcome::Back => {
+                    restored.bytes += segment.size_bytes();
+                    self.let_go(segment)?;
+                }
+                SegmentOutcome::Gone if next_offset > segment.base_offset => {
+                    restored.lost.push(segment.base_offset..next_offset);
+                    self.shared.report(Damage::missing(&self.folder, segment.base_offset..next_offset));
+                    DiskFile::create(segment.log.path())?;
+                }
+                SegmentOutcome::Gone => {}
+            }
+            changed_from.get_or_insert(segment.base_offset);
+        }
+        if let Some(topic_id) = self.topic_id {
+            partition_metadata::save(&self.folder, topic_id)?;
+        }
+        self.shared.read().epochs.clone().save(&self.folder)?;
+        let damage = self.shared.read().current_damage();
+        damage.save(&self.folder)?;
+        io::sync_folder(&self.folder)?;
+        if let Some(offset) = changed_from {
+            let mut view = self.shared.write();
+            view.recovery_point = view.recovery_point.min(offset);
+        }
+        let producers = self.producers.clone();
+        let transactions = self.shared.read().transactions.clone();
+        self.recover_in_place(now_ms)?;
+        let intact_end = self.shared.read().end_offset;
+        if intact_end < end_offset {
+            // Recovery took these records for a torn tail, but they had been written.
+            self.shared.report(Damage::missing(&self.folder, intact_end..end_offset));
+            self.shared.read().active.transactions.invalidate();
+        }
+        if restored.lost.is_empty() && intact_end <= end_offset {
+            // A snapshot has only each producer's last batch, and those before it may be sent again.
+            self.producers = producers;
+            self.shared.write().transactions = transactions;
+        }
+        self.go_on_at(end_offset, now_ms)?;
+        Ok(restored)
+    }
+
+    /// Continues with the file that has the segment's name now, so that the space of the old one is free.
+    fn let_go(&self, segment: &Arc<Segment>) -> Result<(), FileError> {
+        let restored = Segment::open(&self.folder, segment.base_offset, false)?;
+        restored.log.get()?;
+        self.shared.write().exchange(segment, Arc::new(restored));
+        Ok(())
+    }
+
+    /// Gives other names to the files of another log, if the directory has none of the files that are open
+    /// here. Those with the name of a segment are left to be compared with it.
+    fn clear_strangers(&self, segments: &[Arc<Segment>], restored: &mut Restored) -> Result<(), FileError> {
+        let open = segments.iter().filter_map(|segment| Some((segment.log.path(), segment.log.opened()?)));
+        let mut any_open = false;
+        for (path, file) in open {
+            if Identity::named(&path)? == Some(Identity::of(file, &path)?) {
+                return Ok(());
+            }
+            any_open = true;
+        }
+        if !any_open {
+            return Ok(());
+        }
+        for name in io::list(&self.folder)? {
+            let Some((offset, kind)) = Kind::parse(&name) else { continue };
+            let is_compared =
+                kind == Kind::Log && segments.iter().any(|segment| segment.base_offset == offset);
+            if !is_compared {
+                restored.put_aside.push(put_aside(&self.folder.join(name))?);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Sees to it that the segment's file has its name. Another file that has the name keeps it only if its
+/// batches go further, which those of a segment that is no longer written cannot.
+fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result<SegmentOutcome, FileError> {
+    let path = segment.log.path();
+    let named = Identity::named(&path)?;
+    let Some(open) = segment.log.opened() else {
+        return Ok(if named.is_some() { SegmentOutcome::InPlace } else { SegmentOutcome::Gone });
+    };
+    if named == Some(Identity::of(open, &path)?) {
+        return Ok(SegmentOutcome::InPlace);
+    }
+    if named.is_some() {
+        let stranger = DiskFile::open(path.clone())?;
+        let ours = Content::measure(open, segment.base_offset, segment.size_bytes())?;
+        let theirs = Content::measure(&stranger, segment.base_offset, stranger.size_bytes()?)?;
+        let is_whole = segment.moved_bytes() == 0;
+        // Someone has copied it back.
+        if is_whole && theirs == ours {
+            return Ok(SegmentOutcome::Back);
+        }
+        if is_whole && is_last && theirs.goes_further_than(&ours) {
+            let aside = free_name(&path)?;
+            bring(segment, open, &aside)?;
+            restored.put_aside.push(aside);
+            return Ok(SegmentOutcome::Back);
+        }
+        restored.put_aside.push(put_aside(&path)?);
+    }
+    bring(segment, open, &path)?;
+    Ok(SegmentOutcome::Back)
+}
+
+/// The extent of a file's valid batches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Content {
+    epoch: LeaderEpoch,
+    end_offset: Offset,
+    /// Of all checksums, in order.
+    digest: u64,
+}
+
+impl Content {
+    fn measure(file: &DiskFile, base_offset: Offset, size_bytes: u64) -> Result<Self, FileError> {
+        let mut content = Self { epoch: LeaderEpoch::NONE, end_offset: Offset(-1), digest: 0 };
+        let bounds = Bounds::new(base_offset, None, size_bytes);
+        let mut walk = Walk::new(file, &bounds);
+        while let Ok((_, batch)) = walk.take_intact()? {
+            content.epoch = batch.header.leader_epoch;
+            content.end_offset = batch.header.next_offset();
+            content.digest = content.digest.rotate_left(7) ^ u64::from(batch.header.crc);
+        }
+        Ok(content)
+    }
+
+    /// As leaders and followers compare their logs: a later epoch counts more than more records.
+    fn goes_further_than(&self, other: &Self) -> bool {
+        (self.epoch, self.end_offset) > (other.epoch, other.end_offset)
+    }
+}
+
+/// Gives a file a name that nobody looks for, and says which.
+pub(crate) fn put_aside(path: &Path) -> Result<PathBuf, FileError> {
+    let aside = free_name(path)?;
+    io::rename(path, &aside)?;
+    Ok(aside)
+}
+
+pub(crate) fn free_name(path: &Path) -> Result<PathBuf, FileError> {
+    let mut number = 1;
+    loop {
+        let mut name = path.as_os_str().to_owned();
+        name.push(format!("{ASIDE}{number}"));
+        if Identity::named(Path::new(&name))?.is_none() {
+            return Ok(name.into());
+        }
+        number += 1;
+    }
+}
+
+/// Gives the records of a segment, which are open as `file`, the name `path`.
+fn bring(segment: &Segment, file: &DiskFile, path: &Path) -> Result<(), FileError> {
+    let descriptor = format!("/proc/self/fd/{}", file.as_fd().as_raw_fd());
+    if rustix::fs::linkat(CWD, descriptor, CWD, path, AtFlags::SYMLINK_FOLLOW).is_ok() {
+        return Ok(());
+    }
+    let mut partial = path.as_os_str().to_owned();
+    partial.push(PARTIAL);
+    let partial = PathBuf::from(partial);
+    let size_bytes = segment.size_bytes();
+    let copy = match segment.moved_bytes() {
+        0 => DiskFile::create(partial.clone())?,
+        // The pieces that were moved are nowhere else.
+        _ => DiskFile::open(partial.clone())?,
+    };
+    if segment.moved_bytes() == 0 && rustix::fs::ioctl_ficlone(&copy, file).is_ok() {
+        copy.truncate(size_bytes)?;
+    } else {
+        move_pieces(segment, file, &copy, size_bytes)?;
+    }
+    copy.sync()?;
+    io::rename(&partial, path)
+}
+
+fn move_pieces(
+    segment: &Segment,
+    file: &DiskFile,
+    copy: &DiskFile,
+    size_bytes: u64,
+) -> Result<(), FileError> {
+    // Nobody reads what is taken away.
+    segment.withdraw(size_bytes);
+    while segment.moved_bytes() < size_bytes {
+        let position = segment.moved_bytes();
+        let piece = file.read_at(position, PIECE_BYTES.min((size_bytes - position) as usize))?;
+        copy.write_at(&mut [IoSlice::new(&piece)], position)?;
+        copy.sync()?;
+        if piece.is_empty() || copy.read_at(position, piece.len())? != piece {
+            let reason =
+                std::io::Error::new(std::io::ErrorKind::InvalidData, "the restored file failed verification");
+            return Err(FileError::of("restore", copy.path())(reason));
+        }
+        segment.note_moved(position + piece.len() as u64);
+        // Where holes cannot be made, the space is back when the file is closed.
+        let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        let _ = rustix::fs::fallocate(file, hole, position, piece.len() as u64);
+    }
+    Ok(())
+}

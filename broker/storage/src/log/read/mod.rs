@@ -1,0 +1,432 @@
+//! Reading, beside the writer.
+
+pub(super) mod aborted;
+pub(super) mod history;
+pub(super) mod outcome;
+pub(super) mod recent_appends;
+pub(super) mod segment_view;
+pub(super) mod slice;
+pub(super) mod tail_cache;
+pub(super) mod time_search;
+pub(super) mod verified_reads;
+pub(super) mod view;
+
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use bytes::Bytes;
+use wire::batch::RecordError;
+use wire::ids::{LeaderEpoch, Offset};
+
+use super::segment::batches::overlap;
+use super::segment::transaction_index::AbortedTransaction;
+use super::state::damage::Damage;
+use crate::FileError;
+use segment_view::SegmentView;
+use slice::Slice;
+use verified_reads::{Found, Read};
+use view::{Offsets, Shared};
+
+/// Why nothing was read.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadError {
+    /// The disk: the directory decides what follows.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// The log has no such offset (any more, or yet).
+    #[error("offset {offset} is not within {start_offset} and {end_offset}")]
+    OutOfRange {
+        /// The requested offset.
+        offset: Offset,
+        /// The log's start.
+        start_offset: Offset,
+        /// The log's end.
+        end_offset: Offset,
+    },
+    /// The records are damaged in this replica.
+    #[error(transparent)]
+    Damaged(#[from] Damage),
+    /// A batch that must be decoded cannot be.
+    #[error(transparent)]
+    Records(#[from] RecordError),
+}
+
+/// Reads a log; cheap to clone.
+#[derive(Clone, Debug)]
+pub struct LogReader(pub(super) Arc<Shared>);
+
+/// A read up to this size is verified even if its batches are fresh: that costs less than finding them.
+const ALWAYS_VERIFIED_BYTES: usize = 64 << 10;
+
+impl LogReader {
+    pub(super) const fn new(shared: Arc<Shared>) -> Self {
+        Self(shared)
+    }
+
+    /// Repeats a read during which a segment was split, since it may have missed the batches that moved.
+    pub(crate) fn consistently<T>(&self, read: impl Fn(&Self) -> T) -> T {
+        loop {
+            let before = self.0.split_count.load(Ordering::Acquire);
+            let result = read(self);
+            if self.0.split_count.load(Ordering::Acquire) == before {
+                return result;
+            }
+        }
+    }
+
+    /// The first offset that can be read.
+    #[must_use]
+    pub fn start_offset(&self) -> Offset {
+        self.0.read().start_offset
+    }
+
+    /// The offset that the next record gets.
+    #[must_use]
+    pub fn end_offset(&self) -> Offset {
+        self.0.read().end_offset
+    }
+
+    /// The offset up to which every in-sync replica has the log.
+    #[must_use]
+    pub fn high_watermark(&self) -> Offset {
+        self.0.read().high_watermark
+    }
+
+    /// Moves the high watermark, within the log's start and end; returns where it is now.
+    pub fn set_high_watermark(&self, offset: Offset) -> Offset {
+        let mut view = self.0.write();
+        view.high_watermark = offset.max(view.start_offset).min(view.end_offset);
+        let high_watermark = view.high_watermark;
+        view.transactions.replicated_up_to(high_watermark);
+        view.tail_cache.release(high_watermark);
+        high_watermark
+    }
+
+    /// The first offset of a transaction that is undecided, or the high watermark: readers of committed
+    /// records stop there.
+    #[must_use]
+    pub fn last_stable_offset(&self) -> Offset {
+        let view = self.0.read();
+        view.transactions.last_stable_offset(view.high_watermark).max(view.start_offset)
+    }
+
+    /// The first offset of the oldest transaction that has no marker.
+    pub(crate) fn first_open_transaction(&self) -> Option<Offset> {
+        self.0.read().transactions.open().next()
+    }
+
+    pub(crate) fn largest_segment_bytes(&self) -> u64 {
+        self.0.read().segments().map(|segment| segment.size_bytes()).max().unwrap_or(0)
+    }
+
+    pub(crate) fn segment_count(&self) -> usize {
+        self.0.read().older.len() + 1
+    }
+
+    /// The bytes in all segments.
+    #[must_use]
+    pub fn size_bytes(&self) -> u64 {
+        self.0.read().segments().map(|segment| segment.size_bytes()).sum()
+    }
+
+    /// The epoch of the last record.
+    #[must_use]
+    pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
+        self.0.read().epochs.latest()
+    }
+
+    /// The epoch of the leader that wrote the record at `offset`.
+    #[must_use]
+    pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.0.read().epochs.epoch_at(offset)
+    }
+
+    /// The damaged ranges that are known so far, ordered by offset.
+    #[must_use]
+    pub fn damage(&self) -> Vec<Damage> {
+        self.0.read().current_damage().0
+    }
+
+    pub(crate) fn damage_count(&self) -> u64 {
+        self.0.damage_count.load(Ordering::Relaxed)
+    }
+
+    /// Whether the damage changed since the last call.
+    pub(crate) fn take_damage_change(&self) -> bool {
+        let changed = &self.0.has_damage_changed;
+        changed.load(Ordering::Relaxed) && changed.swap(false, Ordering::AcqRel)
+    }
+
+    /// Notes that no replica could supply `offsets`. True if that is new.
+    pub(crate) fn mark_unrepairable(&self, offsets: &Range<Offset>) -> bool {
+        let mut view = self.0.write();
+        let damage = view.damage.0.iter_mut().find(|damage| overlap(&damage.offsets, offsets));
+        damage.is_some_and(|damage| !std::mem::replace(&mut damage.is_unrepairable, true))
+    }
+
+    /// Tolerates gaps between segments until the topic's settings are known.
+    pub(crate) fn assume_compacted(&self) {
+        self.0.write().may_be_compacted = true;
+    }
+
+    /// Stops reporting damage, because the files are about to be deleted.
+    pub(crate) fn retire(&self) {
+        self.0.write().begin_truncation();
+    }
+
+    /// The offsets to checkpoint.
+    #[must_use]
+    pub fn offsets(&self) -> Offsets {
+        self.0.read().offsets()
+    }
+
+    /// The offset up to which both logs have the same records, as far as both have any: the leaders of their
+    /// epochs wrote them.
+    #[must_use]
+    pub fn common_end(&self, other: &Self) -> Offset {
+        let known = |reader: &Self| {
+            let view = reader.0.read();
+            (view.start_offset, view.end_offset, view.epochs.clone())
+        };
+        let ((start, end, epochs), (other_start, other_end, other_epochs)) = (known(self), known(other));
+        epochs.common_end(&other_epochs, start.max(other_start), end.min(other_end))
+    }
+
+    /// The largest epoch up to `epoch` that has records, and the offset after its last one. `None` when the
+    /// log does not know.
+    #[must_use]
+    pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
+        let view = self.0.read();
+        view.epochs.end_of(epoch, view.end_offset)
+    }
+
+    /// Syncs the records that may not survive a crash yet, so that the writer's own
+    /// [flush](super::Log::flush) is short.
+    ///
+    /// # Errors
+    /// When a sync fails. It must not be tried again.
+    pub fn sync(&self) -> Result<(), ReadError> {
+        let unsynced = {
+            let view = self.0.read();
+            if view.recovery_point < view.end_offset {
+                view.segments_from(view.recovery_point)
+            } else {
+                Vec::new()
+            }
+        };
+        Ok(unsynced.iter().try_for_each(|segment| segment.log.get()?.sync())?)
+    }
+
+    /// The batches from the one that holds `from` up to `upto`, which must be the offset after a batch. Of
+    /// more than `max_bytes` only the first batch, which may be larger alone: the caller knows whether it
+    /// wants it anyway. The batches are verified, and end before any damage.
+    ///
+    /// # Errors
+    /// When `from` is not in the log, or it cannot be read.
+    pub fn read(&self, from: Offset, max_bytes: usize, upto: Offset) -> Result<Slice, ReadError> {
+        self.read_as_of(from, max_bytes, upto, Instant::now())
+    }
+
+    pub(super) fn read_as_of(
+        &self,
+        from: Offset,
+        max_bytes: usize,
+        upto: Offset,
+        now: Instant,
+    ) -> Result<Slice, ReadError> {
+        let mut at = from;
+        loop {
+            let (segment, is_fresh, shared) = {
+                let view = self.0.read();
+                let start_offset = view.start_offset;
+                let end_offset = view.end_offset;
+                if at < start_offset || at > end_offset {
+                    return Err(ReadError::OutOfRange { offset: at, start_offset, end_offset });
+                }
+                if at >= upto.min(end_offset) {
+                    return Ok(Slice::default());
+                }
+                if from >= view.high_watermark {
+                    view.tail_cache.follow();
+                }
+                if let Some(damage) = view.damage.find(&(at..at.plus(1))) {
+                    return Err(damage.clone().into());
+                }
+                let is_fresh = at >= view.active.base_offset && view.fresh.covers(at, now);
+                let segment = view.view_at(at);
+                let is_intact = view.damage.0.is_empty();
+                let is_shared = is_intact && !is_fresh && max_bytes > ALWAYS_VERIFIED_BYTES;
+                let shared = is_shared.then(|| view.fresh.reads.join(&segment, at, max_bytes, now));
+                (segment, is_fresh && is_intact, shared)
+            };
+            if is_fresh && let Some(slice) = find_unverified(&segment, at, max_bytes, upto)? {
+                return Ok(slice);
+            }
+            let slice = match shared {
+                Some(read) => self.find_shared(&segment, read, at, upto)?,
+                None => self.find_verified(&segment, at, max_bytes, upto)?,
+            };
+            if slice.size_bytes > 0 || segment.is_truncated(&self.0.read()) {
+                return Ok(slice);
+            }
+            // Compaction left nothing of the segment from there on.
+            at = segment.bounds.offsets.end;
+        }
+    }
+
+    /// Like [`Self::find_verified`], but uses the result of `read` if another reader has begun it.
+    fn find_shared(
+        &self,
+        view: &SegmentView,
+        read: Arc<Read>,
+        from: Offset,
+        upto: Offset,
+    ) -> Result<Slice, ReadError> {
+        let verify = || self.find_verified(view, from, read.max_bytes, upto);
+        let mut own = None;
+        let found = *read.found.get_or_init(|| {
+            let &mut Ok(Slice { position, size_bytes, transactional_end, next_offset, .. }) =
+                own.insert(verify())
+            else {
+                return None;
+            };
+            // With a later `upto` or a longer log, a read that reached either end would find more.
+            let is_limited = |next: &Offset| *next < upto.min(view.bounds.offsets.end);
+            let next_offset =
+                next_offset.filter(|next| is_limited(next) && size_bytes > ALWAYS_VERIFIED_BYTES)?;
+            Some(Found { position, size_bytes, next_offset, transactional_end })
+        });
+        let Some(found) = found.filter(|found| found.next_offset <= upto) else {
+            return own.unwrap_or_else(verify);
+        };
+        Ok(Slice {
+            segment: Some(view.segment.clone()),
+            cuts: view.cuts,
+            position: found.position,
+            size_bytes: found.size_bytes,
+            transactional_end: found.transactional_end,
+            next_offset: Some(found.next_offset),
+            shared: Some((read, upto)),
+        })
+    }
+
+    fn find_verified(
+        &self,
+        view: &SegmentView,
+        from: Offset,
+        max_bytes: usize,
+        upto: Offset,
+    ) -> Result<Slice, ReadError> {
+        // The file stays open for sending.
+        view.segment.log.get()?;
+        let mut slice = Slice { segment: Some(view.segment.clone()), cuts: view.cuts, ..Slice::default() };
+        view.visit(&self.0, from, |verified| {
+            let is_first = slice.size_bytes == 0;
+            let (position, header) = match verified {
+                Ok((position, batch)) => (position, batch.header),
+                Err(damage) if is_first => return Err(ReadError::from(damage)),
+                Err(_) => return Ok(ControlFlow::Break(())),
+            };
+            if header.last_offset() >= upto || !is_first && slice.size_bytes + header.size_bytes() > max_bytes
+            {
+                return Ok(ControlFlow::Break(()));
+            }
+            if is_first {
+                slice.position = position;
+            }
+            slice.size_bytes += header.size_bytes();
+            slice.next_offset = Some(header.next_offset());
+            if header.attributes.is_transactional() {
+                slice.transactional_end = Some(header.next_offset());
+            }
+            // Large batches tend to have one size, and verifying one that does not fit would double the work.
+            let is_full =
+                header.size_bytes() > ALWAYS_VERIFIED_BYTES.max(max_bytes.saturating_sub(slice.size_bytes));
+            Ok(if is_full || header.next_offset() >= upto {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            })
+        })?;
+        Ok(slice)
+    }
+
+    /// The result of [`read`](Self::read) if it is in the tail cache, or else nothing. It never blocks.
+    #[must_use]
+    pub fn read_recent(
+        &self,
+        from: Offset,
+        max_bytes: usize,
+        upto: Offset,
+        at_least_one: bool,
+    ) -> Vec<Bytes> {
+        let view = self.0.read();
+        if from < view.start_offset {
+            return Vec::new();
+        }
+        view.tail_cache.read(from, max_bytes, upto, at_least_one)
+    }
+
+    /// Has the tail cache keep the next records if `slice` has brought a consumer to `upto`. Only followers
+    /// read above the high watermark.
+    pub(crate) fn note_fetched(&self, slice: &Slice, upto: Offset) {
+        let view = self.0.read();
+        if slice.next_offset == Some(upto) && upto <= view.high_watermark {
+            view.tail_cache.note_caught_up(slice.size_bytes);
+        }
+    }
+
+    /// Frees the memory that is kept for consumers, which may have left.
+    pub(crate) fn sweep_tail_cache(&self) {
+        self.0.write().tail_cache.sweep();
+    }
+
+    /// The aborted transactions that have records from `from` up to `upto`.
+    ///
+    /// # Errors
+    /// When an index cannot be read, or a transaction there may have its marker in a damaged range. That damage
+    /// is then reported from the transaction's first record on.
+    pub fn aborted_transactions(
+        &self,
+        from: Offset,
+        upto: Offset,
+    ) -> Result<Vec<AbortedTransaction>, ReadError> {
+        Ok(aborted::between(&self.0, from, upto)??)
+    }
+}
+
+/// Finds fresh batches by their headers alone; `None` if they are few enough to verify.
+fn find_unverified(
+    view: &SegmentView,
+    from: Offset,
+    max_bytes: usize,
+    upto: Offset,
+) -> Result<Option<Slice>, FileError> {
+    let segment = &view.segment;
+    let size_bytes = view.bounds.size_bytes;
+    let near = segment.entry_up_to(from)?.map_or(0, |entry| entry.position.into());
+    if max_bytes.min(size_bytes.saturating_sub(near) as usize) <= ALWAYS_VERIFIED_BYTES {
+        return Ok(None);
+    }
+    let Some(first) = segment.find(from)?.filter(|first| first.header.base_offset <= from) else {
+        return Ok(None);
+    };
+    let end = if upto >= view.bounds.offsets.end {
+        Some(size_bytes)
+    } else {
+        segment.find(upto)?.map(|it| it.position)
+    };
+    Ok(end.map(|end| {
+        let available = end.min(size_bytes).saturating_sub(first.position) as usize;
+        Slice {
+            segment: Some(segment.clone()),
+            cuts: view.cuts,
+            position: first.position,
+            size_bytes: available.min(max_bytes.max(first.header.size_bytes())),
+            transactional_end: Some(upto),
+            ..Slice::default()
+        }
+    }))
+}

@@ -1,0 +1,51 @@
+//! The offsets appended a moment ago. Their CRC was checked then, so large reads send them without a copy.
+
+use std::time::{Duration, Instant};
+
+use wire::ids::Offset;
+
+use super::verified_reads::VerifiedReads;
+
+/// An append counts as fresh for one to two periods.
+const PERIOD: Duration = Duration::from_millis(100);
+/// The longest time after a CRC check in which a batch is sent without another one.
+pub(crate) const TRUSTED: Duration = PERIOD.saturating_mul(2);
+
+/// The batches whose CRC was checked within [`TRUSTED`].
+#[derive(Debug, Default)]
+pub(crate) struct Fresh {
+    /// The first offset and the start of the previous and of the current period.
+    periods: [Option<(Offset, Instant)>; 2],
+    pub(crate) reads: VerifiedReads,
+}
+
+impl Fresh {
+    pub(crate) fn appended(&mut self, first_offset: Offset, now: Instant) {
+        let [_, current] = self.periods;
+        if current.is_none_or(|(_, start)| now >= start + PERIOD) {
+            self.periods = [current, Some((first_offset, now))];
+        }
+    }
+
+    pub(crate) fn covers(&self, offset: Offset, now: Instant) -> bool {
+        self.periods.iter().flatten().any(|(first, start)| offset >= *first && now < *start + TRUSTED)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn appends_stay_fresh_for_at_most_two_periods() {
+        let mut fresh = Fresh::default();
+        let start = Instant::now();
+        fresh.appended(Offset(10), start);
+        fresh.appended(Offset(20), start + PERIOD);
+        assert!(!fresh.covers(Offset(9), start + PERIOD) && fresh.covers(Offset(10), start + PERIOD));
+        assert!(
+            !fresh.covers(Offset(19), start + 2 * PERIOD) && fresh.covers(Offset(20), start + 2 * PERIOD)
+        );
+        assert!(!fresh.covers(Offset(20), start + 3 * PERIOD));
+    }
+}

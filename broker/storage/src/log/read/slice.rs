@@ -1,0 +1,128 @@
+//! A range of batches in a segment file, which is sent to a socket or read into memory.
+
+use std::os::fd::AsFd;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use rustix::io::Errno;
+use wire::batch::Batches;
+use wire::ids::Offset;
+
+use super::verified_reads::Read;
+use crate::FileError;
+use crate::log::io::DiskFile;
+use crate::log::segment::Segment;
+
+/// Batches in a file, found but not read yet.
+#[derive(Clone, Debug, Default)]
+pub struct Slice {
+    pub(in crate::log) segment: Option<Arc<Segment>>,
+    /// The segment's truncation count when they were found.
+    pub(in crate::log) cuts: u64,
+    pub(in crate::log) position: u64,
+    pub(in crate::log) size_bytes: usize,
+    /// No batch from this offset on is transactional; `None` if none is.
+    pub(crate) transactional_end: Option<Offset>,
+    /// The offset after the last batch, if they were verified.
+    pub(in crate::log) next_offset: Option<Offset>,
+    /// The read that verified them, if it can be shared, and the offset up to which its reader may read.
+    pub(in crate::log) shared: Option<(Arc<Read>, Offset)>,
+}
+
+/// Why a slice was not sent whole. The connection has to be closed: its reader waits for the rest.
+#[derive(Debug, thiserror::Error)]
+pub enum SendError {
+    /// The reader is gone.
+    #[error("cannot send: {0}")]
+    Socket(std::io::Error),
+    /// The records were truncated before they were sent.
+    #[error("the log was truncated meanwhile")]
+    Truncated,
+}
+
+impl Slice {
+    /// The size; the last batch may be cut off in it, which clients know.
+    #[must_use]
+    pub const fn size_bytes(&self) -> usize {
+        self.size_bytes
+    }
+
+    /// The arguments of the [read](super::LogReader::read) that is expected next, if that is worth verifying now.
+    pub(crate) fn claim_read_ahead(&self) -> Option<(Offset, usize, Offset)> {
+        let (read, upto) = self.shared.as_ref()?;
+        Some((read.claim_read_ahead()?, read.max_bytes, *upto))
+    }
+
+    /// Whether the batches may be [sent](Self::send) from their file. Otherwise they must be read.
+    pub(crate) fn begin_sending(&self) -> bool {
+        self.segment.as_ref().is_some_and(|segment| segment.sending.begin())
+    }
+
+    /// Sends from `sent` bytes on until the socket takes no more for now. Says how much it took.
+    ///
+    /// # Errors
+    /// When the file cannot be read; inside, when the socket is gone or the log was cut.
+    pub fn send(&self, socket: impl AsFd, sent: usize) -> Result<Result<usize, SendError>, FileError> {
+        let Some(segment) = &self.segment else { return Ok(Ok(0)) };
+        let file = segment.log.get()?;
+        let sent = segment.unless_cut(self.cuts, || self.send_from(file, socket, sent));
+        sent.unwrap_or(Ok(Err(SendError::Truncated)))
+    }
+
+    /// Reads up to `max_bytes` after the first `skipped_bytes`, regardless of batch boundaries.
+    pub(crate) fn read_part(
+        &self,
+        skipped_bytes: usize,
+        max_bytes: usize,
+    ) -> Result<Result<Bytes, SendError>, FileError> {
+        let Some(segment) = &self.segment else { return Ok(Err(SendError::Truncated)) };
+        let file = segment.log.get()?;
+        let length = max_bytes.min(self.size_bytes.saturating_sub(skipped_bytes));
+        let read =
+            segment.unless_cut(self.cuts, || file.read_at(self.position + skipped_bytes as u64, length));
+        Ok(read
+            .transpose()?
+            .filter(|bytes| bytes.len() == length)
+            .map(Bytes::from)
+            .ok_or(SendError::Truncated))
+    }
+
+    fn send_from(
+        &self,
+        file: &DiskFile,
+        socket: impl AsFd,
+        sent: usize,
+    ) -> Result<Result<usize, SendError>, FileError> {
+        let mut at = self.position + sent as u64;
+        let end = self.position + self.size_bytes as u64;
+        while at < end {
+            let left_bytes = (end - at) as usize;
+            match rustix::fs::sendfile(&socket, file, Some(&mut at), left_bytes) {
+                Ok(0) => return Ok(Err(SendError::Truncated)),
+                Ok(_) | Err(Errno::INTR) => {}
+                Err(Errno::AGAIN) => break,
+                // Report the bytes already sent, or they would be sent twice. The next call gets the error.
+                Err(_) if at > self.position + sent as u64 => break,
+                Err(errno @ (Errno::IO | Errno::STALE)) => {
+                    return Err(file.error("send from", errno));
+                }
+                Err(errno) => return Ok(Err(SendError::Socket(errno.into()))),
+            }
+        }
+        Ok(Ok((at - self.position) as usize - sent))
+    }
+
+    /// Reads the batches into memory, whole ones only; none when the log was cut meanwhile.
+    ///
+    /// # Errors
+    /// When the file cannot be read.
+    pub fn read(&self) -> Result<Bytes, FileError> {
+        let Some(segment) = &self.segment else { return Ok(Bytes::new()) };
+        let file = segment.log.get()?;
+        let read = segment.unless_cut(self.cuts, || file.read_at(self.position, self.size_bytes));
+        let bytes = Bytes::from(read.transpose()?.unwrap_or_default());
+        let mut batches = Batches::new(bytes.clone());
+        batches.by_ref().for_each(drop);
+        Ok(bytes.slice(..bytes.len() - batches.rest().len()))
+    }
+}

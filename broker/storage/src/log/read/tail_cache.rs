@@ -1,0 +1,308 @@
+//! The last records, kept in memory for followers and for consumers that have caught up. They get them without
+//! the directory's threads, so they do not wait behind readers of the disk.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use bytes::{Bytes, BytesMut};
+use wire::batch::{Batch, HEADER_BYTES};
+use wire::ids::Offset;
+
+/// The total size of all logs' tail caches.
+const KEPT_BYTES_MAX: usize = 64 << 20;
+/// A larger batch is not copied, because reading it from the file costs the same.
+const COPY_BYTES_MAX: usize = 256 << 10;
+/// A smaller batch is always copied, because short requests share their buffer (`wire::frame`).
+const COPY_BYTES_MIN: usize = 16 << 10;
+/// One log keeps less than this of committed records. Those are therefore copies, of whole batches.
+const COMMITTED_BYTES_MAX: usize = COPY_BYTES_MIN;
+/// No committed records are kept while all tail caches together have more.
+const KEPT_FOR_CONSUMERS_BYTES_MAX: usize = 4 << 20;
+
+static KEPT_BYTES: AtomicUsize = AtomicUsize::new(0);
+
+/// The appends that a reader may ask for next.
+#[derive(Debug, Default)]
+pub(crate) struct TailCache {
+    appends: VecDeque<Append>,
+    /// The number of appends that are below the high watermark, and their size.
+    committed: usize,
+    committed_bytes: usize,
+    /// Set by a read above the high watermark, and cleared by an append that nobody has read.
+    is_followed: AtomicBool,
+    /// Set by a consumer that has caught up, and cleared by [`release_committed`](Self::release_committed).
+    is_consumed: AtomicBool,
+    /// Whether a consumer has read since the last [`sweep`](Self::sweep).
+    was_consumed_recently: AtomicBool,
+}
+
+/// The batches of one append, as they are in the file.
+#[derive(Debug)]
+pub(crate) struct Append {
+    first_offset: Offset,
+    next_offset: Offset,
+    pieces: Vec<Bytes>,
+    size_bytes: usize,
+    held_bytes: usize,
+    was_read: AtomicBool,
+}
+
+impl Drop for Append {
+    fn drop(&mut self) {
+        let kept_bytes = KEPT_BYTES.fetch_sub(self.held_bytes, Ordering::Relaxed);
+        debug_assert!(kept_bytes >= self.held_bytes, "more memory is released than was counted");
+    }
+}
+
+impl Append {
+    /// Keeps what was appended of a request that takes `held_bytes`; `None` where that is too much.
+    pub(crate) fn new(batches: &[Batch], held_bytes: usize) -> Option<Self> {
+        let size_bytes: usize = batches.iter().map(|batch| batch.bytes.len()).sum();
+        let first = batches.first()?;
+        let last = batches.last()?;
+        // One batch that is most of its request stays as it came. Others would keep too much else, and are
+        // copied.
+        let stays = batches.len() == 1 && size_bytes >= COPY_BYTES_MIN.max(held_bytes / 2);
+        let held_bytes = if stays { held_bytes } else { size_bytes };
+        if !stays && size_bytes > COPY_BYTES_MAX
+            || KEPT_BYTES.load(Ordering::Relaxed).saturating_add(held_bytes) > KEPT_BYTES_MAX
+        {
+            return None;
+        }
+        let pieces = if stays {
+            // The header was stamped since.
+            let header = Bytes::copy_from_slice(&first.header.to_bytes());
+            vec![header, first.bytes.slice(HEADER_BYTES..)]
+        } else {
+            vec![copy(batches, size_bytes)?]
+        };
+        KEPT_BYTES.fetch_add(held_bytes, Ordering::Relaxed);
+        Some(Self {
+            first_offset: first.header.base_offset,
+            next_offset: last.header.next_offset(),
+            pieces,
+            size_bytes,
+            held_bytes,
+            was_read: AtomicBool::new(false),
+        })
+    }
+}
+
+fn copy(batches: &[Batch], size_bytes: usize) -> Option<Bytes> {
+    let mut copy = BytesMut::with_capacity(size_bytes);
+    for batch in batches {
+        copy.extend_from_slice(&batch.header.to_bytes());
+        copy.extend_from_slice(batch.bytes.get(HEADER_BYTES..)?);
+    }
+    Some(copy.freeze())
+}
+
+impl TailCache {
+    /// Whether somebody will ask for the next append, which has `size_bytes`.
+    pub(crate) fn wants(&self, size_bytes: usize) -> bool {
+        self.is_followed.load(Ordering::Relaxed) || self.keeps_committed(size_bytes)
+    }
+
+    fn keeps_committed(&self, size_bytes: usize) -> bool {
+        self.is_consumed.load(Ordering::Relaxed)
+            && size_bytes < COMMITTED_BYTES_MAX
+            && KEPT_BYTES.load(Ordering::Relaxed) <= KEPT_FOR_CONSUMERS_BYTES_MAX
+    }
+
+    /// A consumer has read the last `size_bytes` of what it may read.
+    pub(crate) fn note_caught_up(&self, size_bytes: usize) {
+        if size_bytes < COMMITTED_BYTES_MAX {
+            self.is_consumed.store(true, Ordering::Relaxed);
+            self.was_consumed_recently.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Somebody reads what not all replicas have.
+    pub(crate) fn follow(&self) {
+        self.is_followed.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn push(&mut self, append: Append) {
+        self.appends.push_back(append);
+    }
+
+    /// All replicas in sync have the records before `offset`.
+    pub(crate) fn release(&mut self, offset: Offset) {
+        while let Some(append) = self.appends.get(self.committed).filter(|it| it.next_offset <= offset) {
+            if !append.was_read.load(Ordering::Relaxed) {
+                self.is_followed.store(false, Ordering::Relaxed);
+            }
+            self.committed += 1;
+            self.committed_bytes += append.size_bytes;
+        }
+        self.trim();
+    }
+
+    /// Keeps nothing for consumers until one has caught up again.
+    pub(crate) fn release_committed(&mut self) {
+        self.is_consumed.store(false, Ordering::Relaxed);
+        self.trim();
+    }
+
+    /// Frees the committed appends. The next ones are kept if a consumer has read since the last call.
+    pub(crate) fn sweep(&mut self) {
+        self.release_committed();
+        *self.is_consumed.get_mut() = self.was_consumed_recently.swap(false, Ordering::Relaxed);
+    }
+
+    fn trim(&mut self) {
+        while self.committed > 0
+            && !self.keeps_committed(self.committed_bytes)
+            && let Some(append) = self.appends.pop_front()
+        {
+            self.committed -= 1;
+            self.committed_bytes -= append.size_bytes;
+            debug_assert!(
+                self.committed > 0 || self.committed_bytes == 0,
+                "bytes are counted without an append"
+            );
+        }
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.appends.clear();
+        (self.committed, self.committed_bytes) = (0, 0);
+    }
+
+    /// The appends from `from` on that end by `upto` and have `max_bytes` together; none where the first of
+    /// them is not here. That may be larger with `at_least_one`. Committed ones must reach `upto`, or a
+    /// consumer with `fetch.min.bytes` would wait for records that the log has.
+    pub(crate) fn read(
+        &self,
+        from: Offset,
+        max_bytes: usize,
+        upto: Offset,
+        at_least_one: bool,
+    ) -> Vec<Bytes> {
+        let Ok(at) = self.appends.binary_search_by_key(&from, |append| append.first_offset) else {
+            return Vec::new();
+        };
+        let mut found = Vec::new();
+        let mut next_offset = from;
+        let mut left_bytes = max_bytes;
+        for append in self.appends.range(at..) {
+            // One that was too large to be kept leaves a gap.
+            if append.first_offset != next_offset || append.next_offset > upto {
+                break;
+            }
+            let left = left_bytes.checked_sub(append.size_bytes);
+            let Some(left) = left.or_else(|| (at_least_one && found.is_empty()).then_some(0)) else { break };
+            (next_offset, left_bytes) = (append.next_offset, left);
+            append.was_read.store(true, Ordering::Relaxed);
+            found.extend_from_slice(&append.pieces);
+        }
+        if at < self.committed {
+            if next_offset < upto {
+                return Vec::new();
+            }
+            self.was_consumed_recently.store(true, Ordering::Relaxed);
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wire::batch::{BatchBuilder, Batches};
+
+    use super::*;
+
+    fn batches(first_offset: i64, value: &[u8]) -> Vec<Batch> {
+        let mut builder = BatchBuilder::new(Offset(first_offset));
+        (0..2).for_each(|_| builder.append(0, None, Some(value)));
+        Batches::new(builder.build()).map(Result::unwrap).collect()
+    }
+
+    fn append(first_offset: i64) -> Append {
+        Append::new(&batches(first_offset, b"value"), 1 << 20).unwrap()
+    }
+
+    #[test]
+    fn what_follows_without_a_gap_is_read_together() {
+        let mut tail_cache = TailCache::default();
+        [0, 2, 6].map(append).into_iter().for_each(|append| tail_cache.push(append));
+        let count =
+            |from, max_bytes, upto| tail_cache.read(Offset(from), max_bytes, Offset(upto), false).len();
+        assert_eq!([count(0, 1 << 20, 8), count(2, 1 << 20, 8), count(6, 1 << 20, 8)], [2, 1, 1]);
+        assert_eq!(
+            [count(1, 1 << 20, 8), count(4, 1 << 20, 8), count(0, 10, 8), count(0, 1 << 20, 3)],
+            [0, 0, 0, 1]
+        );
+        assert_eq!(tail_cache.read(Offset(0), 10, Offset(8), true).len(), 1);
+    }
+
+    #[test]
+    fn a_batch_stays_as_it_came_only_where_it_is_most_of_its_request() {
+        let mut batches = batches(0, &[7; 200_000]);
+        batches[0].header.base_offset = Offset(5);
+        let size_bytes = batches[0].bytes.len();
+        let same_memory = |append: &Append| {
+            append.pieces.iter().any(|piece| batches[0].bytes.as_ptr_range().contains(&piece.as_ptr()))
+        };
+        let whole = Append::new(&batches, size_bytes + 100).unwrap();
+        assert!(same_memory(&whole) && whole.held_bytes == size_bytes + 100);
+        let written = [&batches[0].header.to_bytes()[..], &batches[0].bytes[HEADER_BYTES..]].concat();
+        assert_eq!(whole.pieces.concat(), written);
+        // Too large to be copied.
+        assert!(Append::new(&batches, 10 * size_bytes).is_none());
+        let small = self::batches(5, b"value");
+        let copied = Append::new(&small, small[0].bytes.len()).unwrap();
+        assert_eq!((copied.pieces.len(), copied.held_bytes), (1, small[0].bytes.len()));
+        assert_eq!(copied.pieces.concat(), small[0].bytes);
+    }
+
+    #[test]
+    fn nothing_is_kept_that_nobody_reads() {
+        let mut tail_cache = TailCache::default();
+        assert!(!tail_cache.wants(1));
+        tail_cache.follow();
+        [0, 2].map(append).into_iter().for_each(|append| tail_cache.push(append));
+        assert_eq!(tail_cache.read(Offset(0), 1 << 20, Offset(2), false).len(), 1);
+        tail_cache.release(Offset(2));
+        assert!(tail_cache.wants(1 << 20));
+        tail_cache.release(Offset(4));
+        assert!(!tail_cache.wants(1) && tail_cache.appends.is_empty());
+    }
+
+    #[test]
+    fn the_newest_committed_appends_stay_for_a_consumer_that_has_caught_up() {
+        let mut tail_cache = TailCache::default();
+        tail_cache.note_caught_up(COMMITTED_BYTES_MAX);
+        assert!(!tail_cache.wants(1));
+        tail_cache.note_caught_up(100);
+        assert!(tail_cache.wants(100) && !tail_cache.wants(COMMITTED_BYTES_MAX));
+        for offset in [0, 2, 4] {
+            tail_cache.push(Append::new(&batches(offset, &[7; 3000]), 1 << 20).unwrap());
+            tail_cache.release(Offset(offset + 2));
+        }
+        let count =
+            |cache: &TailCache, from, upto| cache.read(Offset(from), 1 << 20, Offset(upto), true).len();
+        assert_eq!([count(&tail_cache, 0, 6), count(&tail_cache, 2, 6), count(&tail_cache, 4, 6)], [0, 2, 1]);
+        assert_eq!(count(&tail_cache, 4, 8), 0, "the log has more than the cache");
+
+        tail_cache.push(append(6));
+        tail_cache.release_committed();
+        assert_eq!([count(&tail_cache, 4, 6), count(&tail_cache, 6, 8)], [0, 1]);
+        assert!(!tail_cache.wants(1));
+    }
+
+    #[test]
+    fn a_sweep_frees_committed_appends_and_forgets_only_idle_consumers() {
+        let mut tail_cache = TailCache::default();
+        tail_cache.note_caught_up(100);
+        for offset in [0, 2, 4] {
+            tail_cache.sweep();
+            assert!(tail_cache.wants(100) && tail_cache.appends.is_empty());
+            tail_cache.push(append(offset));
+            tail_cache.release(Offset(offset + 2));
+            assert_eq!(tail_cache.read(Offset(offset), 1 << 20, Offset(offset + 2), true).len(), 1);
+        }
+        (0..2).for_each(|_| tail_cache.sweep());
+        assert!(!tail_cache.wants(100));
+    }
+}

@@ -1,0 +1,80 @@
+//! The large reads that were verified a moment ago. Several consumers of the same batches share one
+//! verification, and the next read of a fast consumer can be verified before it arrives.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Instant;
+
+use parking_lot::Mutex;
+use wire::ids::Offset;
+
+use super::recent_appends::TRUSTED;
+use super::segment_view::SegmentView;
+use crate::log::segment::Segment;
+
+/// The most reads that one log remembers.
+const READS_MAX: usize = 32;
+
+#[derive(Debug, Default)]
+pub(crate) struct VerifiedReads(Mutex<VecDeque<Arc<Read>>>);
+
+/// A read, by everything that its result depends on.
+#[derive(Debug)]
+pub(crate) struct Read {
+    /// Weak, so that a deleted segment's files are closed.
+    segment: Weak<Segment>,
+    cuts: u64,
+    from: Offset,
+    pub(crate) max_bytes: usize,
+    began: Instant,
+    /// Set by the first reader, for which the others wait. `None` unless the read left batches for the next one.
+    pub(crate) found: OnceLock<Option<Found>>,
+    /// Whether it continues a recent read, and nobody has read ahead of it yet.
+    may_read_ahead: AtomicBool,
+}
+
+/// The batches of a read.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Found {
+    pub(crate) position: u64,
+    pub(crate) size_bytes: usize,
+    pub(crate) next_offset: Offset,
+    pub(crate) transactional_end: Option<Offset>,
+}
+
+impl VerifiedReads {
+    /// The same read if it began within [`TRUSTED`], or else a new one.
+    pub(crate) fn join(&self, view: &SegmentView, from: Offset, max_bytes: usize, now: Instant) -> Arc<Read> {
+        let mut reads = self.0.lock();
+        let segment = Arc::downgrade(&view.segment);
+        reads.retain(|read| now < read.began + TRUSTED);
+        let is_same = |read: &&Arc<Read>| {
+            (read.from, read.max_bytes, read.cuts) == (from, max_bytes, view.cuts)
+                && read.segment.ptr_eq(&segment)
+        };
+        if let Some(read) = reads.iter().find(is_same) {
+            return Arc::clone(read);
+        }
+        let may_read_ahead = reads.iter().any(|read| read.next_offset() == Some(from)).into();
+        let found = OnceLock::new();
+        let read =
+            Arc::new(Read { segment, cuts: view.cuts, from, max_bytes, began: now, found, may_read_ahead });
+        if reads.len() == READS_MAX {
+            reads.pop_front();
+        }
+        reads.push_back(Arc::clone(&read));
+        read
+    }
+}
+
+impl Read {
+    fn next_offset(&self) -> Option<Offset> {
+        Some(self.found.get()?.as_ref()?.next_offset)
+    }
+
+    /// The offset to read ahead from, for one caller. A slow consumer gets none, because the result would expire.
+    pub(crate) fn claim_read_ahead(&self) -> Option<Offset> {
+        self.next_offset().filter(|_| self.may_read_ahead.swap(false, Ordering::Relaxed))
+    }
+}

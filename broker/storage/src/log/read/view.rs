@@ -1,0 +1,252 @@
+//! The state that the writer publishes to readers.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use wire::ids::Offset;
+
+use super::recent_appends::Fresh;
+use super::tail_cache::TailCache;
+use crate::log::epochs::Epochs;
+use crate::log::segment::Segment;
+use crate::log::state::damage::{Damage, DamageList};
+use crate::log::state::transactions::Transactions;
+
+/// A log's checkpointed offsets.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Offsets {
+    /// Everything before it survives a crash: `recovery-point-offset-checkpoint`.
+    pub recovery_point: Offset,
+    /// The first record that can be read: `log-start-offset-checkpoint`.
+    pub start: Offset,
+    /// Up to where every in-sync replica has the log: `replication-offset-checkpoint`.
+    pub high_watermark: Offset,
+    /// Before it every key is unique: `cleaner-offset-checkpoint`.
+    pub first_dirty: Offset,
+}
+
+/// The view behind its lock, which nobody holds while a disk works.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    view: RwLock<View>,
+    /// Set when the damage changes, until the directory has announced that.
+    pub(crate) has_damage_changed: AtomicBool,
+    /// The number of damaged ranges found since the log was opened.
+    pub(crate) damage_count: AtomicU64,
+    /// The number of times that batches moved to a new segment.
+    pub(crate) split_count: AtomicU64,
+    /// The number of copies under way that need the tombstones and markers.
+    pub(crate) tombstone_holds: AtomicU64,
+}
+
+#[derive(Debug)]
+pub(crate) struct View {
+    /// The segments that are no longer written, by base offset.
+    pub(crate) older: Vec<Arc<Segment>>,
+    pub(crate) active: Arc<Segment>,
+    /// The first offset that can be read from these segments.
+    pub(crate) start_offset: Offset,
+    /// The log start offset, if the records before `start_offset` are in remote storage.
+    pub(crate) remote_start: Option<Offset>,
+    pub(crate) end_offset: Offset,
+    pub(crate) high_watermark: Offset,
+    /// Everything before it survives a crash.
+    pub(crate) recovery_point: Offset,
+    /// Before it every key is unique.
+    pub(crate) first_dirty: Offset,
+    pub(crate) epochs: Epochs,
+    pub(crate) transactions: Transactions,
+    pub(crate) tail_cache: TailCache,
+    pub(crate) fresh: Fresh,
+    pub(crate) damage: DamageList,
+    /// Whether the topic is compacted, or its settings are not known yet.
+    pub(crate) may_be_compacted: bool,
+    /// Gaps between segments are intended up to this offset.
+    pub(crate) gaps_until: Offset,
+    /// Counts truncations, so that a reader can tell a concurrent one from damage.
+    pub(crate) generation: u64,
+    pub(crate) is_truncating: bool,
+    /// Whether the producer snapshot that follows the remote records may be missing, as on a full disk.
+    pub(crate) lacks_start_snapshot: bool,
+}
+
+impl Shared {
+    pub(crate) fn new(view: View) -> Self {
+        let damage_count = AtomicU64::new(view.damage.0.len() as u64);
+        Self {
+            view: RwLock::new(view),
+            has_damage_changed: AtomicBool::new(false),
+            damage_count,
+            split_count: AtomicU64::new(0),
+            tombstone_holds: AtomicU64::new(0),
+        }
+    }
+
+    /// Registers damage and logs it if it is new. Returns it with the state of its repair.
+    pub(crate) fn report(&self, damage: Damage) -> Damage {
+        if self.write().damage.add(damage.clone()) {
+            damage.log();
+            self.damage_count.fetch_add(1, Ordering::Relaxed);
+            self.note_damage_change();
+        }
+        self.read().damage.find(&damage.offsets).cloned().unwrap_or(damage)
+    }
+
+    pub(crate) fn note_damage_change(&self) {
+        self.has_damage_changed.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn read(&self) -> RwLockReadGuard<'_, View> {
+        // Nothing that holds the lock can panic half-way through a change.
+        self.view.read()
+    }
+
+    /// Shows what `other` does.
+    pub(crate) fn replace(&self, other: &Self) {
+        let mut view = self.write();
+        let mut other = other.write();
+        other.generation = view.generation + 1;
+        if view.damage != other.damage {
+            self.note_damage_change();
+        }
+        std::mem::swap(&mut *view, &mut *other);
+    }
+
+    pub(crate) fn write(&self) -> RwLockWriteGuard<'_, View> {
+        self.view.write()
+    }
+}
+
+impl View {
+    /// The log start offset, as clients see it.
+    pub(crate) fn log_start(&self) -> Offset {
+        self.remote_start.map_or(self.start_offset, |start| start.min(self.start_offset))
+    }
+
+    /// The end of the records that are only in remote storage, if there are any.
+    pub(crate) fn offloaded_end(&self) -> Option<Offset> {
+        (self.log_start() < self.start_offset).then_some(self.start_offset)
+    }
+
+    pub(crate) fn set_remote_start(&mut self, offset: Offset) {
+        self.remote_start = (offset < self.start_offset).then_some(offset);
+    }
+
+    /// Forgets the epochs before the log's start. True when anything changed.
+    pub(crate) fn trim_epochs(&mut self) -> bool {
+        self.epochs.advance_start(self.log_start())
+    }
+
+    pub(crate) fn offsets(&self) -> Offsets {
+        Offsets {
+            recovery_point: self.recovery_point,
+            start: self.log_start(),
+            high_watermark: self.high_watermark,
+            first_dirty: self.first_dirty,
+        }
+    }
+
+    /// The damage that retention has not made irrelevant.
+    pub(crate) fn current_damage(&self) -> DamageList {
+        self.damage.within(self.start_offset..self.end_offset)
+    }
+
+    /// Announces that files shrink before the offsets here reflect it.
+    pub(crate) fn begin_truncation(&mut self) {
+        self.generation += 1;
+        self.is_truncating = true;
+        self.fresh = Fresh::default();
+    }
+
+    /// All segments.
+    pub(crate) fn segments(&self) -> impl DoubleEndedIterator<Item = &Arc<Segment>> {
+        self.older.iter().chain([&self.active])
+    }
+
+    /// The segment that `offset` is in, and those after it.
+    pub(crate) fn segments_from(&self, offset: Offset) -> Vec<Arc<Segment>> {
+        let before = self.older.partition_point(|segment| segment.base_offset <= offset);
+        if self.active.base_offset <= offset {
+            return vec![self.active.clone()];
+        }
+        self.segments().skip(before.saturating_sub(1)).cloned().collect()
+    }
+
+    /// The segment that `offset` is in, and the first offset that it cannot have.
+    pub(crate) fn segment_at(&self, offset: Offset) -> (Arc<Segment>, Offset) {
+        let after = self.older.partition_point(|segment| segment.base_offset <= offset);
+        let next = self.older.get(after).unwrap_or(&self.active);
+        match self.older.get(after.saturating_sub(1)) {
+            Some(segment) if next.base_offset > offset => (segment.clone(), next.base_offset),
+            _ => (self.active.clone(), self.end_offset),
+        }
+    }
+
+    /// Starts at `offset`, if that is within the log and after its local start. Remote records go too.
+    pub(crate) fn start_at(&mut self, offset: Offset) {
+        if offset.min(self.end_offset) > self.start_offset {
+            (self.start_offset, self.remote_start) = (offset.min(self.end_offset), None);
+        }
+        self.high_watermark = self.high_watermark.max(self.start_offset);
+    }
+
+    /// Has `new` take the place of `old`, which has the same records.
+    pub(crate) fn exchange(&mut self, old: &Arc<Segment>, new: Arc<Segment>) {
+        if Arc::ptr_eq(&self.active, old) {
+            self.active = new;
+        } else if let Some(place) = self.older.iter_mut().find(|segment| Arc::ptr_eq(segment, old)) {
+            *place = new;
+        }
+    }
+
+    /// Begins to write to `segment`.
+    pub(crate) fn push(&mut self, segment: Arc<Segment>) {
+        // Compaction and retention may change the closed segment.
+        self.tail_cache.release_committed();
+        debug_assert!(segment.base_offset > self.active.base_offset, "two segments would have one name");
+        self.older.push(std::mem::replace(&mut self.active, segment));
+    }
+
+    /// Makes the segment that holds `offset` the active one; returns those after it.
+    pub(crate) fn keep_up_to(&mut self, offset: Offset) -> Vec<Arc<Segment>> {
+        if self.active.base_offset <= offset {
+            return Vec::new();
+        }
+        let kept = self.older.partition_point(|segment| segment.base_offset <= offset);
+        let mut dropped = self.older.split_off(kept);
+        dropped.push(self.active.clone());
+        if let Some(active) = self.older.pop() {
+            self.active = active;
+        }
+        dropped
+    }
+
+    /// Ends at `end_offset`. True when epochs went with the records.
+    pub(crate) fn end_at(&mut self, end_offset: Offset) -> bool {
+        debug_assert!(self.is_truncating, "the log shrinks without warning its readers");
+        self.end_offset = end_offset;
+        self.is_truncating = false;
+        self.damage = self.current_damage();
+        self.tail_cache.clear();
+        self.high_watermark = self.high_watermark.min(end_offset);
+        self.start_offset = self.start_offset.min(end_offset);
+        self.set_remote_start(self.log_start());
+        self.recovery_point = self.recovery_point.min(end_offset);
+        self.first_dirty = self.first_dirty.min(end_offset);
+        self.epochs.truncate(end_offset)
+    }
+
+    /// Has nothing but an empty segment.
+    pub(crate) fn restart(&mut self, segment: Arc<Segment>) {
+        debug_assert!(self.is_truncating, "the log is emptied without warning its readers");
+        let offset = segment.base_offset;
+        self.is_truncating = false;
+        self.damage = DamageList::default();
+        self.older.clear();
+        self.tail_cache.clear();
+        self.active = segment;
+        (self.start_offset, self.end_offset, self.high_watermark) = (offset, offset, offset);
+        (self.recovery_point, self.first_dirty) = (offset, offset);
+    }
+}

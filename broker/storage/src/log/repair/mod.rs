@@ -1,0 +1,385 @@
+//! Replaces one hole of a log. The segment is rewritten beside the old one and renamed over it once it is
+//! synced, so no intact batch is ever at risk.
+
+mod in_place;
+mod install;
+mod power_loss;
+mod prune;
+mod scrub;
+mod superseded;
+
+pub use power_loss::Truncated;
+pub(crate) use prune::Remaining;
+pub(crate) use superseded::Superseded;
+
+use std::io::IoSlice;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use wire::batch::{Batch, BatchBuilder, BatchHeader, Batches, NO_TIMESTAMP, Record};
+use wire::ids::{LeaderEpoch, Offset};
+
+use super::LogConfig;
+use super::io::{self, DiskFile};
+use super::names::Kind;
+use super::read::segment_view::SegmentView;
+use super::read::view::{Shared, View};
+use super::read::{aborted, outcome};
+use super::segment::batches::{Bounds, Hole, Walk};
+use super::segment::indexer::Indexer;
+use super::segment::records::INFLATED_BYTES_MAX;
+use super::segment::tail::is_countable;
+use super::segment::transaction_index::AbortedTransaction;
+use super::state::damage::Damage;
+use super::state::epoch_rebuild::EpochRuns;
+use super::write::filler::{self, Markers};
+use crate::FileError;
+
+const COPY_BYTES: usize = 1 << 20;
+/// A patch of a compacted log ends early after so many records, which bounds the memory for their keys.
+const RECORDS_MAX: u64 = 4 << 20;
+
+/// The replacement of one hole, while it is being written.
+#[derive(Debug)]
+pub(crate) struct Patch {
+    shared: Arc<Shared>,
+    config: LogConfig,
+    old: SegmentView,
+    hole: Hole,
+    /// The new segment's: the old one's, or the hole's first offset where whole segments are missing.
+    base_offset: Offset,
+    /// The first intact batch behind the hole. Its epoch does not hold for a gap that compaction has left before it.
+    gap_end: Offset,
+    file: DiskFile,
+    position: u64,
+    next_offset: Offset,
+    runs: EpochRuns,
+    records: u64,
+    /// The transactions that new markers abort.
+    aborted: Vec<AbortedTransaction>,
+    /// Whether the source lacks offsets between its batches.
+    has_gap: bool,
+    /// Whether compaction has removed records from one of the source's batches.
+    has_compacted_batch: bool,
+    is_source_confirmed: bool,
+    /// Whether records are given up.
+    has_dropped: bool,
+    has_transactional_batch: bool,
+    /// False if it only rewrites a segment, whose damage stays.
+    repairs: bool,
+    /// Set once the file is complete and synced.
+    indexer: Option<Indexer>,
+}
+
+fn temporary_file(folder: &Path, base_offset: Offset) -> Result<DiskFile, FileError> {
+    DiskFile::create(Kind::Log.path_with(folder, base_offset, &format!(".{:08x}.tmp", rand::random::<u32>())))
+}
+
+/// The batch with only the records that it `keeps`; `None` if those are all, or it cannot be decoded.
+fn retain(batch: &Batch, keeps: impl Fn(&Record) -> bool) -> Option<Bytes> {
+    let records = batch.records(INFLATED_BYTES_MAX).ok().filter(|records| !records.iter().all(&keeps))?;
+    let mut builder = BatchBuilder::like(&batch.header);
+    records.iter().filter(|record| keeps(record)).for_each(|record| builder.append_record(record));
+    Some(builder.build())
+}
+
+impl Patch {
+    /// The offsets that are still needed. A hole at the end of a file is patched one segment at a time.
+    pub(crate) fn wanted(&self) -> Range<Offset> {
+        let from = self.next_offset.max(self.shared.read().start_offset);
+        let has_many_keys = self.old.may_be_compacted && self.records >= RECORDS_MAX;
+        let is_full = (self.position >= self.config.segment_bytes || has_many_keys) && self.is_installable();
+        from..if is_full { from } else { self.hole.offsets.end }
+    }
+
+    /// Whether the patch is complete, or what it lacks remains visible as missing at the end of the file.
+    pub(crate) fn is_installable(&self) -> bool {
+        self.next_offset == self.hole.offsets.end
+            || self.next_offset > self.hole.offsets.start && self.hole.bytes.end == self.old.bounds.size_bytes
+    }
+
+    /// Adds the batches that another replica returned for [`wanted`](Self::wanted), as far as they belong
+    /// here.
+    pub(crate) fn add(&mut self, batches: Bytes, committed: Offset) -> Result<(), FileError> {
+        for batch in Batches::new(batches).map_while(Result::ok) {
+            let header = &batch.header;
+            let wanted = self.wanted();
+            let skips = header.base_offset > wanted.start && !self.accepts_gaps();
+            if wanted.is_empty() || skips || batch.verify_crc().is_err() || !self.is_ours(header, committed) {
+                break;
+            }
+            self.has_gap |= header.base_offset > wanted.start;
+            if header.base_offset >= wanted.end {
+                // The other replica has compacted the rest away.
+                return self.fill(wanted.end, header.max_timestamp_ms.max(0));
+            }
+            self.has_compacted_batch |= filler::is_compacted(header);
+            if filler::is_dropped(header) {
+                // The other replica has no marker for a transaction whose records it had compacted away.
+                let mut markers = self.plan_markers(header.next_offset())?;
+                markers.by_offset.retain(|_, (it, _)| matches!(it.outcome, outcome::Outcome::Aborted(_)));
+                self.write_markers(markers)?;
+            }
+            if header.record_count == 0
+                && (header.base_offset < self.next_offset || header.next_offset() > wanted.end)
+            {
+                // The other replica has dropped more than is damaged here.
+                self.fill(header.next_offset().min(wanted.end), header.max_timestamp_ms)?;
+                continue;
+            }
+            if header.base_offset < self.next_offset
+                || !wanted.contains(&header.last_offset())
+                || !is_countable(self.base_offset, header.last_offset())
+            {
+                break;
+            }
+            self.write(&batch)?;
+        }
+        Ok(())
+    }
+
+    /// Whether a gap at the source counts as compaction. The topic may have been compacted earlier, and after a
+    /// power loss a follower of Kafka would fetch that gap too.
+    fn accepts_gaps(&self) -> bool {
+        let was_unsynced =
+            || self.shared.read().damage.find(&self.hole.offsets).is_some_and(Damage::was_unsynced);
+        self.old.may_be_compacted || self.is_source_confirmed && was_unsynced()
+    }
+
+    /// The base offset of the first of `batches`, if it is intact and of this log's history.
+    pub(crate) fn usable_from(&self, mut batches: Bytes, committed: Offset) -> Option<Offset> {
+        let batch = Batch::split_from(&mut batches).ok()?;
+        (batch.verify_crc().is_ok() && self.is_ours(&batch.header, committed))
+            .then_some(batch.header.base_offset)
+    }
+
+    /// The free space that the copy of the old segment takes.
+    pub(crate) fn needed_bytes(&self) -> u64 {
+        if self.hole.bytes.is_empty() { 0 } else { self.old.bounds.size_bytes }
+    }
+
+    /// The first intact offset behind the hole, and its epoch. A log that has both has the same records before them.
+    pub(crate) fn anchor(&self) -> Option<(Offset, LeaderEpoch)> {
+        let view = self.shared.read();
+        let offset = self.next_intact(&view);
+        Some((offset, view.epochs.epoch_at(offset)?)).filter(|_| offset < view.end_offset)
+    }
+
+    fn next_intact(&self, view: &View) -> Offset {
+        view.damage.end_of_run(self.hole.offsets.end).max(self.gap_end).min(view.end_offset)
+    }
+
+    /// Says whether the next batches come from a log that has the [anchor](Self::anchor).
+    pub(crate) const fn confirm_source(&mut self, is_confirmed: bool) {
+        self.is_source_confirmed = is_confirmed;
+    }
+
+    /// Whether a batch is of this log's history: its leader wrote that offset or the record after the hole, or
+    /// it is committed and follows committed records. After a power loss, the epochs within the hole and the
+    /// high watermark may be unknown here.
+    fn is_ours(&self, header: &BatchHeader, committed: Offset) -> bool {
+        let view = self.shared.read();
+        let epoch_at = |offset| view.epochs.epoch_at(offset);
+        let epoch = Some(header.leader_epoch);
+        let end = self.next_intact(&view);
+        let is_in_order = epoch >= epoch_at(self.hole.offsets.start.plus(-1))
+            && (end == view.end_offset || epoch <= epoch_at(end));
+        let has_same_leader = epoch_at(header.last_offset()) == epoch
+            || is_in_order && end < view.end_offset && epoch_at(end) == epoch;
+        let is_committed =
+            header.next_offset() <= committed && self.hole.offsets.start <= view.high_watermark;
+        has_same_leader || is_in_order && (is_committed || self.is_source_confirmed)
+    }
+
+    /// The markers for the transactions that may have ended among the wanted records before `offset`.
+    fn plan_markers(&self, offset: Offset) -> Result<Markers, FileError> {
+        let dropped = self.next_offset..offset.min(self.hole.offsets.end);
+        let mut state = aborted::state_at(&self.shared, self.hole.offsets.start)?;
+        self.for_each_batch(|batch| {
+            state.add(batch);
+            Ok(())
+        })?;
+        let mut aborts = aborted::recorded(&self.shared, &self.old)?;
+        // Whole segments that are missing had indexes of their own.
+        aborts.is_complete &= !self.hole.bytes.is_empty();
+        let open = outcome::interrupted(&self.shared, &self.old, &dropped, &state.producers, &aborts)?;
+        Ok(Markers::plan(open, &self.open_at_end(), &dropped))
+    }
+
+    /// The first offsets of the transactions that are open at the end of the log.
+    fn open_at_end(&self) -> Vec<Offset> {
+        self.shared.read().transactions.open().collect()
+    }
+
+    /// The number of transactions of unknown outcome that [`drop_until`](Self::drop_until) could not abort. With
+    /// `may_stay_open`, those that no later marker ends do not count.
+    pub(crate) fn undecidable(&self, offset: Offset, may_stay_open: bool) -> Result<usize, FileError> {
+        let open = if may_stay_open { self.open_at_end() } else { Vec::new() };
+        Ok(self
+            .plan_markers(offset)?
+            .without_room
+            .iter()
+            .filter(|it| !open.contains(&it.first_offset))
+            .count())
+    }
+
+    /// Gives up the records before `offset`. Transactions that may have ended among them get a new marker.
+    pub(crate) fn drop_until(&mut self, offset: Offset) -> Result<(), FileError> {
+        self.has_dropped |= offset.0 - self.next_offset.0 > 1;
+        self.write_markers(self.plan_markers(offset)?)?;
+        self.fill(offset.min(self.hole.offsets.end), NO_TIMESTAMP)
+    }
+
+    /// Gives up the records before each marker.
+    fn write_markers(&mut self, markers: Markers) -> Result<(), FileError> {
+        for (last_offset, (transaction, commits)) in markers.by_offset {
+            self.fill(last_offset, NO_TIMESTAMP)?;
+            self.write_stamped(transaction.marker(commits))?;
+            let producer_id = transaction.id;
+            let first_offset = transaction.first_offset;
+            if transaction.outcome == outcome::Outcome::Unknown {
+                let directory = self.old.segment.log.folder().display();
+                tracing::warn!(%directory, %producer_id, %first_offset, "aborting a transaction whose outcome is lost");
+            }
+            if !commits {
+                // Other transactions may be open here. A reader of the index stops too early at a higher offset.
+                let last_stable_offset = Offset(0);
+                self.aborted.push(AbortedTransaction {
+                    producer_id,
+                    first_offset,
+                    last_offset,
+                    last_stable_offset,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the patch has the size of the hole. Compaction only removes records, so it then has the same ones.
+    pub(crate) fn is_exact(&self) -> bool {
+        !self.hole.bytes.is_empty()
+            && self.position == self.hole.bytes.end
+            && self.next_offset == self.hole.offsets.end
+    }
+
+    /// Whether it may have transactional batches that the log never had: markers in place of dropped records,
+    /// or records that compaction had removed here.
+    fn may_change_transactions(&self) -> bool {
+        let may_differ =
+            if self.hole.bytes.is_empty() { self.old.may_be_compacted } else { !self.is_exact() };
+        self.has_transactional_batch && (self.has_dropped || may_differ)
+    }
+
+    /// The offset after the batches so far.
+    pub(crate) const fn end_offset(&self) -> Offset {
+        self.next_offset
+    }
+
+    fn for_each_batch(&self, work: impl FnMut(&Batch) -> Result<(), FileError>) -> Result<(), FileError> {
+        for_each_batch(&self.file, self.prefix_bytes()..self.position, self.hole.offsets.start, work)
+    }
+
+    /// Writes the batches so far again, each as `change` has it or, for `None`, as it is.
+    fn rewrite(&mut self, change: impl Fn(&Self, &Batch) -> Option<Bytes>) -> Result<(), FileError> {
+        let new = temporary_file(self.old.segment.log.folder(), self.base_offset)?;
+        let old = std::mem::replace(&mut self.file, new);
+        io::remove(old.path())?;
+        let bytes = self.prefix_bytes()..self.position;
+        self.position = bytes.start;
+        self.next_offset = self.hole.offsets.start;
+        self.runs = EpochRuns::default();
+        for_each_batch(&old, bytes, self.next_offset, |batch| self.write_instead(batch, change(self, batch)))
+    }
+
+    fn write_instead(&mut self, batch: &Batch, changed: Option<Bytes>) -> Result<(), FileError> {
+        match changed {
+            Some(bytes) => self.write(&Batch { bytes, ..batch.clone() }),
+            None => self.write(batch),
+        }
+    }
+
+    /// Covers the offsets before `end` with empty batches, as compaction does, so that readers move past
+    /// them.
+    fn fill(&mut self, end: Offset, timestamp_ms: i64) -> Result<(), FileError> {
+        while self.next_offset < end {
+            let next_epoch = self.old.bounds.epochs.starts().find(|start| *start > self.next_offset);
+            let count = next_epoch.map_or(end, |start| start.min(end)).0 - self.next_offset.0;
+            self.write_stamped(filler::empty(i32::try_from(count).unwrap_or(i32::MAX), timestamp_ms))?;
+        }
+        Ok(())
+    }
+
+    fn write_stamped(&mut self, mut bytes: Bytes) -> Result<(), FileError> {
+        let batch = Batch::split_from(&mut bytes).map_err(std::io::Error::other);
+        let mut batch = batch.map_err(FileError::of("write to", self.file.path()))?;
+        let epoch = self.old.bounds.epochs.epoch_at(self.wanted().start).max(self.runs.last());
+        batch.stamp(self.next_offset, epoch.unwrap_or(LeaderEpoch(0)), None);
+        self.write(&Batch { bytes: batch.to_stamped_bytes(), ..batch })
+    }
+
+    fn write(&mut self, batch: &Batch) -> Result<(), FileError> {
+        debug_assert!(batch.header.base_offset >= self.next_offset, "a patch repeats an offset");
+        debug_assert!(batch.header.next_offset() <= self.hole.offsets.end, "a patch overlaps intact records");
+        self.file.write_at(&mut [IoSlice::new(&batch.bytes)], self.position)?;
+        self.position += batch.bytes.len() as u64;
+        self.next_offset = batch.header.next_offset();
+        self.records += u64::from(batch.header.record_count.unsigned_abs());
+        self.runs.add(&batch.header);
+        self.has_dropped |= filler::is_dropped(&batch.header);
+        self.has_transactional_batch |= batch.header.attributes.is_transactional();
+        Ok(())
+    }
+
+    fn prefix_bytes(&self) -> u64 {
+        if self.base_offset == self.old.segment.base_offset { self.hole.bytes.start } else { 0 }
+    }
+
+    /// Copies the rest of the old segment around the new batches, and syncs the result.
+    pub(crate) fn finish(&mut self) -> Result<(), FileError> {
+        if !self.is_installable() {
+            return Ok(());
+        }
+        let suffix = self.hole.bytes.end..self.old.bounds.size_bytes;
+        let size_bytes = self.position + (suffix.end - suffix.start);
+        self.copy(0..self.prefix_bytes(), 0)?;
+        self.copy(suffix, self.position)?;
+        self.file.sync()?;
+        let bounds = Bounds::new(self.base_offset, Some(self.old.bounds.offsets.end), size_bytes);
+        self.indexer = Some(Indexer::of(&self.file, &bounds, &self.config)?);
+        Ok(())
+    }
+
+    fn copy(&self, from: Range<u64>, to: u64) -> Result<(), FileError> {
+        let old = self.old.segment.log.get()?;
+        for position in from.clone().step_by(COPY_BYTES) {
+            let piece = old.read_at(position, COPY_BYTES.min((from.end - position) as usize))?;
+            self.file.write_at(&mut [IoSlice::new(&piece)], to + (position - from.start))?;
+        }
+        Ok(())
+    }
+}
+
+/// Visits the batches that a patch has written to `bytes` of its file, which begin at `offset` or later.
+fn for_each_batch(
+    file: &DiskFile,
+    bytes: Range<u64>,
+    offset: Offset,
+    mut work: impl FnMut(&Batch) -> Result<(), FileError>,
+) -> Result<(), FileError> {
+    let bounds = Bounds::new(offset, None, bytes.end);
+    let mut walk = Walk::new(file, &bounds);
+    walk.jump(bytes.start, offset);
+    while let Ok((_, batch)) = walk.take_intact()? {
+        work(&batch)?;
+    }
+    Ok(())
+}
+
+impl Drop for Patch {
+    fn drop(&mut self) {
+        // An installed patch has another name. Opening the log removes a file that stays.
+        let _ = io::remove(self.file.path());
+    }
+}

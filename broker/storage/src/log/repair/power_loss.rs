@@ -1,0 +1,164 @@
+//! Holes that a power loss has left behind the last sync, and the truncation of a sole replica at the first one.
+
+use std::collections::HashMap;
+use std::io::IoSlice;
+use std::ops::{ControlFlow, Range};
+use std::path::PathBuf;
+
+use wire::ids::{LeaderEpoch, Offset, ProducerId};
+
+use crate::FileError;
+use crate::log::Log;
+use crate::log::io::{self, DiskFile};
+use crate::log::names::Kind;
+use crate::log::open::restore::free_name;
+use crate::log::read::aborted;
+use crate::log::read::outcome::{self, Interrupted, Outcome};
+use crate::log::segment::records::marker;
+use crate::log::state::damage::Damage;
+use crate::log::state::origin::Origin;
+use crate::log::write::append::AppendError;
+
+const COPY_BYTES: usize = 1 << 20;
+
+/// The part of a log that was cut off after a power loss.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Truncated {
+    /// Its offsets, which new records get again.
+    pub offsets: Range<Offset>,
+    /// The file that keeps its bytes, if there was room for one.
+    pub kept_in: Option<PathBuf>,
+    /// The markers that were appended afterwards: each one's producer, and whether it commits.
+    pub markers: Vec<(ProducerId, bool)>,
+}
+
+impl Damage {
+    /// Whether a power loss explains it in a log that ends at `end_offset` and is synced after every
+    /// `flush_messages` records.
+    pub(crate) fn is_power_loss(&self, end_offset: Offset, flush_messages: i64) -> bool {
+        self.was_unsynced() && end_offset.0 - self.offsets.end.0 < flush_messages
+    }
+}
+
+impl Log {
+    /// The first offset of the first hole that the last power loss has left, unless records were appended since.
+    pub(crate) fn first_unsynced_hole(&self) -> Option<Offset> {
+        let view = self.shared.read();
+        let is_recent = |damage: &&Damage| {
+            damage.offsets.start >= self.recovered.start
+                && damage.is_power_loss(view.end_offset, self.config.flush_messages)
+        };
+        let first = view.current_damage().0.iter().find(is_recent)?.offsets.start;
+        (view.end_offset == self.recovered.end).then_some(first)
+    }
+
+    /// Ends the log at that hole. The bytes behind it are copied to another file if they are at most `room_bytes`.
+    /// Transactions that had ended behind it get a marker again, in `epoch`.
+    pub(crate) fn truncate_unsynced(
+        &mut self,
+        epoch: LeaderEpoch,
+        room_bytes: u64,
+        now_ms: i64,
+    ) -> Result<Option<Truncated>, FileError> {
+        self.check_writable()?;
+        let Some(offset) = self.first_unsynced_hole() else { return Ok(None) };
+        let old_end = self.shared.read().end_offset;
+        let ended = self.ended_from(offset)?;
+        let kept_in = match self.copy_aside(offset, room_bytes) {
+            Err(error) if io::is_full(&error) => None,
+            copied => copied?,
+        };
+        let start = self.shared.read().start_offset;
+        let mut end = self.truncate_to(offset, now_ms)?;
+        if end < start {
+            // The checkpoint has the later start, and would hide new records before it.
+            self.truncate_fully_and_start_at(start, now_ms)?;
+            end = start;
+        }
+
+        let mut markers = Vec::new();
+        let epoch = self.reader().latest_epoch().map_or(epoch, |latest| latest.max(epoch));
+        for (transaction, commits) in ended {
+            match self.append_leader(transaction.marker(commits), epoch, Origin::Coordinator, now_ms) {
+                Ok(_) => markers.push((transaction.id, commits)),
+                Err(AppendError::File(error)) if !io::is_full(&error) => return Err(error),
+                Err(error) => {
+                    tracing::warn!(producer_id = %transaction.id, %error, "a transaction stays open")
+                }
+            }
+        }
+        tracing::warn!(
+            directory = %self.folder.display(), first_offset = %end, last_offset = %old_end.plus(-1), ?kept_in,
+            "truncated the log at a hole that a power loss left in its unsynced records"
+        );
+        Ok(Some(Truncated { offsets: end..old_end, kept_in, markers }))
+    }
+
+    /// The transactions that are open before the hole at `offset` and may have ended since, and whether each is
+    /// known to have committed.
+    fn ended_from(&self, offset: Offset) -> Result<Vec<(Interrupted, bool)>, FileError> {
+        let view = self.shared.read().view_at(offset);
+        let Some(hole) = self.shared.read().damage.find(&(offset..offset.plus(1))).cloned() else {
+            return Ok(Vec::new());
+        };
+        let producers = aborted::state_at(&self.shared, offset)?.producers;
+        let aborts = aborted::recorded(&self.shared, &view)?;
+        let open = outcome::interrupted(&self.shared, &view, &hole.offsets, &producers, &aborts)?;
+
+        // Each producer's next marker, and whether it commits with no other hole before it.
+        let mut next = HashMap::new();
+        let mut is_contiguous = hole.offsets.end < view.bounds.offsets.end;
+        for view in self.shared.views_from(offset).take_while(|_| !open.is_empty()) {
+            view.visit(&self.shared, offset, |verified| {
+                match verified {
+                    Ok((_, batch)) => {
+                        if let Ok(Some(marker)) = marker(&batch) {
+                            next.entry(batch.header.producer_id).or_insert(marker.committed && is_contiguous);
+                        }
+                    }
+                    Err(damage) => is_contiguous &= damage.offsets == hole.offsets,
+                }
+                Ok::<_, FileError>(ControlFlow::<()>::Continue(()))
+            })?;
+        }
+
+        let ended = open.into_iter().filter_map(|transaction| {
+            let commits = match transaction.outcome {
+                Outcome::Committed => true,
+                // Left open, it would take the outcome of its producer's next transaction.
+                Outcome::Aborted(_) | Outcome::AbortedLater | Outcome::Unknown => false,
+                Outcome::Continues => *next.get(&transaction.id)?,
+            };
+            Some((transaction, commits))
+        });
+        Ok(ended.collect())
+    }
+
+    fn copy_aside(&self, offset: Offset, room_bytes: u64) -> Result<Option<PathBuf>, FileError> {
+        let segments = self.shared.read().segments_from(offset);
+        let Some(first) = segments.first() else { return Ok(None) };
+        let mut from = first.intact_end_before(offset)?.0;
+        let size_bytes = segments.iter().map(|segment| segment.size_bytes()).sum::<u64>() - from;
+        if size_bytes == 0 || size_bytes > room_bytes {
+            return Ok(None);
+        }
+
+        let path = free_name(&Kind::Log.path(&self.folder, offset))?;
+        let mut copy = || {
+            let aside = DiskFile::create(path.clone())?;
+            let mut written = 0;
+            for segment in &segments {
+                for position in (std::mem::take(&mut from)..segment.size_bytes()).step_by(COPY_BYTES) {
+                    let piece = segment.log.with(|file| file.read_at(position, COPY_BYTES))?;
+                    aside.write_at(&mut [IoSlice::new(&piece)], written)?;
+                    written += piece.len() as u64;
+                }
+            }
+            aside.sync()?;
+            io::sync_folder(&self.folder)
+        };
+        copy().inspect_err(|_| drop(io::remove(&path)))?;
+        Ok(Some(path))
+    }
+}

@@ -1,0 +1,94 @@
+//! Scrubs one segment: verifies all its batches, and rebuilds the files derived from them where they are
+//! wrong.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use wire::ids::Offset;
+
+use crate::FileError;
+use crate::log::read::segment_view::SegmentView;
+use crate::log::read::{LogReader, aborted};
+use crate::log::segment::index_check::IndexCheck;
+use crate::log::segment::indexer::Indexer;
+use crate::log::state::producers::Producers;
+use crate::log::{Log, LogConfig};
+
+/// A segment that was read to its end.
+#[derive(Debug)]
+pub(crate) struct Scrubbed {
+    view: SegmentView,
+    /// The right indexes, if the stored ones are wrong.
+    indexer: Option<Indexer>,
+    /// The producers at its end; `None` if the scrub was interrupted.
+    producers: Option<Producers>,
+}
+
+impl Scrubbed {
+    pub(crate) fn end_offset(&self) -> Offset {
+        self.view.bounds.offsets.end
+    }
+}
+
+impl LogReader {
+    /// Scrubs the segment that holds `offset`; `None` at the log's end. `pace` gets each batch's size, and
+    /// may sleep or end the scrub.
+    pub(crate) fn scrub(
+        &self,
+        offset: Offset,
+        config: &LogConfig,
+        mut pace: impl FnMut(usize) -> ControlFlow<()>,
+    ) -> Result<Option<Scrubbed>, FileError> {
+        let Some(view) = self.0.views_from(offset).next() else { return Ok(None) };
+        let segment = &view.segment;
+        let is_closed = !Arc::ptr_eq(segment, &self.0.read().active);
+        let offsets = segment.offsets.all()?;
+        let mut check = IndexCheck::new(segment.base_offset, &offsets, segment.times.all()?);
+        let mut indexer = Indexer::new(segment.base_offset, config, 0);
+        let state = aborted::derive(&self.0, &view, None, |verified| {
+            // The open file of a deleted segment would keep its space in use.
+            if !view.is_current(&self.0.read()) {
+                return ControlFlow::Break(());
+            }
+            let Ok((position, batch)) = verified else { return pace(0) };
+            check.add(&batch.header, *position);
+            indexer.add(&batch.header, *position);
+            pace(batch.bytes.len())
+        })?;
+        // Restarts shift the entries, so only an index that lacks many of them is truncated.
+        let is_wrong = !check.wrong(is_closed).is_empty() || offsets.len() < indexer.entries() * 3 / 4;
+        let producers = state.map(|state| state.producers);
+        Ok(Some(Scrubbed { indexer: is_wrong.then_some(indexer), producers, view }))
+    }
+}
+
+impl Log {
+    /// Rewrites the derived files that a scrub found wrong. Those of a damaged log stay, as evidence.
+    pub(crate) fn rebuild_derived(&mut self, scrubbed: &mut Scrubbed) -> Result<(), FileError> {
+        let segment = &scrubbed.view.segment;
+        let end_offset = scrubbed.end_offset();
+        let is_unchanged = scrubbed.view.is_current(&self.shared.read())
+            && segment.size_bytes() == scrubbed.view.bounds.size_bytes;
+        let Some(producers) = scrubbed.producers.as_ref().filter(|_| is_unchanged) else { return Ok(()) };
+        if !self.reader().damage().is_empty() {
+            return self.save_damage();
+        }
+        let path = segment.log.path();
+        let is_active = Arc::ptr_eq(segment, &self.shared.read().active);
+        if let Some(indexer) = &mut scrubbed.indexer {
+            tracing::warn!(path = %path.display(), "an index does not match its segment and is rebuilt");
+            indexer.write(segment)?;
+            if is_active {
+                self.tail.indexed_timestamp_ms = indexer.tail.indexed_timestamp_ms;
+            }
+        }
+        if segment.transactions.rebuild_file()? {
+            tracing::info!(path = %path.display(), "rebuilt the transaction index from its segment");
+        }
+        if !is_active && Producers::load(&self.folder, end_offset)?.is_none() {
+            tracing::info!(path = %path.display(), "rebuilt the producer snapshot at the end of a segment");
+            producers.save(&self.folder, end_offset)?;
+        }
+        Ok(())
+    }
+}

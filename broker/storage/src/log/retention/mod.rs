@@ -1,0 +1,174 @@
+//! Which segments go: by time, by size, and below the log's start.
+
+mod removed;
+mod usage;
+
+use wire::ids::Offset;
+
+use super::segment::Segment;
+use super::{Log, io};
+use crate::FileError;
+
+/// The data that retention deleted from a log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Reclaimed {
+    /// Whole segments.
+    pub segments: usize,
+    /// Their records' size.
+    pub bytes: u64,
+}
+
+impl Log {
+    /// Records that the segments before `offset` go. If they were offloaded, the log's start stays.
+    fn save_first_kept(&mut self, offset: Offset) -> Result<(), FileError> {
+        let view = self.shared.read();
+        let start_offset = if offset > view.start_offset { offset } else { view.log_start() };
+        drop(view);
+        self.save_start_offset(start_offset).map(drop)
+    }
+
+    /// Moves the log's start past the segments that no setting keeps, committed or not. For a log in a full
+    /// directory: it neither leads nor follows, so its high watermark stalls, mostly within the last segment,
+    /// which could never go. Records that a later leader does not have are told by the last epoch, which
+    /// stays.
+    ///
+    /// # Errors
+    /// When a segment's time cannot be read.
+    pub fn expire(&mut self, now_ms: i64) -> Result<(), FileError> {
+        let end_offset = self.shared.read().end_offset;
+        let deletable_segments = self.deletable_segments(now_ms, end_offset)?;
+        let mut view = self.shared.write();
+        let first_kept =
+            view.segments().nth(deletable_segments).map_or(end_offset, |segment| segment.base_offset);
+        view.start_at(first_kept);
+        Ok(())
+    }
+
+    /// Deletes the segments that retention allows, up to the high watermark, and expires inactive producers.
+    ///
+    /// When none is left, a new one must be made. `delete_first` turns the order round and takes no space at
+    /// all, for a disk that has none (`log.roll.delete.first`).
+    ///
+    /// # Errors
+    /// When a file cannot be renamed or made.
+    pub fn reclaim(&mut self, now_ms: i64, delete_first: bool) -> Result<Reclaimed, FileError> {
+        self.check_writable()?;
+        self.producers.expire(now_ms, self.config.producer_id_expiration_ms);
+        let (older, active, high_watermark, end_offset) = {
+            let view = self.shared.read();
+            (view.older.clone(), view.active.clone(), view.high_watermark, view.end_offset)
+        };
+        let deletable_segments = self.deletable_segments(now_ms, high_watermark)?;
+        let all: Vec<_> = older.iter().chain([&active]).take(deletable_segments).collect();
+        let reclaimed =
+            Reclaimed { segments: all.len(), bytes: all.iter().map(|segment| segment.size_bytes()).sum() };
+        if deletable_segments > 0 {
+            // Recorded first, so that recovery can tell these segments from lost ones.
+            let first_kept = older.iter().chain([&active]).nth(deletable_segments);
+            self.save_first_kept(first_kept.map_or(end_offset, |segment| segment.base_offset))?;
+        }
+        if deletable_segments > older.len() {
+            if delete_first {
+                self.drop_segments(end_offset, now_ms)?;
+                self.shared.write().trim_epochs();
+                self.epochs_changed = true;
+                let saved = self.save_producers(end_offset).and_then(|()| self.sync_local_start());
+                if let Err(error) = saved.and_then(|()| self.save_epochs()) {
+                    // It is tried again at the next roll. Only a crash before it costs producers their
+                    // sequences.
+                    tracing::warn!(%error, "cannot write the producer snapshot or the leader epoch checkpoint");
+                }
+                return Ok(reclaimed);
+            }
+            self.roll(now_ms)?;
+            io::unless_full(self.sync_local_start())?;
+        }
+        for _ in 0..deletable_segments {
+            self.drop_oldest(now_ms)?;
+        }
+        self.assert_invariants();
+        Ok(reclaimed)
+    }
+
+    /// The number of segments at the front that may go, of those that end by `upto`.
+    fn deletable_segments(&self, now_ms: i64, upto: Offset) -> Result<usize, FileError> {
+        let (segments, start_offset, end_offset) = {
+            let view = self.shared.read();
+            let segments: Vec<_> = view.segments().cloned().collect();
+            (segments, view.start_offset, view.end_offset)
+        };
+        let total_bytes: u64 = segments.iter().map(|segment| segment.size_bytes()).sum();
+        let retention_bytes = self.config.retention_bytes.filter(|_| self.config.delete);
+        let mut excess_bytes = retention_bytes.map_or(0, |kept| total_bytes.saturating_sub(kept));
+        let next_offsets = segments.iter().skip(1).map(|segment| segment.base_offset).chain([end_offset]);
+        let mut count = 0;
+        for (segment, next_offset) in segments.iter().zip(next_offsets) {
+            let size_bytes = segment.size_bytes();
+            if next_offset > upto || segment.base_offset == end_offset {
+                break;
+            }
+            let too_much = excess_bytes > 0 && size_bytes <= excess_bytes;
+            if next_offset > start_offset && !too_much && !self.is_expired(segment, now_ms)? {
+                break;
+            }
+            excess_bytes = excess_bytes.saturating_sub(size_bytes);
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    fn is_expired(&self, segment: &Segment, now_ms: i64) -> Result<bool, FileError> {
+        let Some(retention_ms) = self.config.retention_ms.filter(|_| self.config.delete) else {
+            return Ok(false);
+        };
+        // Remote records precede this segment, and they may be younger.
+        if self.shared.read().offloaded_end().is_some() {
+            return Ok(false);
+        }
+        let is_old = |time_ms: i64| now_ms.saturating_sub(time_ms) > retention_ms;
+        match segment.latest_ms() {
+            // Its file was removed while it was not open. Its records are older than those that follow.
+            Err(error) if io::is_not_found(&error) => {
+                let later = self.shared.read().segments_from(segment.base_offset);
+                return Ok(later
+                    .iter()
+                    .find_map(|later| later.first_ms().ok().flatten())
+                    .is_some_and(is_old));
+            }
+            Err(error) => return Err(error),
+            Ok(latest_ms) if !is_old(latest_ms) || segment.has_young_untimed(is_old)? => return Ok(false),
+            Ok(_) => {}
+        }
+        let view = self.shared.read().view_at(segment.base_offset);
+        let end_offset = view.bounds.offsets.end;
+        if view.may_be_compacted || segment.intact_end_before(end_offset)?.1 == end_offset {
+            return Ok(true);
+        }
+        // Its last records are missing here and may be younger. Followers would delete their copies too.
+        let next = self.shared.read().segment_at(end_offset).0;
+        Ok(is_old(next.first_ms()?.map_or_else(|| next.latest_ms(), Ok)?))
+    }
+
+    /// Deletes the oldest segment, never the active one.
+    fn drop_oldest(&mut self, now_ms: i64) -> Result<(), FileError> {
+        let oldest = {
+            let mut view = self.shared.write();
+            if view.older.is_empty() {
+                return Ok(());
+            }
+            let oldest = view.older.remove(0);
+            let first_offset = view.older.first().unwrap_or(&view.active).base_offset;
+            debug_assert!(
+                first_offset <= view.high_watermark,
+                "a segment with uncommitted records is deleted"
+            );
+            view.start_at(first_offset);
+            self.epochs_changed |= view.trim_epochs();
+            oldest
+        };
+        self.discard(&oldest, now_ms).inspect_err(|_| {
+            // It is there still, and is tried again next time.
+            self.shared.write().older.insert(0, oldest);
+        })
+    }
+}

@@ -1,0 +1,365 @@
+//! A segment's indexes: sorted entries of one size, appended by pwrite and searched by pread.
+
+use std::io::IoSlice;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use bytes::Buf as _;
+use parking_lot::{RwLock, RwLockReadGuard};
+use wire::ids::Offset;
+
+use super::file::SegmentFile;
+use crate::FileError;
+use crate::log::io::{DiskFile, is_full, is_not_found};
+use crate::log::names::Kind;
+
+/// One entry of an index.
+pub(crate) trait Entry: Copy + PartialEq + std::fmt::Debug {
+    /// Which file holds it.
+    const KIND: Kind;
+    const SIZE_BYTES: usize;
+    /// The sort key.
+    fn key(self) -> i64;
+    fn write(self, buffer: &mut Vec<u8>);
+    /// Reads an entry of `SIZE_BYTES`.
+    fn read(entry: &[u8]) -> Self;
+}
+
+/// Where a batch lies: in `.index`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct OffsetEntry {
+    /// The batch's last offset, less the segment's base offset.
+    pub(crate) relative_offset: u32,
+    /// The position of the batch's first byte.
+    pub(crate) position: u32,
+}
+
+/// The latest time up to a batch: in `.timeindex`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TimeEntry {
+    pub(crate) timestamp_ms: i64,
+    /// The last offset of the batch that has the time, less the segment's base offset.
+    pub(crate) relative_offset: u32,
+}
+
+impl Entry for OffsetEntry {
+    const KIND: Kind = Kind::OffsetIndex;
+    const SIZE_BYTES: usize = 8;
+
+    fn key(self) -> i64 {
+        self.relative_offset.into()
+    }
+
+    fn write(self, buffer: &mut Vec<u8>) {
+        buffer.extend(self.relative_offset.to_be_bytes());
+        buffer.extend(self.position.to_be_bytes());
+    }
+
+    fn read(mut entry: &[u8]) -> Self {
+        Self { relative_offset: entry.get_u32(), position: entry.get_u32() }
+    }
+}
+
+impl Entry for TimeEntry {
+    const KIND: Kind = Kind::TimeIndex;
+    const SIZE_BYTES: usize = 12;
+
+    fn key(self) -> i64 {
+        self.timestamp_ms
+    }
+
+    fn write(self, buffer: &mut Vec<u8>) {
+        buffer.extend(self.timestamp_ms.to_be_bytes());
+        buffer.extend(self.relative_offset.to_be_bytes());
+    }
+
+    fn read(mut entry: &[u8]) -> Self {
+        Self { timestamp_ms: entry.get_i64(), relative_offset: entry.get_u32() }
+    }
+}
+
+/// The size of one read. A search near the end, as for a tailing consumer, needs only one.
+const WINDOW_BYTES: usize = 8192;
+
+/// Not counted yet: the file's size tells.
+const UNKNOWN: u32 = u32::MAX;
+
+/// Entries that wait for each other: a write of 8 bytes takes half as long as one of 16 KiB.
+const PENDING_MAX: usize = 128;
+
+/// An index file. The last entries of the one that is written are in memory only, until there are enough for
+/// a write.
+#[derive(Debug)]
+pub(crate) struct Index<E> {
+    file: SegmentFile,
+    /// Those in the file. Changes together with `pending`.
+    written: AtomicU32,
+    pending: RwLock<Vec<E>>,
+}
+
+impl<E: Entry> Index<E> {
+    /// An index that is there.
+    pub(crate) const fn new(folder: Arc<Path>, base_offset: Offset) -> Self {
+        let file = SegmentFile::new(folder, base_offset, E::KIND);
+        Self { file, written: AtomicU32::new(UNKNOWN), pending: RwLock::new(Vec::new()) }
+    }
+
+    /// Makes an empty one.
+    pub(crate) fn create(folder: Arc<Path>, base_offset: Offset) -> Result<Self, FileError> {
+        let file = SegmentFile::create(folder, base_offset, E::KIND)?;
+        Ok(Self { file, written: AtomicU32::new(0), pending: RwLock::new(Vec::new()) })
+    }
+
+    pub(crate) const fn file(&self) -> &SegmentFile {
+        &self.file
+    }
+
+    /// The last entries, with the number of those before them. Only the log's writer changes them, and never
+    /// while it waits for the disk.
+    fn pending(&self) -> Result<(u32, RwLockReadGuard<'_, Vec<E>>), FileError> {
+        self.count()?;
+        let pending = self.pending.read();
+        Ok((self.written.load(Ordering::Acquire), pending))
+    }
+
+    /// Counts the entries in the file, if that was not done yet.
+    fn count(&self) -> Result<(), FileError> {
+        if self.written.load(Ordering::Acquire) != UNKNOWN {
+            return Ok(());
+        }
+        // A full disk may have had no room for the file.
+        let size_bytes = match self.file.size_bytes() {
+            Err(error) if is_not_found(&error) => 0,
+            size_bytes => size_bytes?,
+        };
+        let counted = size_bytes / E::SIZE_BYTES as u64;
+        let counted = u32::try_from(counted).unwrap_or(UNKNOWN - 1);
+        // Only an append counts on, and it comes here first.
+        let _ = self.written.compare_exchange(UNKNOWN, counted, Ordering::AcqRel, Ordering::Acquire);
+        Ok(())
+    }
+
+    /// Changes which entries are in the file, and which wait.
+    fn settle(&self, written: u32, pending: Vec<E>) {
+        let mut guard = self.pending.write();
+        self.written.store(written, Ordering::Release);
+        *guard = pending;
+    }
+
+    /// The number of entries.
+    pub(crate) fn len(&self) -> Result<u32, FileError> {
+        let (written, pending) = self.pending()?;
+        Ok(written + pending.len() as u32)
+    }
+
+    pub(crate) fn size_bytes(&self) -> Result<u64, FileError> {
+        Ok(u64::from(self.len()?) * E::SIZE_BYTES as u64)
+    }
+
+    /// Adds entries at the end; after an error [`truncate`](Self::truncate) makes the index whole again.
+    pub(crate) fn append(&self, entries: &[E]) -> Result<(), FileError> {
+        if entries.is_empty() {
+            return Ok(());
+        }
+        self.count()?;
+        let mut pending = self.pending.write();
+        pending.extend_from_slice(entries);
+        let is_enough = pending.len() >= PENDING_MAX;
+        drop(pending);
+        if is_enough { self.write_pending() } else { Ok(()) }
+    }
+
+    /// Writes what waits; after an error it still does.
+    pub(crate) fn write_pending(&self) -> Result<(), FileError> {
+        let (written, pending) = self.pending()?;
+        if pending.is_empty() {
+            return Ok(());
+        }
+        let position = u64::from(written) * E::SIZE_BYTES as u64;
+        let written = written + pending.len() as u32;
+        self.file.get_or_create()?.write_at(&mut [IoSlice::new(&encode(&pending))], position)?;
+        drop(pending);
+        self.settle(written, Vec::new());
+        Ok(())
+    }
+
+    /// Puts `entries` in place of all; only what differs is written. What a full disk has no room for is left
+    /// out: the way to a batch is longer then, but right.
+    pub(crate) fn rewrite(&self, entries: &[E]) -> Result<(), FileError> {
+        let written = self.pending()?.0;
+        // Kafka leaves the active segment's indexes with 10 MiB of zeros.
+        let present = self.read(0, written.min(u32::try_from(entries.len()).unwrap_or(u32::MAX)))?;
+        let same = present.iter().zip(entries).take_while(|(a, b)| a == b).count();
+        self.truncate(same as u32)?;
+        // Kafka expects the file even without entries.
+        let created = self.file.get_or_create().map(drop);
+        let append = || {
+            self.append(entries.get(same..).unwrap_or_default())?;
+            self.write_pending()
+        };
+        match created.and_then(|()| append()) {
+            Err(error) if is_full(&error) => {
+                tracing::warn!(%error, "an index is not complete");
+                self.truncate(same as u32)
+            }
+            result => result,
+        }
+    }
+
+    /// Keeps the first `entries`.
+    pub(crate) fn truncate(&self, entries: u32) -> Result<(), FileError> {
+        let (written, mut pending) = self.pending().map(|(written, pending)| (written, pending.clone()))?;
+        let kept = written.min(entries);
+        // Also when all in it stay: a write that failed may have left a part of itself.
+        match self.file.get() {
+            Err(error) if is_not_found(&error) => {}
+            file => file?.truncate(u64::from(kept) * E::SIZE_BYTES as u64)?,
+        }
+        pending.truncate((entries - kept) as usize);
+        self.settle(kept, pending);
+        Ok(())
+    }
+
+    /// Keeps the entries at the front for which `keep` holds.
+    pub(crate) fn truncate_where(&self, keep: impl Fn(E) -> bool) -> Result<(), FileError> {
+        let kept = self.partition_point(keep)?;
+        if kept < self.len()? { self.truncate(kept) } else { Ok(()) }
+    }
+
+    pub(crate) fn last(&self) -> Result<Option<E>, FileError> {
+        self.len()?.checked_sub(1).map_or(Ok(None), |last| self.get(last))
+    }
+
+    /// The last entry whose key is not above `key`.
+    pub(crate) fn last_up_to(&self, key: i64) -> Result<Option<E>, FileError> {
+        let after = self.partition_point(|entry| entry.key() <= key)?;
+        after.checked_sub(1).map_or(Ok(None), |last| self.get(last))
+    }
+
+    /// All entries, those in memory included.
+    pub(crate) fn all(&self) -> Result<Vec<E>, FileError> {
+        let (written, pending) = self.pending().map(|(written, pending)| (written, pending.clone()))?;
+        Ok([self.read(0, written)?, pending].concat())
+    }
+
+    fn get(&self, number: u32) -> Result<Option<E>, FileError> {
+        let (written, pending) = self.pending()?;
+        if let Some(waiting) = number.checked_sub(written) {
+            return Ok(pending.get(waiting as usize).copied());
+        }
+        drop(pending);
+        Ok(self.read(number, 1)?.first().copied())
+    }
+
+    /// The number of entries at the front for which `before` holds; the others follow them.
+    fn partition_point(&self, before: impl Fn(E) -> bool) -> Result<u32, FileError> {
+        let (written, pending) = self.pending()?;
+        if pending.first().is_some_and(|first| before(*first)) {
+            return Ok(written + pending.partition_point(|entry| before(*entry)) as u32);
+        }
+        drop(pending);
+        let window = (WINDOW_BYTES / E::SIZE_BYTES) as u32;
+        let mut low = 0;
+        let mut high = written;
+        // The end comes first: that is where most searches find what they want.
+        let mut from = high.saturating_sub(window);
+        while low < high {
+            let content = self.read_raw(from, (high - from).min(window))?;
+            let count = (content.len() / E::SIZE_BYTES) as u32;
+            let passed = partition_point(&content, count, &before);
+            if count == 0 || (passed > 0 && passed < count) {
+                return Ok(from + passed);
+            }
+            if passed == 0 {
+                high = from;
+            } else {
+                low = from + passed;
+            }
+            from = if high - low <= window { low } else { low + (high - low) / 2 };
+        }
+        Ok(low)
+    }
+
+    fn read(&self, from: u32, count: u32) -> Result<Vec<E>, FileError> {
+        Ok(self.read_raw(from, count)?.chunks_exact(E::SIZE_BYTES).map(E::read).collect())
+    }
+
+    fn read_raw(&self, from: u32, count: u32) -> Result<Vec<u8>, FileError> {
+        if count == 0 {
+            return Ok(Vec::new());
+        }
+        let position = u64::from(from) * E::SIZE_BYTES as u64;
+        self.file.with(|file| file.read_at(position, count as usize * E::SIZE_BYTES))
+    }
+
+    pub(crate) fn hold_open(&self) -> Result<(), FileError> {
+        self.count()?;
+        match self.file.get() {
+            Err(error) if !is_not_found(&error) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Makes what is in the file survive a crash.
+    pub(crate) fn sync(&self) -> Result<(), FileError> {
+        match self.file.with(DiskFile::sync) {
+            Err(error) if is_not_found(&error) => Ok(()),
+            result => result,
+        }
+    }
+}
+
+/// As [`slice::partition_point`], over `count` entries as they are in the file: few of them are read.
+fn partition_point<E: Entry>(content: &[u8], count: u32, before: impl Fn(E) -> bool) -> u32 {
+    let mut low = 0;
+    let mut high = count;
+    while low < high {
+        let middle = low + (high - low) / 2;
+        let at = middle as usize * E::SIZE_BYTES;
+        if content.get(at..at + E::SIZE_BYTES).is_some_and(|entry| before(E::read(entry))) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    low
+}
+
+/// The entries as they are in the file.
+pub(crate) fn encode<E: Entry>(entries: &[E]) -> Vec<u8> {
+    let mut content = Vec::with_capacity(entries.len() * E::SIZE_BYTES);
+    entries.iter().for_each(|entry| entry.write(&mut content));
+    content
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn searches_find_the_last_entry_up_to_a_key() {
+        let folder = tempfile::tempdir().unwrap();
+        for count in [0_u32, 1, 2, 1023, 1024, 1025, 5000] {
+            let index = Index::create(folder.path().into(), Offset(0)).unwrap();
+            let entries: Vec<_> =
+                (0..count).map(|i| OffsetEntry { relative_offset: i * 3 + 3, position: i }).collect();
+            index.append(&entries).unwrap();
+            // The last ones of few are not written yet; then all are.
+            for _ in 0..2 {
+                for key in
+                    (0..20).chain(3060..3090).chain(i64::from(count) * 3 - 10..i64::from(count) * 3 + 10)
+                {
+                    let expected = entries.iter().rfind(|entry| entry.key() <= key).copied();
+                    assert_eq!(index.last_up_to(key).unwrap(), expected, "{key} in {count}");
+                }
+                assert_eq!(index.last().unwrap(), entries.last().copied());
+                index.write_pending().unwrap();
+            }
+            let reopened = Index::<OffsetEntry>::new(folder.path().into(), Offset(0));
+            assert_eq!(reopened.len().unwrap(), count);
+            reopened.truncate_where(|entry| entry.relative_offset < 300).unwrap();
+            assert_eq!(reopened.len().unwrap(), count.min(99));
+        }
+    }
+}

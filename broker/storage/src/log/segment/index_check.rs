@@ -1,0 +1,60 @@
+//! Compares a segment's offset index and time index with its batches.
+
+use std::collections::VecDeque;
+
+use wire::batch::{BatchHeader, NO_TIMESTAMP};
+use wire::ids::Offset;
+
+use super::index::{OffsetEntry, TimeEntry};
+use crate::log::names::Kind;
+
+/// The entries that no batch has confirmed yet.
+#[derive(Debug)]
+pub(crate) struct IndexCheck {
+    base_offset: Offset,
+    // Kafka pairs the position of an append's first batch with the offset of its last, so each is matched
+    // alone.
+    positions: VecDeque<u32>,
+    offsets: VecDeque<u32>,
+    times: VecDeque<TimeEntry>,
+    indexed_ms: i64,
+    latest_ms: i64,
+}
+
+impl IndexCheck {
+    pub(crate) fn new(base_offset: Offset, offsets: &[OffsetEntry], times: Vec<TimeEntry>) -> Self {
+        Self {
+            base_offset,
+            positions: offsets.iter().map(|entry| entry.position).collect(),
+            offsets: offsets.iter().map(|entry| entry.relative_offset).collect(),
+            indexed_ms: times.last().map_or(NO_TIMESTAMP, |entry| entry.timestamp_ms),
+            times: times.into(),
+            latest_ms: NO_TIMESTAMP,
+        }
+    }
+
+    pub(crate) fn add(&mut self, header: &BatchHeader, position: u64) {
+        let absolute = |relative: u32| self.base_offset.plus(relative.into());
+        self.latest_ms = self.latest_ms.max(header.max_timestamp_ms);
+        if self.positions.front().is_some_and(|entry| u64::from(*entry) == position) {
+            self.positions.pop_front();
+        }
+        if self.offsets.front().is_some_and(|entry| absolute(*entry) == header.last_offset()) {
+            self.offsets.pop_front();
+        }
+        if let Some(entry) = self.times.front()
+            && entry.timestamp_ms == header.max_timestamp_ms
+            && (header.base_offset..header.next_offset()).contains(&absolute(entry.relative_offset))
+        {
+            self.times.pop_front();
+        }
+    }
+
+    /// The wrong indexes. The time index of a closed segment must end with the latest timestamp.
+    pub(crate) fn wrong(&self, is_closed: bool) -> Vec<Kind> {
+        let offsets = !self.positions.is_empty() || !self.offsets.is_empty();
+        // An entry for timestamp 0 at the first offset cannot be told from preallocated zeros.
+        let times = !self.times.is_empty() || is_closed && self.indexed_ms.max(0) != self.latest_ms.max(0);
+        offsets.then_some(Kind::OffsetIndex).into_iter().chain(times.then_some(Kind::TimeIndex)).collect()
+    }
+}

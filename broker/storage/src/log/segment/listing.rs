@@ -1,0 +1,119 @@
+//! The files of a partition directory, and the cleanup of those that an interrupted operation left.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+
+use wire::ids::Offset;
+
+use super::Segment;
+use super::swap::finish_interrupted;
+use crate::FileError;
+use crate::log::io::{self, DiskFile};
+use crate::log::names::{self, DELETED, Kind, PARTIAL, SWAP, parse_local_start, parse_rolled};
+
+#[derive(Debug, Default)]
+pub(crate) struct Listing {
+    /// The segments' base offsets.
+    pub(crate) segments: BTreeSet<Offset>,
+    pub(crate) snapshots: BTreeSet<Offset>,
+    pub(crate) indexes: BTreeSet<(Offset, Kind)>,
+    others: BTreeSet<String>,
+}
+
+impl Listing {
+    pub(crate) fn read(folder: &Path) -> Result<Self, FileError> {
+        let mut listing = Self::default();
+        for name in io::list(folder)? {
+            match Kind::parse(&name) {
+                Some((offset, Kind::Log)) => listing.segments.insert(offset),
+                Some((offset, Kind::Snapshot)) => listing.snapshots.insert(offset),
+                Some(index) => listing.indexes.insert(index),
+                None => listing.others.insert(name),
+            };
+        }
+        Ok(listing)
+    }
+
+    /// Lists the directory after completing an interrupted compaction or restoration.
+    pub(crate) fn read_completed(folder: &Path) -> Result<Self, FileError> {
+        let mut listing = Self::read(folder)?;
+        if listing.has_swap() {
+            finish_interrupted(folder, &io::list(folder)?)?;
+            listing = Self::read(folder)?;
+        }
+        for name in &listing.others {
+            // The deleted file that it was copied from went with the last process.
+            if let Some((offset, Kind::Log)) = name.strip_suffix(PARTIAL).and_then(Kind::parse)
+                && listing.segments.insert(offset)
+            {
+                io::rename(&folder.join(name), &Kind::Log.path(folder, offset))?;
+            }
+        }
+        Ok(listing)
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.others.contains(name)
+    }
+
+    /// The local start offset of a log whose oldest records are in remote storage.
+    pub(crate) fn local_start(&self) -> Option<Offset> {
+        self.others.iter().filter_map(|name| parse_local_start(name)).min()
+    }
+
+    /// The base offset of the last segment that this broker has rolled.
+    pub(crate) fn rolled(&self) -> Option<Offset> {
+        self.others.iter().filter_map(|name| parse_rolled(name)).max()
+    }
+
+    pub(crate) fn has_swap(&self) -> bool {
+        self.others.iter().any(|name| name.ends_with(SWAP))
+    }
+
+    /// The base offsets of indexes with entries whose segment file is gone although it was not being deleted.
+    pub(crate) fn orphans(&self, folder: &Path) -> Result<BTreeSet<Offset>, FileError> {
+        let mut orphans = BTreeSet::new();
+        for &(offset, kind) in self.indexes.iter().filter(|(offset, _)| !self.segments.contains(offset)) {
+            let deleted = Kind::Log.path_with(Path::new(""), offset, DELETED);
+            if !self.has(&deleted.to_string_lossy()) && io::size_bytes(&kind.path(folder, offset))? > 0 {
+                orphans.insert(offset);
+            }
+        }
+        Ok(orphans)
+    }
+
+    /// The offsets that a missing segment at `base_offset` held, if another one follows and none holds them
+    /// now.
+    pub(crate) fn lost_range(
+        &self,
+        folder: &Arc<Path>,
+        base_offset: Offset,
+    ) -> Result<Option<Range<Offset>>, FileError> {
+        let Some(&next) = self.segments.range(base_offset..).next() else { return Ok(None) };
+        if let Some(&previous) = self.segments.range(..base_offset).next_back()
+            && Segment::open(folder, previous, false)?.intact_end_before(next)?.1 > base_offset
+        {
+            return Ok(None);
+        }
+        Ok(Some(base_offset..next))
+    }
+
+    /// Puts an empty file in the place of a lost segment, so that its offsets stay part of the log.
+    pub(crate) fn add_placeholder(&mut self, folder: &Path, base_offset: Offset) -> Result<(), FileError> {
+        if self.segments.insert(base_offset) {
+            DiskFile::create(Kind::Log.path(folder, base_offset))?;
+        }
+        Ok(())
+    }
+
+    /// Removes indexes without a segment, and then the temporary files that explain them.
+    pub(crate) fn remove_leftovers(&self, folder: &Path) -> Result<(), FileError> {
+        for (offset, kind) in self.indexes.iter().filter(|(offset, _)| !self.segments.contains(offset)) {
+            io::remove(&kind.path(folder, *offset))?;
+        }
+        let mut temporary = self.others.iter().filter(|name| names::is_temporary(name));
+        temporary.try_for_each(|name| io::remove(&folder.join(name)))
+    }
+}

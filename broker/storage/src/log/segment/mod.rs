@@ -1,0 +1,290 @@
+//! A segment: the batches from one base offset on, and what finds them.
+
+pub(super) mod batches;
+pub(super) mod file;
+pub(super) mod headers;
+pub(super) mod index;
+pub(super) mod index_check;
+pub(super) mod indexer;
+pub(super) mod listing;
+pub(super) mod lookup;
+pub(super) mod output;
+pub(super) mod read_buffer;
+pub(super) mod records;
+mod sendfile;
+pub(super) mod swap;
+pub(super) mod tail;
+pub(super) mod transaction_index;
+pub(super) mod truncate;
+mod untimed;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::{Mutex, RwLock};
+use wire::batch::{BatchHeader, NO_TIMESTAMP};
+use wire::ids::Offset;
+
+use super::LogConfig;
+use super::io::{self, DiskFile};
+use super::names::Kind;
+use crate::FileError;
+use file::SegmentFile;
+use headers::{Scan, Scanned};
+use index::{Index, OffsetEntry, TimeEntry};
+use sendfile::Sending;
+use transaction_index::TransactionIndex;
+
+/// One segment. The log's writer changes it, readers see what [`size_bytes`](Self::size_bytes) covers.
+#[derive(Debug)]
+pub(super) struct Segment {
+    pub(super) base_offset: Offset,
+    pub(super) log: SegmentFile,
+    pub(super) offsets: Index<OffsetEntry>,
+    pub(super) times: Index<TimeEntry>,
+    pub(super) transactions: TransactionIndex,
+    pub(super) sending: Sending,
+    size_bytes: AtomicU64,
+    /// The number of truncations. A position found before one may now hold other records.
+    cuts: AtomicU64,
+    /// Held by readers of a slice. Truncation waits for them.
+    reading: RwLock<()>,
+    /// The outer `None` stands for "not read yet".
+    latest: Mutex<Option<Option<TimeEntry>>>,
+    /// The bytes that a restore has already moved to the new file.
+    moved_bytes: AtomicU64,
+}
+
+impl Segment {
+    /// A segment that is there; `has_aborted` says whether it has an index of aborted transactions.
+    pub(super) fn open(
+        folder: &Arc<Path>,
+        base_offset: Offset,
+        has_aborted: bool,
+    ) -> Result<Self, FileError> {
+        Self::with_log(
+            folder,
+            SegmentFile::new(folder.clone(), base_offset, Kind::Log),
+            base_offset,
+            has_aborted,
+        )
+    }
+
+    /// As [`open`](Self::open), for a segment whose files are still named `.swap`.
+    pub(super) fn open_swapped(
+        folder: &Arc<Path>,
+        base_offset: Offset,
+        has_aborted: bool,
+    ) -> Result<Self, FileError> {
+        let log = SegmentFile::new(folder.clone(), base_offset, Kind::Log);
+        log.open_swapped()?;
+        let segment = Self::with_log(folder, log, base_offset, has_aborted)?;
+        segment.indexes().try_for_each(SegmentFile::open_swapped)?;
+        Ok(segment)
+    }
+
+    fn with_log(
+        folder: &Arc<Path>,
+        log: SegmentFile,
+        base_offset: Offset,
+        has_aborted: bool,
+    ) -> Result<Self, FileError> {
+        let size_bytes = AtomicU64::new(log.size_bytes()?);
+        Ok(Self {
+            base_offset,
+            log,
+            offsets: Index::new(folder.clone(), base_offset),
+            times: Index::new(folder.clone(), base_offset),
+            transactions: TransactionIndex::new(folder.clone(), base_offset, has_aborted),
+            sending: Sending::default(),
+            size_bytes,
+            cuts: AtomicU64::new(0),
+            reading: RwLock::new(()),
+            latest: Mutex::new(None),
+            moved_bytes: AtomicU64::new(0),
+        })
+    }
+
+    /// Makes an empty one, with the files that Kafka expects of every segment. After an error none of them is
+    /// there.
+    pub(super) fn create(
+        folder: &Arc<Path>,
+        base_offset: Offset,
+        config: &LogConfig,
+    ) -> Result<Self, FileError> {
+        let create = || {
+            let offsets = Index::create(folder.clone(), base_offset)?;
+            let times = Index::create(folder.clone(), base_offset)?;
+            let log = SegmentFile::create(folder.clone(), base_offset, Kind::Log)?;
+            if config.preallocate {
+                log.get()?.reserve(config.segment_bytes)?;
+            }
+            Ok(Self {
+                base_offset,
+                log,
+                offsets,
+                times,
+                transactions: TransactionIndex::empty(folder.clone(), base_offset),
+                sending: Sending::default(),
+                size_bytes: AtomicU64::new(0),
+                cuts: AtomicU64::new(0),
+                reading: RwLock::new(()),
+                latest: Mutex::new(None),
+                moved_bytes: AtomicU64::new(0),
+            })
+        };
+        create().inspect_err(|_| {
+            for kind in Kind::SEGMENT {
+                // An index without a log is dropped when the log is opened again.
+                let _ = io::remove(&kind.path(folder, base_offset));
+            }
+        })
+    }
+
+    /// The bytes that readers may see: whole batches.
+    pub(super) fn size_bytes(&self) -> u64 {
+        self.size_bytes.load(Ordering::Acquire)
+    }
+
+    /// Shows readers more, or less.
+    pub(super) fn publish(&self, size_bytes: u64) {
+        self.size_bytes.store(size_bytes, Ordering::Release);
+    }
+
+    /// Shows readers no more than `size_bytes`, before the file is cut there.
+    pub(super) fn withdraw(&self, size_bytes: u64) {
+        self.publish(size_bytes);
+        self.cuts.fetch_add(1, Ordering::AcqRel);
+        drop(self.reading.write());
+    }
+
+    /// To be asked before [`size_bytes`](Self::size_bytes), for [`unless_cut`](Self::unless_cut).
+    pub(super) fn cuts(&self) -> u64 {
+        self.cuts.load(Ordering::Acquire)
+    }
+
+    /// Reads what was found when there were so many `cuts`; `None` if there are more now.
+    pub(super) fn unless_cut<T>(&self, cuts: u64, read: impl FnOnce() -> T) -> Option<T> {
+        let _reading = self.reading.read();
+        (self.cuts() == cuts).then(read)
+    }
+
+    /// The offset as its indexes have it.
+    pub(super) const fn relative(&self, offset: Offset) -> u32 {
+        (offset.0 - self.base_offset.0) as u32
+    }
+
+    /// The headers from `position` on.
+    pub(super) fn scan(&self, position: u64) -> Result<Scan<'_>, FileError> {
+        Ok(Scan::new(self.log.get()?, position, self.size_bytes()))
+    }
+
+    /// The first batch that ends at `offset` or after it.
+    pub(super) fn find(&self, offset: Offset) -> Result<Option<Scanned>, FileError> {
+        if self.size_bytes() == 0 {
+            return Ok(None);
+        }
+        let entry = self.entry_up_to(offset)?;
+        let mut scan = self.scan(entry.map_or(0, |entry| entry.position.into()))?;
+        let mut first = scan.next().transpose()?;
+        if let Some(entry) = entry
+            && first.as_ref().is_none_or(|found| !self.is_entry_of(entry, &found.header))
+        {
+            // The index is not this log's: without it the way is longer, but right.
+            tracing::warn!(path = %self.log.path().display(), position = entry.position, "the offset index has a corrupt entry");
+            scan = self.scan(0)?;
+            first = scan.next().transpose()?;
+        }
+        if first.as_ref().is_some_and(|found| found.header.last_offset() >= offset) {
+            return Ok(first);
+        }
+        for found in scan {
+            let found = found?;
+            if found.header.last_offset() >= offset {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The last index entry up to `offset` whose batch readers may see: a writer indexes a batch before it
+    /// shows it.
+    pub(super) fn entry_up_to(&self, offset: Offset) -> Result<Option<OffsetEntry>, FileError> {
+        let shown_bytes = self.size_bytes();
+        let mut relative = offset.0.saturating_sub(self.base_offset.0);
+        loop {
+            match self.offsets.last_up_to(relative)? {
+                Some(entry) if u64::from(entry.position) >= shown_bytes => {
+                    relative = relative.min(entry.relative_offset.into()) - 1;
+                }
+                entry => return Ok(entry),
+            }
+        }
+    }
+
+    fn is_entry_of(&self, entry: OffsetEntry, header: &BatchHeader) -> bool {
+        self.relative(header.last_offset()) == entry.relative_offset
+    }
+
+    /// The latest time in the segment, with the offset that has it.
+    pub(super) fn latest_time(&self) -> Result<Option<TimeEntry>, FileError> {
+        let latest = || self.latest.lock();
+        if let Some(known) = *latest() {
+            return Ok(known);
+        }
+        let read = self.read_latest_time()?;
+        Ok(*latest().get_or_insert(read))
+    }
+
+    /// The latest time of its records; where they have none, that of its last write.
+    pub(super) fn latest_ms(&self) -> Result<i64, FileError> {
+        match self.latest_time()? {
+            Some(latest) if latest.timestamp_ms != NO_TIMESTAMP => Ok(latest.timestamp_ms),
+            _ => self.log.with(DiskFile::modified_ms),
+        }
+    }
+
+    /// The time of its first batch, if that has one.
+    pub(super) fn first_ms(&self) -> Result<Option<i64>, FileError> {
+        let first = self.log.with(|file| Scan::new(file, 0, self.size_bytes()).next().transpose())?;
+        Ok(first.map(|first| first.header.max_timestamp_ms).filter(|time| *time != NO_TIMESTAMP))
+    }
+
+    pub(super) fn set_latest_time(&self, time: Option<TimeEntry>) {
+        *self.latest.lock() = Some(time);
+    }
+
+    pub(super) fn moved_bytes(&self) -> u64 {
+        self.moved_bytes.load(Ordering::Acquire)
+    }
+
+    pub(super) fn note_moved(&self, bytes: u64) {
+        self.moved_bytes.store(bytes, Ordering::Release);
+    }
+
+    /// The files beside its records that belong there.
+    pub(super) fn indexes(&self) -> impl Iterator<Item = &SegmentFile> {
+        [self.offsets.file(), self.times.file()].into_iter().chain(self.transactions.file())
+    }
+
+    /// Opens every file, before any of them gets another name: readers continue with them.
+    pub(super) fn hold_open(&self) -> Result<(), FileError> {
+        self.log.get()?;
+        self.offsets.hold_open()?;
+        self.times.hold_open()?;
+        self.transactions.hold_open()
+    }
+
+    /// Makes all of it survive a crash.
+    pub(super) fn sync(&self) -> Result<(), FileError> {
+        self.log.with(DiskFile::sync)?;
+        self.sync_indexes()
+    }
+
+    pub(super) fn sync_indexes(&self) -> Result<(), FileError> {
+        self.offsets.sync()?;
+        self.times.sync()?;
+        self.transactions.sync()
+    }
+}

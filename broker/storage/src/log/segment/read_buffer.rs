@@ -1,0 +1,57 @@
+//! A read buffer over a segment file that grows while the file is read sequentially.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use crc_fast::{CrcAlgorithm, Digest};
+use wire::batch::{BatchHeader, HEADER_BYTES};
+
+use crate::FileError;
+use crate::log::io::DiskFile;
+
+const READ_BYTES_MIN: usize = 8 << 10;
+const READ_BYTES_MAX: usize = 256 << 10;
+/// The first byte of a batch that its CRC covers.
+const CRC_FROM: usize = 21;
+
+#[derive(Debug)]
+pub(crate) struct Window<'a> {
+    file: &'a DiskFile,
+    end: u64,
+    position: u64,
+    bytes: Bytes,
+    read_bytes: usize,
+}
+
+impl<'a> Window<'a> {
+    pub(crate) const fn new(file: &'a DiskFile, end: u64) -> Self {
+        Self { file, end, position: 0, bytes: Bytes::new(), read_bytes: READ_BYTES_MIN }
+    }
+
+    /// The `length` bytes at `position`; fewer at the end of the file.
+    pub(crate) fn get(&mut self, position: u64, length: usize) -> Result<Bytes, FileError> {
+        let available = self.end.saturating_sub(position) as usize;
+        let length = length.min(available);
+        if length == 0 {
+            return Ok(Bytes::new());
+        }
+        if position < self.position || position + length as u64 > self.position + self.bytes.len() as u64 {
+            // The next header comes along, so that large batches are read only once.
+            let wanted = (length + HEADER_BYTES).max(self.read_bytes).min(available);
+            (self.bytes, self.position) = (self.file.read_at(position, wanted)?.into(), position);
+            self.read_bytes = (self.read_bytes * 2).min(READ_BYTES_MAX);
+        }
+        let from = (position - self.position) as usize;
+        Ok(self.bytes.slice(from..(from + length).min(self.bytes.len())))
+    }
+
+    /// The CRC of a batch with this header if it occupied `extent`, computed in bounded memory.
+    pub(crate) fn crc(&mut self, header: &BatchHeader, extent: Range<u64>) -> Result<u32, FileError> {
+        let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
+        digest.update(header.to_bytes().get(CRC_FROM..).unwrap_or_default());
+        for position in (extent.start + HEADER_BYTES as u64..extent.end).step_by(READ_BYTES_MAX) {
+            digest.update(&self.get(position, READ_BYTES_MAX.min((extent.end - position) as usize))?);
+        }
+        Ok(digest.finalize() as u32)
+    }
+}

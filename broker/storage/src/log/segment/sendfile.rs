@@ -1,0 +1,52 @@
+//! Whether sockets may still refer to a segment's pages.
+//!
+//! `sendfile` puts references to cached pages into a socket, and a truncation zeroes the rest of the page that
+//! it cuts. A segment with committed records is therefore truncated only when its readers have been given
+//! copies for a while.
+
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+/// The time in which a client takes a response out of its socket: the default `request.timeout.ms`.
+const DRAIN: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Default)]
+pub(crate) struct Sending(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    last: Option<Instant>,
+    is_stopped: bool,
+}
+
+impl Sending {
+    /// Whether another slice may be sent without a copy.
+    pub(crate) fn begin(&self) -> bool {
+        let mut state = self.0.lock();
+        if !state.is_stopped {
+            state.last = Some(Instant::now());
+        }
+        !state.is_stopped
+    }
+
+    /// Gives readers copies from now on. True once the last slice has had time to be received.
+    pub(crate) fn stop(&self) -> bool {
+        let mut state = self.0.lock();
+        state.is_stopped = true;
+        state.last.is_none_or(|last| last.elapsed() >= DRAIN)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_segment_is_not_truncated_right_after_a_send() {
+        let sent = Sending::default();
+        let unsent = Sending::default();
+        assert!(sent.begin() && !sent.stop() && !sent.begin());
+        assert!(unsent.stop() && !unsent.begin() && unsent.stop());
+    }
+}

@@ -1,0 +1,86 @@
+//! Puts a compacted segment in the place of others, so that a crash at any point leaves the old ones or the
+//! new one.
+//!
+//! `.cleaned` files are not valid yet. Once the log is called `.swap` it is: the old segments go, and the new
+//! one gets its name, now or when the log is opened again.
+
+use std::path::Path;
+
+use wire::ids::Offset;
+
+use super::batches::{Bounds, Entry, Walk};
+use super::truncate::finish_split;
+use crate::FileError;
+use crate::log::io::{self, DiskFile, is_not_found};
+use crate::log::names::{CLEANED, Kind, SWAP};
+
+/// The indexes come first, and the log last: it makes the others count.
+const ORDER: [Kind; 4] = [Kind::TransactionIndex, Kind::TimeIndex, Kind::OffsetIndex, Kind::Log];
+
+/// Makes the new segment valid.
+pub(crate) fn announce(folder: &Path, base_offset: Offset) -> Result<(), FileError> {
+    rename(folder, base_offset, CLEANED, SWAP)
+}
+
+/// Gives the new segment its name, once the old ones have none any more.
+pub(crate) fn complete(folder: &Path, base_offset: Offset) -> Result<(), FileError> {
+    rename(folder, base_offset, SWAP, "")
+}
+
+fn rename(folder: &Path, base_offset: Offset, from: &str, to: &str) -> Result<(), FileError> {
+    for kind in ORDER {
+        let from = kind.path_with(folder, base_offset, from);
+        let to = kind.path_with(folder, base_offset, to);
+        match io::rename(&from, &to) {
+            // Without aborted transactions there is no index of them; and an interrupted swap is done again.
+            Err(error) if kind != Kind::Log && is_not_found(&error) => {}
+            result => result?,
+        }
+    }
+    io::sync_folder(folder)
+}
+
+/// Removes new segments that are not wanted.
+pub(crate) fn discard(folder: &Path, bases: impl IntoIterator<Item = Offset>) -> Result<(), FileError> {
+    for base_offset in bases {
+        for kind in ORDER {
+            io::remove(&kind.path_with(folder, base_offset, CLEANED))?;
+        }
+    }
+    Ok(())
+}
+
+/// Completes a swap that a crash interrupted, and removes the rest of one that had not begun. `names` are the
+/// directory's.
+pub(crate) fn finish_interrupted(folder: &Path, names: &[String]) -> Result<(), FileError> {
+    let swapped = names.iter().filter_map(|name| Kind::parse(name.strip_suffix(SWAP)?));
+    let (logs, others): (Vec<_>, Vec<_>) = swapped.partition(|(_, kind)| *kind == Kind::Log);
+    for (offset, kind) in others {
+        if !logs.contains(&(offset, Kind::Log)) {
+            io::remove(&kind.path_with(folder, offset, SWAP))?;
+        }
+    }
+    for (base_offset, _) in logs {
+        let file = DiskFile::open(Kind::Log.path_with(folder, base_offset, SWAP))?;
+        let mut end_offset = base_offset.plus(1);
+        for entry in Walk::new(&file, &Bounds::new(base_offset, None, file.size_bytes()?)) {
+            if let Entry::Batch(_, batch) = entry? {
+                end_offset = batch.header.next_offset();
+            }
+        }
+        let replaced = names.iter().filter_map(|name| Kind::parse(name));
+        for (offset, kind) in replaced.filter(|(offset, _)| (base_offset..end_offset).contains(offset)) {
+            if kind != Kind::Snapshot {
+                io::remove(&kind.path(folder, offset))?;
+            }
+        }
+        let segments =
+            names.iter().filter_map(|name| Kind::parse(name)).filter(|(_, kind)| *kind == Kind::Log);
+        let earlier = segments.map(|(offset, _)| offset).filter(|offset| *offset < base_offset);
+        if let Some(previous) = earlier.max().filter(|previous| Kind::Log.path(folder, *previous).exists()) {
+            finish_split(folder, previous, base_offset)?;
+        }
+        complete(folder, base_offset)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,303 @@
+//! The aborted transactions of a segment, in `.txnindex`: readers of committed records leave them out.
+
+use std::collections::BTreeMap;
+use std::io::IoSlice;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::{Buf as _, BufMut as _};
+use parking_lot::{Mutex, MutexGuard};
+use wire::ids::{Offset, ProducerId};
+
+use super::batches::overlap;
+use super::file::SegmentFile;
+use crate::FileError;
+use crate::log::io::{self, DiskFile};
+use crate::log::names::Kind;
+
+/// A transaction that was aborted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AbortedTransaction {
+    /// The producer id.
+    pub producer_id: ProducerId,
+    /// Its first record.
+    pub first_offset: Offset,
+    /// Its marker.
+    pub last_offset: Offset,
+    /// Where the last stable offset lay once it was over: no later segment has a transaction from before.
+    pub last_stable_offset: Offset,
+}
+
+pub(crate) const ENTRY_BYTES: usize = 34;
+
+/// The file; a segment without aborted transactions has none.
+#[derive(Debug)]
+pub(crate) struct TransactionIndex {
+    file: SegmentFile,
+    /// Whether it is there: most are not, and every reader of committed records asks.
+    exists: AtomicBool,
+    known: Mutex<Known>,
+}
+
+/// The entries that this process derived from batches. Readers use these, never the file.
+#[derive(Clone, Debug)]
+struct Known {
+    /// In the order of their markers.
+    entries: Vec<AbortedTransaction>,
+    /// Every abort marker from this offset on has its entry.
+    from: Offset,
+    /// No transaction that began before this offset ends in a later segment.
+    stable: Offset,
+    /// False if markers in the segment's holes may lack their entry.
+    is_complete: bool,
+    /// From the first record of each transaction whose marker may be in a hole, up to that hole.
+    undecided: Vec<Range<Offset>>,
+}
+
+impl Known {
+    const NOTHING: Self = Self {
+        entries: Vec::new(),
+        from: Offset(i64::MAX),
+        stable: Offset(0),
+        is_complete: true,
+        undecided: Vec::new(),
+    };
+}
+
+impl TransactionIndex {
+    pub(crate) const fn new(folder: Arc<Path>, base_offset: Offset, exists: bool) -> Self {
+        let file = SegmentFile::new(folder, base_offset, Kind::TransactionIndex);
+        Self { file, exists: AtomicBool::new(exists), known: Mutex::new(Known::NOTHING) }
+    }
+
+    /// The index of a new segment.
+    pub(crate) fn empty(folder: Arc<Path>, base_offset: Offset) -> Self {
+        let index = Self::new(folder, base_offset, false);
+        index.track_from(base_offset);
+        index
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock()
+    }
+
+    /// Notes that the segment ends at `offset`, so that all later entries pass through
+    /// [`append`](Self::append).
+    pub(crate) fn track_from(&self, offset: Offset) {
+        let mut known = self.known();
+        known.from = known.from.min(offset);
+    }
+
+    pub(crate) fn is_known_from(&self, offset: Offset) -> bool {
+        self.known().from <= offset
+    }
+
+    /// The entries, if none from `offset` on is missing.
+    pub(crate) fn complete_from(&self, offset: Offset) -> Option<Vec<AbortedTransaction>> {
+        let known = self.known();
+        (known.from <= offset && known.is_complete).then(|| known.entries.clone())
+    }
+
+    /// The cached entries.
+    pub(crate) fn aborts(&self) -> Aborts {
+        let known = self.known();
+        Aborts { entries: known.entries.clone(), is_complete: known.is_complete && known.from == Offset(0) }
+    }
+
+    /// Has the entries derived again on their next use.
+    pub(crate) fn invalidate(&self) {
+        let mut known = self.known();
+        *known = Known { entries: std::mem::take(&mut known.entries), ..Known::NOTHING };
+    }
+
+    /// Caches what was `derived` from all batches before `end`, if those batches `are_current`.
+    pub(crate) fn learn(
+        &self,
+        derived: Aborts,
+        undecided: Vec<Range<Offset>>,
+        end: Offset,
+        stable: Offset,
+        are_current: impl FnOnce() -> bool,
+    ) {
+        let mut known = self.known();
+        if are_current() {
+            let Aborts { mut entries, is_complete } = derived;
+            entries.retain(|entry| entry.last_offset < end);
+            entries.extend(known.entries.iter().filter(|entry| entry.last_offset >= end));
+            *known = Known { entries, from: Offset(0), stable, is_complete, undecided };
+        }
+    }
+
+    /// The earliest range of undecided records that overlaps `offsets`. A hole follows it.
+    pub(crate) fn undecided_among(&self, offsets: &Range<Offset>) -> Option<Range<Offset>> {
+        let known = self.known();
+        known.undecided.iter().filter(|it| overlap(it, offsets)).min_by_key(|it| it.start).cloned()
+    }
+
+    /// Adds the transactions with records from `from` up to `upto`. True if no later segment can have any.
+    pub(crate) fn collect(&self, from: Offset, upto: Offset, found: &mut Vec<AbortedTransaction>) -> bool {
+        let known = self.known();
+        let first = known.entries.partition_point(|entry| entry.last_offset < from);
+        for entry in known.entries.iter().skip(first) {
+            found.extend((entry.first_offset < upto).then_some(entry));
+            if entry.last_stable_offset >= upto {
+                return true;
+            }
+        }
+        known.stable >= upto
+    }
+
+    /// The file, if there should be one.
+    pub(crate) fn file(&self) -> Option<&SegmentFile> {
+        self.exists.load(Ordering::Acquire).then_some(&self.file)
+    }
+
+    /// The file, if it is there.
+    fn get(&self) -> Result<Option<&DiskFile>, FileError> {
+        if self.exists.load(Ordering::Acquire) { self.file.get().map(Some) } else { Ok(None) }
+    }
+
+    /// The unverified entries of the file.
+    pub(crate) fn read_file(&self) -> Result<Vec<AbortedTransaction>, FileError> {
+        Ok(decode(&self.content()?))
+    }
+
+    fn content(&self) -> Result<Vec<u8>, FileError> {
+        match self.get() {
+            Ok(Some(file)) => file.read_at(0, file.size_bytes()? as usize),
+            Err(error) if !io::is_not_found(&error) => Err(error),
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    /// Adds transactions at the end; after an error [`truncate`](Self::truncate) makes the file whole again.
+    pub(crate) fn append(&self, transactions: &[AbortedTransaction]) -> Result<(), FileError> {
+        self.write(transactions)?;
+        self.known().entries.extend(transactions);
+        Ok(())
+    }
+
+    fn write(&self, transactions: &[AbortedTransaction]) -> Result<(), FileError> {
+        if transactions.is_empty() {
+            return Ok(());
+        }
+        let file = self.file.get_or_create()?;
+        self.exists.store(true, Ordering::Release);
+        file.write_at(&mut [IoSlice::new(&encode(transactions))], file.size_bytes()?)
+    }
+
+    /// Replaces all entries by those derived from the whole segment.
+    pub(crate) fn rewrite(&self, entries: Vec<AbortedTransaction>) -> Result<(), FileError> {
+        *self.known() = Known { entries, from: Offset(0), ..Known::NOTHING };
+        self.rebuild_file().map(drop)
+    }
+
+    /// Rewrites the file if all entries are known and it has others. True if so.
+    pub(crate) fn rebuild_file(&self) -> Result<bool, FileError> {
+        let known = self.known().clone();
+        if known.from > Offset(0) || self.content()? == encode(&known.entries) {
+            return Ok(false);
+        }
+        self.keep(0)?;
+        self.write(&known.entries).map(|()| true)
+    }
+
+    /// Adds the entries of markers that a repair has written to the file, for Kafka and for later damage.
+    pub(crate) fn insert_into_file(&self, added: &[AbortedTransaction]) -> Result<(), FileError> {
+        if added.is_empty() {
+            return Ok(());
+        }
+        let entries = merge(added.to_vec(), self.read_file()?);
+        self.keep(0)?;
+        self.write(&entries)
+    }
+
+    /// Takes over from the index of the same segment whose file was deleted.
+    pub(crate) fn inherit(&self, old: &Self) -> Result<(), FileError> {
+        let stored = old.read_file()?;
+        *self.known() = old.known().clone();
+        self.keep(0)?;
+        self.write(&stored)
+    }
+
+    fn keep(&self, transactions: usize) -> Result<(), FileError> {
+        self.get()?.map_or(Ok(()), |file| file.truncate((transactions * ENTRY_BYTES) as u64))
+    }
+
+    /// Keeps the transactions that ended before `end_offset`.
+    pub(crate) fn truncate(&self, end_offset: Offset) -> Result<(), FileError> {
+        {
+            let mut known = self.known();
+            known.entries.retain(|entry| entry.last_offset < end_offset);
+            known.undecided.retain(|undecided| undecided.end < end_offset);
+            (known.from, known.stable) = (known.from.min(end_offset), Offset(0));
+        }
+        let kept = self.read_file()?.iter().take_while(|entry| entry.last_offset < end_offset).count();
+        self.keep(kept)
+    }
+
+    pub(crate) fn hold_open(&self) -> Result<(), FileError> {
+        self.get().map(drop)
+    }
+
+    pub(crate) fn sync(&self) -> Result<(), FileError> {
+        self.get()?.map_or(Ok(()), DiskFile::sync)
+    }
+}
+
+/// The transactions as they are in the file.
+pub(crate) fn encode(transactions: &[AbortedTransaction]) -> Vec<u8> {
+    let mut content = Vec::with_capacity(transactions.len() * ENTRY_BYTES);
+    for transaction in transactions {
+        content.put_i16(0);
+        content.put_i64(transaction.producer_id.0);
+        content.put_i64(transaction.first_offset.0);
+        content.put_i64(transaction.last_offset.0);
+        content.put_i64(transaction.last_stable_offset.0);
+    }
+    content
+}
+
+/// The transactions in a file's content.
+pub(crate) fn decode(content: &[u8]) -> Vec<AbortedTransaction> {
+    let read = |mut entry: &[u8]| {
+        let _version = entry.get_i16();
+        AbortedTransaction {
+            producer_id: ProducerId(entry.get_i64()),
+            first_offset: Offset(entry.get_i64()),
+            last_offset: Offset(entry.get_i64()),
+            last_stable_offset: Offset(entry.get_i64()),
+        }
+    };
+    content.chunks_exact(ENTRY_BYTES).map(read).collect()
+}
+
+/// The aborts that were recorded for a segment.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Aborts {
+    /// In the order of their markers.
+    pub(crate) entries: Vec<AbortedTransaction>,
+    /// Whether no abort in the segment's holes is missing.
+    pub(crate) is_complete: bool,
+}
+
+/// Completes the entries of a damaged segment from its index file, the only witness of markers in the damage.
+pub(crate) fn merge(
+    derived: Vec<AbortedTransaction>,
+    stored: Vec<AbortedTransaction>,
+) -> Vec<AbortedTransaction> {
+    let mut all: BTreeMap<_, Vec<AbortedTransaction>> = BTreeMap::new();
+    for entry in stored.into_iter().chain(derived) {
+        let same_marker = all.entry(entry.last_offset).or_default();
+        // A marker in place of dropped records splits a transaction. Consumers need an entry for the rest.
+        if same_marker.iter().all(|known| known.first_offset < entry.first_offset) {
+            for known in &mut *same_marker {
+                known.last_stable_offset = known.last_stable_offset.min(entry.first_offset);
+            }
+            same_marker.push(entry);
+        }
+    }
+    all.into_values().flatten().collect()
+}

@@ -1,0 +1,22 @@
+//! The source of an append.
+
+/// The source of an append, which decides how much is validated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// A client's produce request.
+    Client,
+    /// A group or transaction coordinator, or the markers that it has written.
+    Coordinator,
+    /// A transaction coordinator that ends a transaction in its producer's next epoch (KIP-890).
+    NextEpoch,
+    /// The partition's leader, which checked everything.
+    Replication,
+}
+
+impl Origin {
+    /// That of a transaction's marker; by newer protocols it is of the producer's next epoch (KIP-890).
+    #[must_use]
+    pub const fn of_marker(is_of_next_epoch: bool) -> Self {
+        if is_of_next_epoch { Self::NextEpoch } else { Self::Coordinator }
+    }
+}

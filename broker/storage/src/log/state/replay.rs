@@ -1,0 +1,100 @@
+//! Computes a log's producer state from a snapshot and the batches after it.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use wire::batch::Batch;
+use wire::ids::{Offset, ProducerId};
+
+use super::damage::{Damage, DamageList};
+use super::origin::Origin;
+use super::producers::Producers;
+use super::transactions::Transactions;
+use crate::FileError;
+use crate::log::io;
+use crate::log::names::Kind;
+use crate::log::segment::Segment;
+use crate::log::segment::batches::{Bounds, Entry, Fault};
+use crate::log::segment::records::marker;
+use crate::log::segment::transaction_index::AbortedTransaction;
+
+/// The producers and open transactions as of some offset.
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    pub(crate) producers: Producers,
+    pub(crate) transactions: Transactions,
+    /// The snapshot that it was made from.
+    pub(crate) snapshot: Option<Offset>,
+}
+
+impl State {
+    /// Reads the snapshot at `offset`; `None` if it is missing or damaged.
+    pub(crate) fn load(folder: &Path, offset: Offset) -> Result<Option<Self>, FileError> {
+        Ok(Producers::load(folder, offset)?.map(|producers| Self::of(producers, offset)))
+    }
+
+    /// The state of the snapshot at `offset` that has these producers.
+    pub(crate) fn of(producers: Producers, offset: Offset) -> Self {
+        let mut transactions = Transactions::default();
+        let open = producers.iter().filter_map(|(_, producer)| producer.transaction_start);
+        open.for_each(|first_offset| transactions.begin(first_offset));
+        Self { producers, transactions, snapshot: Some(offset) }
+    }
+
+    /// Takes in the next batch; returns the transaction that it aborts.
+    pub(crate) fn add(&mut self, batch: &Batch) -> Option<AbortedTransaction> {
+        if batch.header.producer_id == ProducerId::NONE {
+            return None;
+        }
+        let mut staged = self.producers.stage();
+        // Replay accepts every batch that a leader accepted, and ignores an unreadable marker.
+        let _ = staged.add(&batch.header, marker(batch).ok().flatten(), Origin::Replication);
+        let (changes, ended) = staged.finish();
+        changes.open_transactions().for_each(|first_offset| self.transactions.begin(first_offset));
+        self.producers.commit(changes);
+        ended.iter().filter_map(|ended| self.transactions.end(ended)).next()
+    }
+}
+
+/// The state at `end_offset`, where `segments` end. Damage on the way is added to `damage`.
+pub(crate) fn replay(
+    folder: &Path,
+    segments: &[Arc<Segment>],
+    snapshots: &BTreeSet<Offset>,
+    end_offset: Offset,
+    damage: &mut DamageList,
+) -> Result<State, FileError> {
+    let mut state = latest_snapshot(folder, snapshots, end_offset)?;
+    let from = state.snapshot.unwrap_or(Offset(0));
+    let ends = segments.iter().skip(1).map(|segment| segment.base_offset).chain([end_offset]);
+    for (segment, end) in segments.iter().zip(ends).filter(|(_, end)| *end > from) {
+        let bounds = Bounds::new(segment.base_offset, Some(end), segment.size_bytes());
+        segment.log.with(|file| {
+            for entry in segment.walk_from(file, &bounds, from)? {
+                match entry? {
+                    Entry::Batch(_, batch) if batch.header.base_offset >= from => drop(state.add(&batch)),
+                    Entry::Batch(..) => {}
+                    Entry::Hole(hole) if hole.offsets.is_empty() => {}
+                    Entry::Hole(hole)
+                        if hole.fault == Fault::Missing && damage.find(&hole.offsets).is_none() => {}
+                    Entry::Hole(hole) => drop(damage.add(Damage::new(segment.log.path(), &hole).tainting())),
+                }
+            }
+            Ok(())
+        })?;
+    }
+    Ok(state)
+}
+
+fn latest_snapshot(folder: &Path, snapshots: &BTreeSet<Offset>, end: Offset) -> Result<State, FileError> {
+    for &offset in snapshots.range(..=end).rev() {
+        if let Some(state) = State::load(folder, offset)? {
+            return Ok(state);
+        }
+        let path = Kind::Snapshot.path(folder, offset);
+        tracing::warn!(path = %path.display(), "a producer snapshot is damaged: the state is rebuilt from the log");
+        io::remove(&path)?;
+    }
+    Ok(State::default())
+}

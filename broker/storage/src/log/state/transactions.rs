@@ -1,0 +1,55 @@
+//! The transactions that hold back the last stable offset: those still open, and those that ended above the
+//! high watermark.
+
+use std::collections::BTreeMap;
+
+use wire::ids::Offset;
+
+use super::producers::Ended;
+use crate::log::segment::transaction_index::AbortedTransaction;
+
+/// By first offset; the marker's offset once it is written.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Transactions(BTreeMap<Offset, Option<Offset>>);
+
+impl Transactions {
+    pub(crate) fn begin(&mut self, first_offset: Offset) {
+        self.0.entry(first_offset).or_insert(None);
+    }
+
+    /// Ends a transaction. Gives what the index must keep of it, if it was aborted.
+    pub(crate) fn end(&mut self, ended: &Ended) -> Option<AbortedTransaction> {
+        self.0.insert(ended.first_offset, Some(ended.marker_offset));
+        let open = self.0.iter().find(|(_, marker)| marker.is_none());
+        let last_stable_offset = open.map_or(ended.marker_offset.plus(1), |(first_offset, _)| *first_offset);
+        (!ended.committed).then_some(AbortedTransaction {
+            producer_id: ended.producer_id,
+            first_offset: ended.first_offset,
+            last_offset: ended.marker_offset,
+            last_stable_offset,
+        })
+    }
+
+    /// The first offsets of the transactions that have no marker yet.
+    pub(crate) fn open(&self) -> impl Iterator<Item = Offset> {
+        self.0.iter().filter(|(_, marker)| marker.is_none()).map(|(first_offset, _)| *first_offset)
+    }
+
+    /// The first offset of a transaction whose marker is not replicated yet, at most the high watermark.
+    pub(crate) fn first_unreplicated(&self, high_watermark: Offset) -> Offset {
+        let unreplicated =
+            self.0.iter().find(|(_, marker)| marker.is_some_and(|marker| marker >= high_watermark));
+        unreplicated.map_or(high_watermark, |(first_offset, _)| high_watermark.min(*first_offset))
+    }
+
+    /// Forgets the ended transactions whose markers every in-sync replica has.
+    pub(crate) fn replicated_up_to(&mut self, high_watermark: Offset) {
+        self.0.retain(|_, marker| marker.is_none_or(|marker| marker >= high_watermark));
+    }
+
+    /// The first offset whose transaction is undecided, at most the high watermark.
+    pub(crate) fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
+        let unstable = self.0.iter().find(|(_, marker)| marker.is_none_or(|marker| marker >= high_watermark));
+        unstable.map_or(high_watermark, |(first_offset, _)| high_watermark.min(*first_offset))
+    }
+}

@@ -1,0 +1,358 @@
+//! Appending: what is checked before, how it is written, and how it is undone.
+
+use std::io::IoSlice;
+use std::time::Instant;
+
+use bytes::Bytes;
+use kafka_protocol::error::ResponseError;
+use wire::batch::{Batch, BatchError, Batches, HEADER_BYTES, NO_TIMESTAMP, TimestampType};
+use wire::ids::{LeaderEpoch, Offset};
+
+use super::incoming::Incoming;
+use super::{filler, validate};
+use crate::FileError;
+use crate::log::Log;
+use crate::log::read::tail_cache::Append;
+use crate::log::segment::records::marker;
+use crate::log::segment::tail::is_countable;
+use crate::log::segment::transaction_index::AbortedTransaction;
+use crate::log::state::origin::Origin;
+use crate::log::state::producers::{Changes, Ended, ProducerError};
+use crate::log::state::transactions::Transactions;
+
+/// The result of an append.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Appended {
+    /// The offset that the first record got.
+    pub first_offset: Offset,
+    /// The offset of the last one.
+    pub last_offset: Offset,
+    /// The log's start.
+    pub log_start_offset: Offset,
+    /// The time that was stamped, where the topic uses `LogAppendTime`; else -1.
+    pub append_time_ms: i64,
+}
+
+/// Why nothing was appended.
+#[derive(Debug, thiserror::Error)]
+pub enum AppendError {
+    /// The disk: the directory decides what follows.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// The bytes are no whole batches, or not those that were sent.
+    #[error("corrupt batch: {0}")]
+    Corrupt(#[from] BatchError),
+    /// A batch is larger than `max.message.bytes`.
+    #[error("the batch has {size_bytes} bytes, max.message.bytes allows {max_bytes}")]
+    TooLarge {
+        /// The actual size.
+        size_bytes: usize,
+        /// The limit.
+        max_bytes: usize,
+    },
+    /// The batches together are larger than a segment.
+    #[error("the batches have {size_bytes} bytes, segment.bytes allows {max_bytes}")]
+    MoreThanSegment {
+        /// The actual size.
+        size_bytes: usize,
+        /// The limit.
+        max_bytes: u64,
+    },
+    /// A record's time is too far from now.
+    #[error("timestamp {timestamp_ms} is too far from now, {now_ms}")]
+    Timestamp {
+        /// The record's timestamp.
+        timestamp_ms: i64,
+        /// The leader's time.
+        now_ms: i64,
+    },
+    /// A batch breaks a rule of the protocol or of the topic.
+    #[error("invalid batch: {0}")]
+    Invalid(&'static str),
+    /// Records without a key, for a compacted topic: their places in the batch.
+    #[error("a compacted topic does not accept records without a key")]
+    Keyless(Vec<i32>),
+    /// The records cannot be read, where they must be.
+    #[error("invalid batch: {0}")]
+    Records(#[from] wire::batch::RecordError),
+    /// A duplicate, a gap or a zombie.
+    #[error(transparent)]
+    Producer(#[from] ProducerError),
+    /// A follower's batch starts before the log's end.
+    #[error("the batch starts at {found}, the log ends at {end_offset}")]
+    Offset {
+        /// The log's end.
+        end_offset: Offset,
+        /// The batch's base offset.
+        found: Offset,
+    },
+}
+
+impl AppendError {
+    /// The protocol error code.
+    #[must_use]
+    pub const fn response_error(&self) -> ResponseError {
+        match self {
+            Self::File(_) => ResponseError::KafkaStorageError,
+            Self::Corrupt(_) => ResponseError::CorruptMessage,
+            Self::TooLarge { .. } => ResponseError::MessageTooLarge,
+            Self::MoreThanSegment { .. } => ResponseError::RecordListTooLarge,
+            Self::Timestamp { .. } => ResponseError::InvalidTimestamp,
+            Self::Invalid(_) | Self::Keyless(_) | Self::Records(_) => ResponseError::InvalidRecord,
+            Self::Producer(ProducerError::OutOfOrderSequence { .. }) => {
+                ResponseError::OutOfOrderSequenceNumber
+            }
+            Self::Producer(ProducerError::OldEpoch { .. }) => ResponseError::InvalidProducerEpoch,
+            Self::Producer(ProducerError::OutsideTransaction(_)) => ResponseError::InvalidTxnState,
+            Self::Producer(ProducerError::OldCoordinator { .. }) => {
+                ResponseError::TransactionCoordinatorFenced
+            }
+            Self::Offset { .. } => ResponseError::OffsetOutOfRange,
+        }
+    }
+}
+
+/// The changes of an append other than to the log file.
+struct Staged {
+    changes: Changes,
+    transactions: Transactions,
+    aborted: Vec<AbortedTransaction>,
+}
+
+impl Log {
+    /// Appends a client's or a coordinator's batches: checks them, gives them offsets and stamps `epoch`.
+    ///
+    /// # Errors
+    /// When a batch is refused or cannot be written. Then nothing of it is in the log.
+    pub fn append_leader(
+        &mut self,
+        incoming: impl Into<Incoming>,
+        epoch: LeaderEpoch,
+        origin: Origin,
+        now_ms: i64,
+    ) -> Result<Appended, AppendError> {
+        self.check_writable()?;
+        let incoming = incoming.into();
+        let mut batches = validate::check(&incoming, &self.config, origin, now_ms)?;
+        let (start_offset, end_offset) = {
+            let view = self.shared.read();
+            (view.start_offset, view.end_offset)
+        };
+        let append_time_ms = match self.config.message_timestamp_type {
+            TimestampType::LogAppendTime => now_ms,
+            TimestampType::CreateTime => NO_TIMESTAMP,
+        };
+        let appended = |first_offset, last_offset| Appended {
+            first_offset,
+            last_offset,
+            log_start_offset: start_offset,
+            append_time_ms,
+        };
+        let mut next_offset = end_offset;
+        for batch in &mut batches {
+            if origin == Origin::Client
+                && let Some((first_offset, last_offset)) = self.producers.duplicate_of(&batch.header)
+            {
+                // Kafka returns the stored batch's largest timestamp, whatever its type.
+                let append_time_ms = self.producers.duplicate_timestamp_ms(&batch.header);
+                return Ok(Appended { append_time_ms, ..appended(first_offset, last_offset) });
+            }
+            if let Some(sequence_max) = incoming.first_sequence_max {
+                self.producers.check_first_sequence(&batch.header, sequence_max)?;
+            }
+            let append_time_ms = (append_time_ms != NO_TIMESTAMP).then_some(append_time_ms);
+            batch.stamp(next_offset, epoch, append_time_ms);
+            next_offset = batch.header.next_offset();
+        }
+        self.append(&batches, incoming.held_bytes, origin, now_ms)?;
+        Ok(appended(end_offset, next_offset.plus(-1)))
+    }
+
+    /// Appends batches fetched from the leader of `epoch`, as they are. A partial batch at the end is left
+    /// out, and so are batches of later epochs: their leader must be asked first.
+    ///
+    /// # Errors
+    /// When a batch is damaged or does not follow the log, or cannot be written. Then nothing of it is in the
+    /// log, nor of those that come after it.
+    pub fn append_follower(
+        &mut self,
+        mut batches: Bytes,
+        epoch: LeaderEpoch,
+        now_ms: i64,
+    ) -> Result<Appended, AppendError> {
+        self.check_writable()?;
+        let (start_offset, mut end_offset, is_empty) = {
+            let view = self.shared.read();
+            (view.start_offset, view.end_offset, view.older.is_empty() && view.active.size_bytes() == 0)
+        };
+        if let Ok(first) = Batch::split_from(&mut batches.clone())
+            && (first.header.base_offset.plus(1)..first.header.next_offset()).contains(&end_offset)
+            && first.header.leader_epoch <= epoch
+        {
+            // The log ends inside the leader's batch: it began at the leader's start, or one of them has dropped
+            // damaged records.
+            first.verify_crc()?;
+            let base_offset = first.header.base_offset;
+            if first.header.record_count == 0 {
+                let rest = batches.slice(first.bytes.len()..);
+                batches = [filler::rest_of(&first.header, end_offset), rest].concat().into();
+            } else if is_empty {
+                self.truncate_fully_and_start_at(base_offset, now_ms)?;
+                end_offset = base_offset;
+            } else {
+                end_offset = self.truncate_to(base_offset, now_ms)?;
+                if end_offset < base_offset {
+                    batches.clear();
+                }
+            }
+        }
+        let mut whole = Vec::new();
+        let mut next_offset = end_offset;
+        for batch in Batches::new(batches) {
+            let batch = batch?;
+            if batch.header.leader_epoch > epoch {
+                break;
+            }
+            batch.verify_crc()?;
+            let found = batch.header.base_offset;
+            if found < next_offset || batch.header.last_offset_delta < 0 {
+                return Err(AppendError::Offset { end_offset: next_offset, found });
+            }
+            next_offset = batch.header.next_offset();
+            whole.push(batch);
+        }
+        let first_offset = whole.first().map_or(end_offset, |batch| batch.header.base_offset);
+        let mut rest = whole.as_slice();
+        while let Some(first) = rest.first() {
+            // Compaction may have left so few that a segment's indexes cannot count from the first to the
+            // last.
+            let base_offset = first.header.base_offset;
+            let near = rest.partition_point(|batch| is_countable(base_offset, batch.header.last_offset()));
+            let (together, later) = rest.split_at(near.max(1));
+            self.append(together, 0, Origin::Replication, now_ms)?;
+            rest = later;
+        }
+        if is_empty {
+            let mut view = self.shared.write();
+            view.start_at(start_offset);
+            self.epochs_changed |= view.trim_epochs();
+        }
+        Ok(Appended {
+            first_offset,
+            last_offset: next_offset.plus(-1),
+            log_start_offset: start_offset,
+            append_time_ms: NO_TIMESTAMP,
+        })
+    }
+
+    fn append(
+        &mut self,
+        batches: &[Batch],
+        held_bytes: usize,
+        origin: Origin,
+        now_ms: i64,
+    ) -> Result<(), AppendError> {
+        let (Some(first), Some(last)) = (batches.first(), batches.last()) else { return Ok(()) };
+        let staged = self.stage(batches, origin)?;
+        let size_bytes: usize = batches.iter().map(|batch| batch.bytes.len()).sum();
+        let active_offset = self.shared.read().active.base_offset;
+        if !is_countable(active_offset, last.header.last_offset()) {
+            self.allow_gaps_until(first.header.base_offset)?;
+            self.roll_at(first.header.base_offset, now_ms)?;
+        } else if self.must_roll(size_bytes as u64, &last.header, now_ms)? {
+            self.roll(now_ms)?;
+        }
+        let is_wanted = origin != Origin::Replication && self.shared.read().tail_cache.wants(size_bytes);
+        let size_bytes = self.write(batches, &staged.aborted)?;
+        let tail_cache = if is_wanted { Append::new(batches, held_bytes) } else { None };
+
+        self.producers.commit(staged.changes);
+        let mut view = self.shared.write();
+        debug_assert!(first.header.base_offset >= view.end_offset, "an offset is given twice");
+        debug_assert!(size_bytes > view.active.size_bytes(), "an append shrinks its segment");
+        if view.recovery_point == view.end_offset {
+            self.unsynced_ms = now_ms;
+        }
+        // Together with the end offset: who reads up to the end gets nothing from behind it.
+        view.active.publish(size_bytes);
+        view.transactions = staged.transactions;
+        for batch in batches {
+            self.epochs_changed |= view.epochs.begin(batch.header.leader_epoch, batch.header.base_offset);
+        }
+        view.fresh.appended(first.header.base_offset, Instant::now());
+        view.end_offset = last.header.next_offset();
+        tail_cache.into_iter().for_each(|append| view.tail_cache.push(append));
+        Ok(())
+    }
+
+    /// Checks the batches against their producers, and finds the transactions that they begin and end.
+    fn stage(&self, batches: &[Batch], origin: Origin) -> Result<Staged, AppendError> {
+        let mut staged = self.producers.stage();
+        for batch in batches {
+            staged.add(&batch.header, marker(batch)?, origin)?;
+        }
+        let (changes, ended) = staged.finish();
+        let mut transactions = self.shared.read().transactions.clone();
+        changes.open_transactions().for_each(|first_offset| transactions.begin(first_offset));
+        // One that begins and ends within these batches holds back the stable offset of those that end before
+        // it.
+        ended.iter().for_each(|ended| transactions.begin(ended.first_offset));
+        let aborted = ended.iter().filter_map(|ended: &Ended| transactions.end(ended)).collect();
+        debug_assert!(
+            changes.open_transactions().all(|first| transactions.open().any(|open| open == first)),
+            "a transaction is open for its producer, but has a marker"
+        );
+        Ok(Staged { changes, transactions, aborted })
+    }
+
+    /// Writes batches and their index entries, and returns the segment's new size; after an error none of it
+    /// is left.
+    fn write(&mut self, batches: &[Batch], aborted: &[AbortedTransaction]) -> Result<u64, FileError> {
+        let segment = self.shared.read().active.clone();
+        let position = segment.size_bytes();
+        let mut tail = self.tail;
+        let mut offsets = Vec::new();
+        let mut times = Vec::new();
+        let mut end = position;
+        for batch in batches {
+            debug_assert!(batch.header.base_offset >= segment.base_offset, "a batch precedes its segment");
+            debug_assert!(
+                is_countable(segment.base_offset, batch.header.last_offset()),
+                "an index entry would overflow"
+            );
+            let entries = tail.add(segment.base_offset, &batch.header, end, self.config.index_interval_bytes);
+            offsets.extend(entries.0);
+            times.extend(entries.1);
+            end += batch.bytes.len() as u64;
+        }
+        let marks = (segment.offsets.len()?, segment.times.len()?);
+        let write = || {
+            let headers: Vec<_> = batches.iter().map(|batch| batch.header.to_bytes()).collect();
+            let bodies = batches.iter().map(|batch| batch.bytes.get(HEADER_BYTES..).unwrap_or_default());
+            let mut pieces: Vec<_> =
+                headers.iter().zip(bodies).flat_map(|(h, b)| [IoSlice::new(h), IoSlice::new(b)]).collect();
+            segment.log.get()?.write_at(&mut pieces, position)?;
+            segment.offsets.append(&offsets)?;
+            segment.times.append(&times)?;
+            segment.transactions.append(aborted)
+        };
+        let written: Result<(), FileError> = write();
+        if let Err(error) = written {
+            let end_offset = self.shared.read().end_offset;
+            let cut = segment
+                .log
+                .get()
+                .and_then(|log| log.truncate(position))
+                .and_then(|()| segment.offsets.truncate(marks.0))
+                .and_then(|()| segment.times.truncate(marks.1))
+                .and_then(|()| segment.transactions.truncate(end_offset));
+            if let Err(worse) = cut {
+                self.poison_after(&worse);
+            }
+            return Err(error);
+        }
+        segment.set_latest_time(tail.latest);
+        self.tail = tail;
+        Ok(end)
+    }
+}

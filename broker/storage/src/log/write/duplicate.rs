@@ -1,0 +1,26 @@
+//! Finds a producer's retry without appending it.
+
+use wire::batch::BatchHeader;
+
+use super::append::Appended;
+use super::incoming::Incoming;
+use crate::log::Log;
+
+impl Log {
+    /// The result of the earlier append that `incoming` repeats, if the log remembers one.
+    pub(crate) fn find_duplicate(&self, incoming: &Incoming) -> Option<Appended> {
+        let header = BatchHeader::parse(&incoming.batches).ok()?;
+        // The result says nothing of further batches.
+        if header.size_bytes() != incoming.batches.len() {
+            return None;
+        }
+        let (first_offset, last_offset) = self.producers.duplicate_of(&header)?;
+        let append_time_ms = self.producers.duplicate_timestamp_ms(&header);
+        Some(Appended {
+            first_offset,
+            last_offset,
+            log_start_offset: self.reader().start_offset(),
+            append_time_ms,
+        })
+    }
+}

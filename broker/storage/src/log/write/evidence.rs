@@ -1,0 +1,97 @@
+//! Writes the files from which recovery tells lost records from intended gaps and truncations.
+
+use std::ops::Range;
+
+use wire::ids::Offset;
+
+use crate::FileError;
+use crate::log::Log;
+use crate::log::io::{self, DiskFile};
+use crate::log::names::{HOLES, ROLLED, TRUNCATED};
+use crate::log::state::damage::Damage;
+
+impl Log {
+    /// Writes the list of damaged ranges if it changed. A full disk postpones that.
+    pub(in crate::log) fn save_damage(&mut self) -> Result<(), FileError> {
+        let damage = self.shared.read().current_damage();
+        if damage != self.saved_damage {
+            match damage.save(&self.folder) {
+                Ok(()) => self.saved_damage = damage,
+                result => io::unless_full(result)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes that list, or fails, if it has holes from a power loss. Once the recovery point has passed them, only
+    /// the list tells them from other damage.
+    pub(in crate::log) fn save_unsynced_damage(&mut self) -> Result<(), FileError> {
+        let damage = self.shared.read().current_damage();
+        if damage != self.saved_damage && damage.0.iter().any(Damage::was_unsynced) {
+            damage.save(&self.folder)?;
+            self.saved_damage = damage;
+        }
+        Ok(())
+    }
+
+    /// Records that this empty log replaces one that held `offsets` and is gone.
+    pub(crate) fn declare_lost(&mut self, offsets: Range<Offset>, now_ms: i64) -> Result<(), FileError> {
+        if self.shared.read().end_offset > Offset(0) {
+            return Ok(());
+        }
+        self.truncate_fully_and_start_at(offsets.start, now_ms)?;
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        let reason = "the partition's directory is missing".to_owned();
+        self.shared.report(Damage { reason, ..Damage::missing(&self.folder, offsets.clone()).tainting() });
+        self.go_on_at(offsets.end, now_ms)?;
+        self.reader().set_high_watermark(offsets.end);
+        self.flush().map(drop)
+    }
+
+    /// Records that gaps between segments are intended up to `offset`, whatever the topic's settings become.
+    pub(in crate::log) fn allow_gaps_until(&self, offset: Offset) -> Result<(), FileError> {
+        if offset > self.shared.read().gaps_until {
+            io::unless_full(self.save_gaps_until(offset))?;
+            self.shared.write().gaps_until = offset;
+        }
+        Ok(())
+    }
+
+    pub(in crate::log) fn save_gaps_until(&self, offset: Offset) -> Result<(), FileError> {
+        io::replace(&self.folder.join(HOLES), offset.to_string().as_bytes())
+    }
+
+    /// Called before the segment at `base_offset` is created. It takes no block, and only the first call an inode.
+    pub(in crate::log) fn note_roll(&mut self, base_offset: Offset) -> Result<(), FileError> {
+        let path = |offset: Offset| self.folder.join(format!("{ROLLED}{offset}"));
+        match self.rolled.map(|old| io::rename(&path(old), &path(base_offset))) {
+            Some(Err(error)) if !io::is_not_found(&error) => return Err(error),
+            Some(Ok(())) => {}
+            _ => drop(DiskFile::create(path(base_offset))?),
+        }
+        self.rolled = Some(base_offset);
+        Ok(())
+    }
+
+    /// Notes a truncation below the checkpointed recovery point, so that recovery does not take it for a
+    /// loss.
+    pub(in crate::log) fn note_truncation(&mut self, offset: Offset) -> Result<(), FileError> {
+        if offset >= self.checkpointed {
+            return Ok(());
+        }
+        let offset = offset.min(self.recovery_point());
+        self.is_truncation_noted = true;
+        io::unless_full(io::replace(&self.folder.join(TRUNCATED), offset.to_string().as_bytes()))
+    }
+
+    /// Removes that note once the log is synced up to every recovery point that a checkpoint may name.
+    pub(in crate::log) fn forget_truncation(&mut self) -> Result<(), FileError> {
+        if self.is_truncation_noted && self.recovery_point() >= self.checkpointed {
+            io::remove(&self.folder.join(TRUNCATED))?;
+            self.is_truncation_noted = false;
+        }
+        Ok(())
+    }
+}

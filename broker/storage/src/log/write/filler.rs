@@ -1,0 +1,112 @@
+//! The batches that stand in for records which a repair leaves out.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use bytes::Bytes;
+use wire::batch::{Attributes, BatchBuilder, BatchHeader, Batches, Marker, NO_SEQUENCE, NO_TIMESTAMP};
+use wire::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+
+use crate::log::read::outcome::{Interrupted, Outcome};
+
+/// A batch without records that covers `offsets` offsets. One that stands for compacted records has a
+/// timestamp, and one for dropped records has none.
+pub(crate) fn empty(offsets: i32, timestamp_ms: i64) -> Bytes {
+    BatchBuilder::like(&header(offsets, timestamp_ms)).build()
+}
+
+/// A batch in place of one that compaction would have removed.
+pub(crate) fn compacted(old: &BatchHeader) -> Bytes {
+    let new = header(old.last_offset_delta.saturating_add(1), old.max_timestamp_ms.max(0));
+    BatchBuilder::like(&BatchHeader { base_offset: old.base_offset, leader_epoch: old.leader_epoch, ..new })
+        .build()
+}
+
+/// The part of a batch without records from `offset` on.
+pub(crate) fn rest_of(empty: &BatchHeader, offset: Offset) -> Bytes {
+    let new = header((empty.next_offset().0 - offset.0) as i32, empty.max_timestamp_ms);
+    BatchBuilder::like(&BatchHeader { base_offset: offset, leader_epoch: empty.leader_epoch, ..new }).build()
+}
+
+/// Whether the batch stands for dropped records. It is no evidence that compaction has removed any.
+pub(crate) fn is_dropped(header: &BatchHeader) -> bool {
+    header.record_count == 0 && !header.has_producer() && header.max_timestamp_ms == NO_TIMESTAMP
+}
+
+/// The batches before the first one that stands for dropped records. With `takes_first`, a leading one counts too.
+pub(crate) fn without_dropped(mut batches: Bytes, takes_first: bool) -> Bytes {
+    let headers = Batches::new(batches.clone()).map_while(Result::ok).map(|batch| batch.header);
+    let kept =
+        headers.enumerate().take_while(|(index, header)| !is_dropped(header) || takes_first && *index == 0);
+    batches.split_to(kept.map(|(_, header)| header.size_bytes()).sum())
+}
+
+/// Whether compaction has removed records from the batch.
+pub(crate) fn is_compacted(header: &BatchHeader) -> bool {
+    header.record_count <= header.last_offset_delta && !is_dropped(header)
+}
+
+fn header(offsets: i32, timestamp_ms: i64) -> BatchHeader {
+    BatchHeader {
+        base_offset: Offset(0),
+        length_bytes: 0,
+        leader_epoch: LeaderEpoch::NONE,
+        crc: 0,
+        attributes: Attributes::default(),
+        last_offset_delta: offsets - 1,
+        base_timestamp_ms: NO_TIMESTAMP,
+        max_timestamp_ms: timestamp_ms,
+        producer_id: ProducerId::NONE,
+        producer_epoch: ProducerEpoch(-1),
+        base_sequence: NO_SEQUENCE,
+        record_count: 0,
+    }
+}
+
+impl Interrupted {
+    pub(crate) fn marker(&self, committed: bool) -> Bytes {
+        let Self { id, producer, .. } = self;
+        let marker = Marker { committed, coordinator_epoch: producer.coordinator_epoch.max(0) };
+        BatchBuilder::marker(*id, producer.epoch, marker, producer.last_timestamp_ms)
+    }
+}
+
+/// The markers that end transactions within dropped offsets. Without them, the remaining records would share the
+/// outcome of their producer's next transaction.
+#[derive(Debug, Default)]
+pub(crate) struct Markers {
+    /// Each transaction and whether it commits, by the offset of its marker.
+    pub(crate) by_offset: BTreeMap<Offset, (Interrupted, bool)>,
+    /// The transactions of unknown outcome for which no offset is left.
+    pub(crate) without_room: Vec<Interrupted>,
+}
+
+impl Markers {
+    /// A transaction of unknown outcome is aborted. New markers take the last offsets, so that a follower whose
+    /// log ends among the dropped ones gets them too. `open` has the first offsets of the transactions that
+    /// no later marker ends.
+    pub(crate) fn plan(mut transactions: Vec<Interrupted>, open: &[Offset], dropped: &Range<Offset>) -> Self {
+        // The last ones may get no offset. Without a marker, those show no record wrongly for now, or ever.
+        transactions.sort_by_key(|it| match it.outcome {
+            Outcome::Unknown if open.contains(&it.first_offset) => 2,
+            Outcome::Unknown => 1,
+            Outcome::Committed => 3,
+            _ => 0,
+        });
+        let mut free = (dropped.start.0..dropped.end.0).rev().map(Offset);
+        let mut markers = Self::default();
+        for transaction in transactions {
+            let offset = match transaction.outcome {
+                Outcome::Continues | Outcome::AbortedLater => continue,
+                Outcome::Aborted(offset) => Some(offset),
+                Outcome::Committed | Outcome::Unknown => free.find(|it| !markers.by_offset.contains_key(it)),
+            };
+            let commits = transaction.outcome == Outcome::Committed;
+            match offset {
+                Some(offset) => drop(markers.by_offset.insert(offset, (transaction, commits))),
+                None => markers.without_room.extend((!commits).then_some(transaction)),
+            }
+        }
+        markers
+    }
+}

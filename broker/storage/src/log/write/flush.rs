@@ -1,0 +1,123 @@
+//! Syncs the log to disk, and closes it.
+
+use std::sync::Arc;
+
+use wire::ids::Offset;
+
+use crate::FileError;
+use crate::log::io::{self, DiskFile};
+use crate::log::names::{self, Kind};
+use crate::log::segment::Segment;
+use crate::log::{Log, partition_metadata};
+
+impl Log {
+    /// Whether more is not synced yet than `flush.messages` and `flush.ms` allow.
+    #[must_use]
+    pub fn is_flush_due(&self, now_ms: i64) -> bool {
+        let unsynced = self.unsynced_records();
+        // A clock that was set back must not postpone the flush.
+        let is_late = !(0..self.config.flush_ms).contains(&now_ms.saturating_sub(self.unsynced_ms));
+        unsynced >= self.config.flush_messages || self.has_timed_flush() && is_late
+    }
+
+    /// Whether a flush can become due by the passing of time alone.
+    pub(crate) fn has_timed_flush(&self) -> bool {
+        self.config.flush_ms < i64::MAX && self.unsynced_records() > 0
+    }
+
+    fn unsynced_records(&self) -> i64 {
+        let view = self.shared.read();
+        view.end_offset.0 - view.recovery_point.0
+    }
+
+    /// Makes everything survive a crash, and returns the offset up to which it does.
+    ///
+    /// # Errors
+    /// When a sync fails. It is not tried again: the log takes no more writes.
+    pub fn flush(&mut self) -> Result<Offset, FileError> {
+        self.check_writable()?;
+        let (segments, recovery_point, end_offset) = {
+            let view = self.shared.read();
+            // A segment that ended at the recovery point had its indexes written since.
+            (view.segments_from(view.recovery_point.plus(-1)), view.recovery_point, view.end_offset)
+        };
+        if end_offset > recovery_point {
+            // The epochs first: recovery finds only those again that lie behind the recovery point.
+            self.save_epochs()?;
+            self.save_unsynced_damage()?;
+            if self.is_new {
+                partition_metadata::sync(&self.folder).inspect_err(|error| self.poison_after(error))?;
+                self.is_new = false;
+            }
+            self.sync(&segments, recovery_point).inspect_err(|error| self.poison_after(error))?;
+            self.shared.write().recovery_point = end_offset;
+            self.checkpointed = self.checkpointed.max(end_offset);
+        }
+        self.forget_truncation()?;
+        self.save_damage()?;
+        Ok(end_offset)
+    }
+
+    fn sync(&self, segments: &[Arc<Segment>], recovery_point: Offset) -> Result<(), FileError> {
+        let Some((active, older)) = segments.split_last() else { return Ok(()) };
+        older.iter().try_for_each(|segment| segment.sync())?;
+        segments.iter().skip(1).try_for_each(|segment| self.sync_snapshot(segment.base_offset))?;
+        // Recovery writes the indexes of the segment again that the recovery point is in.
+        active.log.get()?.sync()?;
+        if active.base_offset >= recovery_point { io::sync_folder(&self.folder) } else { Ok(()) }
+    }
+
+    /// Rolling leaves that to the next flush, so that no append waits for it.
+    pub(in crate::log) fn sync_snapshot(&self, offset: Offset) -> Result<(), FileError> {
+        match DiskFile::open(Kind::Snapshot.path(&self.folder, offset)).and_then(|file| file.sync()) {
+            Err(error) if io::is_not_found(&error) => Ok(()),
+            result => result,
+        }
+    }
+
+    /// Flushes and writes what lets the next [`open`](Self::open) be quick. Only if this succeeds was the
+    /// stop clean.
+    ///
+    /// # Errors
+    /// When something cannot be written; the log is whole anyway, and is recovered when it is opened.
+    pub fn close(mut self) -> Result<Offset, FileError> {
+        let end_offset = self.flush()?;
+        self.save_local_start()?;
+        if self.is_new {
+            return Ok(end_offset);
+        }
+        self.save_epochs()?;
+        // With a snapshot of its end, the log is as the last clean stop left it.
+        let is_indexed =
+            self.tail.latest.is_none_or(|latest| latest.timestamp_ms <= self.tail.indexed_timestamp_ms);
+        if self.snapshot != Some(end_offset) || !is_indexed {
+            self.finish_indexes()?;
+            let active = self.shared.read().active.clone();
+            active.sync_indexes()?;
+            self.save_producers(end_offset)?;
+            self.sync_snapshot(end_offset)?;
+            io::sync_folder(&self.folder)?;
+        }
+        Ok(end_offset)
+    }
+
+    /// Writes the epochs' checkpoint if they changed.
+    pub(in crate::log) fn save_epochs(&mut self) -> Result<(), FileError> {
+        if self.epochs_changed {
+            let epochs = self.shared.read().epochs.clone();
+            epochs.save(&self.folder)?;
+            self.epochs_changed = false;
+        }
+        Ok(())
+    }
+
+    /// As [`save_epochs`](Self::save_epochs), but on a full disk it removes the outdated file. A missing one
+    /// is rebuilt.
+    pub(in crate::log) fn save_or_remove_epochs(&mut self) -> Result<(), FileError> {
+        if let Err(error) = self.save_epochs() {
+            io::unless_full(Err(error))?;
+            io::remove(&self.folder.join(names::EPOCHS))?;
+        }
+        Ok(())
+    }
+}

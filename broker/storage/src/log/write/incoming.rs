@@ -1,0 +1,89 @@
+//! The batches that a leader is to append.
+
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use wire::batch::BatchHeader;
+
+use super::validate::RejectedRecord;
+
+/// Batches of a client or a coordinator, and what the log must know of the request that they came in.
+#[derive(Clone, Debug)]
+pub struct Incoming {
+    pub(in crate::log) batches: Bytes,
+    /// The memory that they keep: all of the request.
+    pub(in crate::log) held_bytes: usize,
+    pub(in crate::log) request_batches: usize,
+    pub(in crate::log) first_sequence_max: Option<i32>,
+    pub(in crate::log) rejected: Option<RejectedRecords>,
+    pub(in crate::log) frees_space: bool,
+}
+
+/// Receives the records that caused a batch to be refused (KIP-467).
+pub type RejectedRecords = Arc<OnceLock<Vec<RejectedRecord>>>;
+
+impl Incoming {
+    /// Batches that are a part of a request of `request_bytes`.
+    #[must_use]
+    pub const fn in_request(batches: Bytes, request_bytes: usize) -> Self {
+        Self {
+            batches,
+            held_bytes: request_bytes,
+            request_batches: 1,
+            first_sequence_max: None,
+            rejected: None,
+            frees_space: false,
+        }
+    }
+
+    /// Sets the number of batches in the request, which share its limit on decompression.
+    #[must_use]
+    pub const fn one_of(mut self, request_batches: usize) -> Self {
+        self.request_batches = request_batches;
+        self
+    }
+
+    /// Refuses a base sequence above `sequence` from a producer that the log has no state of.
+    #[must_use]
+    pub const fn starting_by(mut self, sequence: i32) -> Self {
+        self.first_sequence_max = Some(sequence);
+        self
+    }
+
+    /// Marks a coordinator's batches as ones after which space can be freed. A saturated directory accepts them
+    /// for longer than others.
+    #[must_use]
+    pub const fn freeing_space(mut self) -> Self {
+        self.frees_space = true;
+        self
+    }
+
+    /// Stores the records at fault in `rejected` if validation fails because of them.
+    #[must_use]
+    pub fn reporting_to(mut self, rejected: &RejectedRecords) -> Self {
+        self.rejected = Some(Arc::clone(rejected));
+        self
+    }
+}
+
+/// Batches that have their memory for themselves.
+impl From<Bytes> for Incoming {
+    fn from(batches: Bytes) -> Self {
+        let held_bytes = batches.len();
+        Self::in_request(batches, held_bytes)
+    }
+}
+
+impl Incoming {
+    /// The size of the batches.
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
+        self.batches.len()
+    }
+
+    /// Whether they are a transaction marker, or are [said](Self::freeing_space) to free space.
+    pub(crate) fn frees_space(&self) -> bool {
+        self.frees_space
+            || BatchHeader::parse(&self.batches).is_ok_and(|header| header.attributes.is_control())
+    }
+}

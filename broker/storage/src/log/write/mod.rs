@@ -1,0 +1,14 @@
+//! Changes to a log: validation, append, roll, flush and truncation.
+
+pub(super) mod append;
+mod duplicate;
+mod evidence;
+pub(super) mod filler;
+mod flush;
+pub(super) mod incoming;
+mod invariants;
+mod roll;
+mod snapshots;
+pub(super) mod start_offset;
+mod truncate;
+pub(super) mod validate;

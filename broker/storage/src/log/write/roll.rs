@@ -1,0 +1,124 @@
+//! The active segment: when an index entry is due, and when a new segment is.
+
+use std::sync::Arc;
+
+use wire::batch::BatchHeader;
+use wire::ids::Offset;
+
+use crate::FileError;
+use crate::log::Log;
+use crate::log::segment::Segment;
+use crate::log::segment::tail::Tail;
+use crate::log::state::producers::SMALL_SNAPSHOT_BYTES;
+
+impl Log {
+    /// Whether batches of `size_bytes`, the last with this header, belong into a new segment.
+    pub(in crate::log) fn must_roll(
+        &self,
+        size_bytes: u64,
+        last: &BatchHeader,
+        now_ms: i64,
+    ) -> Result<bool, FileError> {
+        let active = self.shared.read().active.clone();
+        let present_bytes = active.size_bytes();
+        if present_bytes == 0 {
+            return Ok(false);
+        }
+        let age_max_ms = self.config.segment_ms_max() - self.tail.jitter_ms;
+        let index_bytes = active.offsets.size_bytes()?.max(active.times.size_bytes()?);
+        Ok(present_bytes + size_bytes > self.config.segment_bytes
+            || self.tail.age_ms(now_ms, last.max_timestamp_ms) > age_max_ms
+            || index_bytes + 12 > self.config.segment_index_bytes)
+    }
+
+    /// Ends the active segment and begins a new one at the log's end. An empty one stays.
+    ///
+    /// # Errors
+    /// When a file cannot be made; the log continues in the old segment.
+    pub fn roll(&mut self, now_ms: i64) -> Result<(), FileError> {
+        self.check_writable()?;
+        let end_offset = self.shared.read().end_offset;
+        self.roll_at(end_offset, now_ms)
+    }
+
+    /// As [`roll`](Self::roll), for work that is to free space. A large producer snapshot could cost more than
+    /// that frees, and recovery can start from an earlier one.
+    pub(in crate::log) fn roll_sparingly(&mut self, now_ms: i64) -> Result<(), FileError> {
+        self.check_writable()?;
+        let end_offset = self.shared.read().end_offset;
+        self.begin_segment(end_offset, self.producers.snapshot_bytes() <= SMALL_SNAPSHOT_BYTES, now_ms)
+    }
+
+    /// As [`roll`](Self::roll), with a gap up to `base_offset`, where the log continues.
+    pub(in crate::log) fn roll_at(&mut self, base_offset: Offset, now_ms: i64) -> Result<(), FileError> {
+        self.begin_segment(base_offset, true, now_ms)
+    }
+
+    fn begin_segment(
+        &mut self,
+        base_offset: Offset,
+        has_snapshot: bool,
+        now_ms: i64,
+    ) -> Result<(), FileError> {
+        let (active, end_offset) = {
+            let view = self.shared.read();
+            (view.active.clone(), view.end_offset)
+        };
+        debug_assert!(base_offset >= end_offset, "a new segment overlaps the active one");
+        if active.size_bytes() == 0 && active.base_offset == base_offset {
+            return Ok(());
+        }
+        if end_offset <= self.checkpointed {
+            self.flush()?;
+        }
+        self.finish_indexes()?;
+        if has_snapshot {
+            self.save_producers(base_offset)?;
+        }
+        if self.config.preallocate {
+            // Release the space that the previous segment reserved but did not use.
+            active.log.get()?.truncate(active.size_bytes())?;
+        }
+        self.note_roll(base_offset)?;
+        let segment = Arc::new(Segment::create(&self.folder, base_offset, &self.config)?);
+        let mut view = self.shared.write();
+        view.push(segment);
+        view.end_offset = base_offset;
+        drop(view);
+        self.tail = Tail::new(&self.config, now_ms);
+        self.assert_invariants();
+        Ok(())
+    }
+
+    /// Gives the time index the segment's latest time, which retention and searches by time go by, and writes
+    /// what waits of both indexes.
+    pub(in crate::log) fn finish_indexes(&mut self) -> Result<(), FileError> {
+        let active = self.shared.read().active.clone();
+        let mut tail = self.tail;
+        let entries = active.times.len()?;
+        let last = tail.time_entry();
+        let finish = || {
+            active.times.append(last.as_slice())?;
+            active.times.write_pending()?;
+            active.offsets.write_pending()
+        };
+        if let Err(error) = finish() {
+            if let Err(worse) = active.times.truncate(entries) {
+                self.poison_after(&worse);
+            }
+            return Err(error);
+        }
+        self.tail = tail;
+        Ok(())
+    }
+
+    /// Offsets are never given twice, also when the last records are gone.
+    pub(in crate::log) fn go_on_at(&mut self, end_offset: Offset, now_ms: i64) -> Result<(), FileError> {
+        if self.shared.read().end_offset < end_offset {
+            self.shared.write().end_offset = end_offset;
+            self.save_damage()?;
+            self.roll(now_ms)?;
+        }
+        Ok(())
+    }
+}

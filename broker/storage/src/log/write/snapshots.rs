@@ -1,0 +1,59 @@
+//! Writes producer snapshots, and reloads the producer state from them.
+
+use wire::ids::Offset;
+
+use crate::FileError;
+use crate::log::names::Kind;
+use crate::log::read::aborted;
+use crate::log::segment::listing::Listing;
+use crate::log::state::producers::Producers;
+use crate::log::state::replay::replay;
+use crate::log::state::transactions::Transactions;
+use crate::log::{Log, io};
+
+impl Log {
+    /// Writes the producers' snapshot for `offset`, the log's end, unless it is there.
+    pub(in crate::log) fn save_producers(&mut self, offset: Offset) -> Result<(), FileError> {
+        if self.snapshot != Some(offset) {
+            self.producers.save(&self.folder, offset)?;
+            self.snapshot = Some(offset);
+        }
+        Ok(())
+    }
+
+    /// Writes the snapshot at the start of a segment if it is missing or damaged, and there is room.
+    pub(in crate::log) fn ensure_snapshot(&self, base_offset: Offset) -> Result<(), FileError> {
+        if base_offset == Offset(0) || Producers::load(&self.folder, base_offset)?.is_some() {
+            return Ok(());
+        }
+        let producers = aborted::state_at(&self.shared, base_offset)?.producers;
+        io::unless_full(
+            producers.save(&self.folder, base_offset).and_then(|()| self.sync_snapshot(base_offset)),
+        )
+    }
+
+    /// Removes the snapshots after `valid_until` and recomputes the producers. Returns the open transactions.
+    pub(in crate::log) fn reload_producers(
+        &mut self,
+        valid_until: Offset,
+        end: Offset,
+    ) -> Result<Transactions, FileError> {
+        let mut snapshots = Listing::read(&self.folder)?.snapshots;
+        for snapshot in snapshots.split_off(&valid_until.plus(1)) {
+            io::remove(&Kind::Snapshot.path(&self.folder, snapshot))?;
+        }
+        let segments: Vec<_> = self.shared.read().segments().cloned().collect();
+        let mut damage = self.shared.read().damage.clone();
+        let state = replay(&self.folder, &segments, &snapshots, end, &mut damage)?;
+        for damage in damage.0 {
+            if damage.taints_producers {
+                // A transaction whose marker is in the hole looks open now, so readers must examine the hole.
+                self.shared.read().segment_at(damage.offsets.start).0.transactions.invalidate();
+            }
+            self.shared.report(damage);
+        }
+        self.shared.read().active.transactions.track_from(end);
+        (self.snapshot, self.producers) = (state.snapshot, state.producers);
+        Ok(state.transactions)
+    }
+}

@@ -1,0 +1,81 @@
+//! Advances and persists the log start offset and, for a tiered log, the local start offset.
+
+use std::path::Path;
+
+use wire::ids::Offset;
+
+use crate::FileError;
+use crate::log::Log;
+use crate::log::io::{self, DiskFile};
+use crate::log::names::{LOCAL_START, parse_local_start};
+
+impl Log {
+    /// Moves the log's start up to `offset`, at most to the high watermark; returns where it is now. Records
+    /// before it cannot be read any more, and whole segments go with the next [`reclaim`](Self::reclaim).
+    pub fn set_start_offset(&mut self, offset: Offset) -> Offset {
+        let mut view = self.shared.write();
+        let start_offset = offset.min(view.high_watermark).max(view.log_start());
+        view.start_at(start_offset);
+        view.set_remote_start(start_offset);
+        self.epochs_changed |= view.trim_epochs();
+        start_offset
+    }
+
+    /// As [`set_start_offset`](Self::set_start_offset), and writes the epochs, which confirm the start after
+    /// a crash.
+    pub(crate) fn save_start_offset(&mut self, offset: Offset) -> Result<Offset, FileError> {
+        let start_offset = self.set_start_offset(offset);
+        self.save_or_remove_epochs()?;
+        self.save_local_start()?;
+        Ok(start_offset)
+    }
+
+    /// Moves the local start up to `offset`, and leaves the log's start where it is.
+    pub(in crate::log) fn move_local_start(&mut self, offset: Offset) -> Result<(), FileError> {
+        self.may_have_local_start = true;
+        write_local_start(&self.folder, Some(offset))?;
+        let mut view = self.shared.write();
+        let log_start = view.log_start();
+        debug_assert!(offset <= view.end_offset, "the local start passes the end");
+        view.start_at(offset);
+        view.set_remote_start(log_start);
+        debug_assert_eq!(view.log_start(), log_start, "offloading deletes records");
+        Ok(())
+    }
+
+    /// Makes the local start file agree with the log.
+    pub(in crate::log) fn save_local_start(&mut self) -> Result<(), FileError> {
+        let wanted = self.shared.read().offloaded_end();
+        if wanted.is_some() || self.may_have_local_start {
+            self.may_have_local_start = true;
+            write_local_start(&self.folder, wanted)?;
+            self.may_have_local_start = wanted.is_some();
+        }
+        Ok(())
+    }
+
+    /// Syncs the producer snapshot that follows the remote records, if there are any.
+    pub(in crate::log) fn sync_local_start(&self) -> Result<(), FileError> {
+        let Some(offset) = self.shared.read().offloaded_end() else { return Ok(()) };
+        self.sync_snapshot(offset)?;
+        io::sync_folder(&self.folder)
+    }
+}
+
+pub(crate) fn write_local_start(folder: &Path, offset: Option<Offset>) -> Result<(), FileError> {
+    let wanted = offset.map(|offset| format!("{LOCAL_START}{offset}"));
+    let mut present = io::list(folder)?;
+    present.retain(|name| parse_local_start(name).is_some());
+    if present == wanted.as_slice() {
+        return Ok(());
+    }
+    if let Some(wanted) = &wanted {
+        match present.pop() {
+            Some(old) => io::rename(&folder.join(old), &folder.join(wanted))?,
+            None => drop(DiskFile::create(folder.join(wanted))?),
+        }
+    }
+    let mut others = present.iter().filter(|name| Some(*name) != wanted.as_ref());
+    others.try_for_each(|name| io::remove(&folder.join(name)))?;
+    io::sync_folder(folder)
+}

@@ -1,0 +1,261 @@
+//! Cutting a log: its end, when the leader says that what lies there never counted, or all of it.
+
+use std::sync::Arc;
+
+use wire::ids::Offset;
+
+use crate::FileError;
+use crate::log::epochs::Epochs;
+use crate::log::names::{DELETED, EPOCHS, Kind};
+use crate::log::read::segment_view::first_hole;
+use crate::log::segment::Segment;
+use crate::log::segment::listing::Listing;
+use crate::log::segment::tail::{Tail, read_tail};
+use crate::log::state::damage::Damage;
+use crate::log::state::producers::Producers;
+use crate::log::state::transactions::Transactions;
+use crate::log::{Log, io};
+
+impl Log {
+    /// Cuts the log so that it ends at `offset`, or before it where `offset` lies inside of a batch; returns
+    /// the end. Takes no space, unless committed records directly before `offset` are damaged: those stay damage.
+    ///
+    /// # Errors
+    /// When a file cannot be cut. The log then takes no more writes until it is opened again.
+    pub fn truncate_to(&mut self, offset: Offset, now_ms: i64) -> Result<Offset, FileError> {
+        self.check_writable()?;
+        let (end_offset, first_offset) = {
+            let view = self.shared.read();
+            (view.end_offset, view.segments().next().map(|segment| segment.base_offset))
+        };
+        if offset >= end_offset {
+            // A leader that was replaced before it wrote anything has begun an epoch that nobody else knows
+            // of.
+            self.epochs_changed |= self.shared.write().epochs.truncate(end_offset);
+            return Ok(end_offset);
+        }
+        if first_offset.is_none_or(|first_offset| offset < first_offset) {
+            return self.truncate_fully_and_start_at(offset, now_ms).map(|()| offset);
+        }
+        self.cut_behind_damage(offset, now_ms).inspect_err(|error| self.poison_after(error))
+    }
+
+    /// A replica that forgot committed records would stay in the ISR without them, and could be elected.
+    fn cut_behind_damage(&mut self, offset: Offset, now_ms: i64) -> Result<Offset, FileError> {
+        let (committed, start_offset, mut epochs) = {
+            let view = self.shared.read();
+            (offset.min(view.high_watermark), view.start_offset, view.epochs.clone())
+        };
+        let last = committed.plus(-1)..committed;
+        let is_known = self.shared.read().damage.find(&last).is_some();
+        let is_damaged = committed > start_offset
+            && (is_known || first_hole(&self.shared, &last)?.is_some_and(|(_, hole)| !hole.bytes.is_empty()));
+
+        let end_offset = self.cut(offset, now_ms)?;
+        if !is_damaged || end_offset >= committed {
+            return Ok(end_offset);
+        }
+        self.shared.report(Damage::missing(&self.folder, end_offset..committed).tainting());
+        epochs.truncate(committed);
+        {
+            let mut view = self.shared.write();
+            view.epochs = epochs;
+            view.active.transactions.invalidate();
+            view.active.transactions.track_from(committed);
+        }
+        self.epochs_changed = true;
+        self.go_on_at(committed, now_ms)?;
+        self.shared.write().high_watermark = committed;
+        Ok(committed)
+    }
+
+    fn cut(&mut self, offset: Offset, now_ms: i64) -> Result<Offset, FileError> {
+        let segment = self.shared.read().segment_at(offset).0;
+        let (position, end_offset) = segment.intact_end_before(offset)?;
+        debug_assert!(position <= segment.size_bytes(), "a truncation would extend the segment");
+        debug_assert!(end_offset <= offset, "a truncation keeps records from {offset} on");
+        self.note_truncation(end_offset)?;
+        self.shared.write().begin_truncation();
+        // Readers stop at the new end before the files do. The newest segment goes first: what is left has no
+        // hole.
+        let dropped = self.shared.write().keep_up_to(offset);
+        for segment in dropped.iter().rev() {
+            self.discard(segment, now_ms)?;
+        }
+        if !dropped.is_empty() {
+            // After a crash they must not follow what is written from now on.
+            io::sync_folder(&self.folder)?;
+        }
+        let active = self.shared.read().active.clone();
+        active.withdraw(position);
+        let relative = active.relative(end_offset);
+        active.offsets.truncate_where(|entry| entry.relative_offset < relative)?;
+        active.times.truncate_where(|entry| entry.relative_offset < relative)?;
+        active.transactions.truncate(end_offset)?;
+        let file = active.log.get()?;
+        file.truncate(position)?;
+        // Or a power loss could bring old batches back behind new ones, where recovery would keep them.
+        file.sync()?;
+
+        self.tail = read_tail(&active, &self.config, now_ms)?;
+        let transactions = self.reload_producers(end_offset, end_offset)?;
+        let mut view = self.shared.write();
+        view.transactions = transactions;
+        self.epochs_changed |= view.end_at(end_offset);
+        drop(view);
+        self.save_local_start()?;
+        self.save_damage()?;
+        self.assert_invariants();
+        Ok(end_offset)
+    }
+
+    /// Drops all records, and all that is known of them, and continues at `offset`. Takes no space. If
+    /// `offset` is among the remote records, those before it stay.
+    ///
+    /// # Errors
+    /// When a file cannot be renamed or cut. The log then takes no more writes until it is opened again.
+    pub fn truncate_fully_and_start_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
+        self.check_writable()?;
+        let (log_start, offloaded_end) = {
+            let view = self.shared.read();
+            (view.log_start(), view.offloaded_end())
+        };
+        let keeps_remote = offloaded_end.is_some_and(|end| log_start < offset && offset <= end);
+        if let Some(end) = offloaded_end.filter(|_| !keeps_remote) {
+            self.save_start_offset(end)?;
+        }
+        if !keeps_remote {
+            // After a crash it would say that the log began before its first segment. A missing one is rebuilt.
+            io::remove(&self.folder.join(EPOCHS))?;
+            self.epochs_changed = true;
+        }
+        self.drop_segments(offset, now_ms)?;
+        self.producers = Producers::default();
+        let mut view = self.shared.write();
+        if keeps_remote {
+            view.epochs.truncate(offset);
+        } else {
+            view.epochs = Epochs::default();
+        }
+        view.transactions = Transactions::default();
+        drop(view);
+        self.epochs_changed = true;
+        self.assert_invariants();
+        self.save_local_start().inspect_err(|error| self.poison_after(error))
+    }
+
+    /// The former name of [`truncate_fully_and_start_at`](Self::truncate_fully_and_start_at).
+    #[deprecated(note = "renamed to `truncate_fully_and_start_at`")]
+    pub fn restart_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
+        self.truncate_fully_and_start_at(offset, now_ms)
+    }
+
+    /// Drops all segments and continues at `offset`, with the files of the active one used again: no space is
+    /// taken.
+    pub(in crate::log) fn drop_segments(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
+        self.drop_segments_keeping(None, offset, now_ms).inspect_err(|error| self.poison_after(error))
+    }
+
+    /// The same, but one `snapshot` may stay. After an error the caller must poison the log.
+    pub(in crate::log) fn drop_segments_keeping(
+        &mut self,
+        snapshot: Option<Offset>,
+        offset: Offset,
+        now_ms: i64,
+    ) -> Result<(), FileError> {
+        let (older, active) = {
+            let view = self.shared.read();
+            (view.older.clone(), view.active.clone())
+        };
+        self.note_truncation(offset)?;
+        self.shared.write().begin_truncation();
+        for segment in &older {
+            self.discard(segment, now_ms)?;
+        }
+        active.hold_open()?;
+        for other in Listing::read(&self.folder)?.snapshots.into_iter().filter(|it| Some(*it) != snapshot) {
+            io::remove(&Kind::Snapshot.path(&self.folder, other))?;
+        }
+        io::remove(&Kind::TransactionIndex.path(&self.folder, active.base_offset))?;
+        active.withdraw(0);
+        // Indexes with entries but without their segment would be evidence of a loss.
+        active.offsets.truncate(0)?;
+        active.times.truncate(0)?;
+        let log = Kind::Log.path(&self.folder, offset);
+        if offset < active.base_offset {
+            io::truncate(&Kind::Log.path(&self.folder, active.base_offset))?;
+        }
+        // The log comes first. After a crash its name says where it continues, and recovery drops what is
+        // from before.
+        if offset != active.base_offset {
+            io::rename(&Kind::Log.path(&self.folder, active.base_offset), &log)?;
+        }
+        io::truncate(&log)?;
+        for kind in [Kind::OffsetIndex, Kind::TimeIndex] {
+            let from = kind.path(&self.folder, active.base_offset);
+            let to = kind.path(&self.folder, offset);
+            let moved = if from == to { Ok(()) } else { io::rename(&from, &to) };
+            match moved {
+                // A full disk may have had no room for it.
+                Err(error) if io::is_not_found(&error) => {}
+                result => result?,
+            }
+        }
+        io::sync_folder(&self.folder)?;
+        let segment = Arc::new(Segment::open(&self.folder, offset, false)?);
+        self.snapshot = None;
+        self.tail = Tail::new(&self.config, now_ms);
+        segment.transactions.track_from(offset);
+        self.shared.write().restart(segment);
+        self.save_damage()
+    }
+
+    /// Renames a segment's files and the snapshot at its start: they wait for their removal.
+    pub(in crate::log) fn discard(&mut self, segment: &Segment, now_ms: i64) -> Result<(), FileError> {
+        self.discard_segment(segment, now_ms)?;
+        self.discard_file(Kind::Snapshot, segment.base_offset, now_ms)
+    }
+
+    /// Renames a segment's files: they are no part of the log any more, and wait for their removal.
+    pub(in crate::log) fn discard_segment(
+        &mut self,
+        segment: &Segment,
+        now_ms: i64,
+    ) -> Result<(), FileError> {
+        segment.hold_open()?;
+        Kind::SEGMENT.into_iter().try_for_each(|kind| self.discard_file(kind, segment.base_offset, now_ms))
+    }
+
+    pub(in crate::log) fn discard_file(
+        &mut self,
+        kind: Kind,
+        offset: Offset,
+        now_ms: i64,
+    ) -> Result<(), FileError> {
+        let deleted = kind.path_with(&self.folder, offset, DELETED);
+        match io::rename(&kind.path(&self.folder, offset), &deleted) {
+            Err(error) if io::is_not_found(&error) => {}
+            // A copy-on-write filesystem needs space for a rename.
+            Err(error) if io::is_full(&error) => io::remove_to_free(&kind.path(&self.folder, offset))?,
+            result => {
+                result?;
+                self.deleted.push((deleted, now_ms));
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the files of segments that were deleted up to `before_ms`, and so frees their space.
+    ///
+    /// # Errors
+    /// When a file cannot be removed; it is tried again next time.
+    pub fn remove_deleted(&mut self, before_ms: i64) -> Result<(), FileError> {
+        // A time in the future shows that the clock was set back, which must not keep the space.
+        let is_due = |deleted_ms: i64| deleted_ms <= before_ms || deleted_ms > crate::clock::now_ms();
+        while let Some((path, _)) = self.deleted.first().filter(|(_, deleted_ms)| is_due(*deleted_ms)) {
+            io::remove_to_free(path)?;
+            self.deleted.remove(0);
+        }
+        Ok(())
+    }
+}
