@@ -3,6 +3,7 @@
 mod activity;
 mod clock;
 mod config;
+mod deprecated;
 mod directory;
 mod file;
 pub mod log;

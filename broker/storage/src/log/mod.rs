@@ -188,12 +188,6 @@ impl Log {
         self.poisoned = Some(rustix::io::Errno::IO.raw_os_error());
     }
 
-    /// The former name of [`poison`](Self::poison).
-    #[deprecated(note = "renamed to `poison`")]
-    pub fn distrust(&mut self) {
-        self.poison()
-    }
-
     /// Replaces a missing or damaged topic id.
     pub(crate) fn set_topic_id(&mut self, topic_id: TopicId) -> Result<(), FileError> {
         self.topic_id = Some(topic_id);

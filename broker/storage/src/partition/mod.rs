@@ -433,12 +433,6 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// The former name of [`truncate_fully_and_start_at`](Self::truncate_fully_and_start_at).
-    #[deprecated(note = "renamed to `truncate_fully_and_start_at`")]
-    pub async fn restart_at(&self, offset: Offset) -> Result<(), PartitionError> {
-        self.truncate_fully_and_start_at(offset).await
-    }
-
     /// Moves the log's start, at most to the high watermark; returns where it is now. What lies before it can
     /// no longer be read, and goes with the next retention run; nor does a crash bring it back.
     ///

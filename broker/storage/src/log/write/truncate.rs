@@ -144,12 +144,6 @@ impl Log {
         self.save_local_start().inspect_err(|error| self.poison_after(error))
     }
 
-    /// The former name of [`truncate_fully_and_start_at`](Self::truncate_fully_and_start_at).
-    #[deprecated(note = "renamed to `truncate_fully_and_start_at`")]
-    pub fn restart_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
-        self.truncate_fully_and_start_at(offset, now_ms)
-    }
-
     /// Drops all segments and continues at `offset`, with the files of the active one used again: no space is
     /// taken.
     pub(in crate::log) fn drop_segments(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
