@@ -33,7 +33,7 @@ async fn a_crash_brings_no_deleted_record_back() {
 }
 
 #[tokio::test]
-async fn a_crash_takes_a_new_topic_s_log_for_no_deleted_one_s() {
+async fn a_recreated_topic_does_not_inherit_checkpoints_after_a_crash() {
     let folder = tempfile::tempdir().unwrap();
     let manager = start(&[folder.path()]).await;
     let log = create(&manager, "topic", LogConfig::default()).await;

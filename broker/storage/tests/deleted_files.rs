@@ -110,7 +110,7 @@ async fn a_deleted_directory_comes_back_without_a_restart() {
 }
 
 #[tokio::test]
-async fn what_is_moved_back_is_in_use_again_by_itself() {
+async fn files_that_are_moved_back_are_used_again() {
     let above = tempfile::tempdir().unwrap();
     let (directory, elsewhere) = (above.path().join("logs"), above.path().join("elsewhere"));
     let manager = start(&[&directory]).await;
@@ -132,7 +132,7 @@ async fn what_is_moved_back_is_in_use_again_by_itself() {
 
 /// Derived files are rewritten at once, without delaying requests.
 #[tokio::test]
-async fn everything_but_records_mends_itself() {
+async fn deleted_derived_files_are_rebuilt() {
     let folder = tempfile::tempdir().unwrap();
     let manager =
         start_with(storage::StorageConfig { checkpoint_interval_ms: 100, ..config(&[folder.path()]) }).await;

@@ -77,7 +77,7 @@ fn by_topic(text: &str) -> BTreeMap<String, Vec<String>> {
 }
 
 #[test]
-fn folders_that_kafka_wrote_are_read() {
+fn directories_that_kafka_wrote_are_read() {
     let written = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/kafka_format/written_by_kafka");
     let expected = by_topic(&std::fs::read_to_string(written.join("records.txt")).unwrap());
     assert_eq!(expected.len(), TOPICS.len());

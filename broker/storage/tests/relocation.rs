@@ -125,7 +125,7 @@ async fn a_move_goes_on_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_loses_what_its_log_has_lost() {
+async fn a_future_log_follows_its_sources_truncation() {
     let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let paths = directories.each_ref().map(|directory| directory.path());
     let manager = start(&paths).await;

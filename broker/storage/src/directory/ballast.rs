@@ -107,14 +107,14 @@ impl Ballast {
             let written = DiskFile::create(self.path()).and_then(|file| write(&file, 0, size_bytes));
             written.inspect_err(|_| drop(io::remove(&self.path()).and(self.release_inodes())))?;
         }
-        io::sync_folder(&self.directory)
+        io::sync_dir(&self.directory)
     }
 
     /// Takes the marker away: the directory is no longer saturated.
     pub(super) fn unmark(&self) -> Result<(), FileError> {
         self.remove_substitute()?;
         io::remove(&self.marker())?;
-        io::sync_folder(&self.directory)
+        io::sync_dir(&self.directory)
     }
 
     /// Gives the ballast's space back, and leaves the marker.
@@ -132,7 +132,7 @@ impl Ballast {
             Err(error) => return Err(error),
         }
         self.publish_freed();
-        io::sync_folder(&self.directory)
+        io::sync_dir(&self.directory)
     }
 
     fn publish_freed(&self) {
@@ -179,7 +179,7 @@ mod tests {
     const MIB: u64 = 1024 * 1024;
 
     #[test]
-    fn a_full_disk_can_let_go_of_its_ballast_and_remembers_it() {
+    fn releasing_the_ballast_leaves_the_saturation_marker() {
         let disk = QuotaDir::builder().quota(8 * MIB).build().unwrap();
         let ballast = Ballast::new(disk.path(), 4 * MIB);
         ballast.hold().unwrap();

@@ -180,27 +180,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn they_are_written_as_kafka_writes_them() {
-        let folder = tempfile::tempdir().unwrap();
+    fn checkpoints_have_kafkas_format() {
+        let dir = tempfile::tempdir().unwrap();
         let offsets = Offsets { recovery_point: Offset(7), start: Offset(2), ..Offsets::default() };
         let other = Offsets { recovery_point: Offset(3), ..Offsets::default() };
         let all = Checkpointed::from([
             (TopicPartition::new("a.b-c", 0), offsets),
             (TopicPartition::new("d", 12), other),
         ]);
-        write(folder.path(), &all).unwrap();
-        let text = |name| std::fs::read_to_string(folder.path().join(name)).unwrap();
+        write(dir.path(), &all).unwrap();
+        let text = |name| std::fs::read_to_string(dir.path().join(name)).unwrap();
         assert_eq!(text("recovery-point-offset-checkpoint"), "0\n2\na.b-c 0 7\nd 12 3\n");
         assert_eq!(text("log-start-offset-checkpoint"), "0\n1\na.b-c 0 2\n");
-        assert_eq!(read(folder.path()).unwrap(), all);
+        assert_eq!(read(dir.path()).unwrap(), all);
     }
 
     #[test]
     fn damage_is_named_by_file_line_and_reason() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("replication-offset-checkpoint");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("replication-offset-checkpoint");
         std::fs::write(&path, "").unwrap();
-        assert!(Checkpoint::Replication.read(folder.path()).unwrap().is_empty(), "as Kafka creates it");
+        assert!(Checkpoint::Replication.read(dir.path()).unwrap().is_empty(), "as Kafka creates it");
         for (text, expected) in [
             ("1\n0\n", "line 1: the version is not 0"),
             ("0\nmany\n", "line 2: no number of entries"),
@@ -209,7 +209,7 @@ mod tests {
             ("0\n1\n\0\0\0\0", "line 3: not a topic"),
         ] {
             std::fs::write(&path, text).unwrap();
-            let error = Checkpoint::Replication.read(folder.path()).unwrap_err().to_string();
+            let error = Checkpoint::Replication.read(dir.path()).unwrap_err().to_string();
             assert!(error.contains(expected) && error.contains("replication-offset-checkpoint"), "{error}");
         }
     }

@@ -35,7 +35,7 @@ pub(crate) fn take(directory: &Path) -> Result<Option<CleanStop>, FileError> {
     let path = path(directory);
     let Some(content) = io::read(&path)? else { return Ok(None) };
     io::remove(&path)?;
-    io::sync_folder(directory)?;
+    io::sync_dir(directory)?;
     let content = String::from_utf8_lossy(&content);
     let epoch =
         content.split_once(r#""brokerEpoch":"#).map(|(_, rest)| rest.trim_end_matches(['}', '\n', ' ']));
@@ -48,13 +48,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_marker_is_good_for_one_start() {
-        let folder = tempfile::tempdir().unwrap();
-        assert_eq!(take(folder.path()).unwrap(), None);
+    fn the_marker_is_consumed_by_one_start() {
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(take(dir.path()).unwrap(), None);
         for epoch in [Some(BrokerEpoch(42)), None] {
-            mark(folder.path(), epoch).unwrap();
-            assert_eq!(take(folder.path()).unwrap(), Some(CleanStop { broker_epoch: epoch }));
-            assert_eq!(take(folder.path()).unwrap(), None);
+            mark(dir.path(), epoch).unwrap();
+            assert_eq!(take(dir.path()).unwrap(), Some(CleanStop { broker_epoch: epoch }));
+            assert_eq!(take(dir.path()).unwrap(), None);
         }
     }
 }

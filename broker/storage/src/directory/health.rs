@@ -119,7 +119,7 @@ impl LogDirectory {
         if self.state() != State::Online {
             return false;
         }
-        let lacks_inodes = self.look().is_some_and(|space| space.lacks_inodes());
+        let lacks_inodes = self.refresh_space().is_some_and(|space| space.lacks_inodes());
         let reason =
             if lacks_inodes { format!("its filesystem has no free inodes: {cause}") } else { cause.into() };
         let mut sharers = self.sharers(State::Online);
@@ -150,7 +150,7 @@ impl LogDirectory {
             }
             Err(error) => drop(self.enter(&changing, Event::Failed, Some(&error.to_string()))),
         }
-        self.look();
+        self.refresh_space();
     }
 
     /// Classifies an I/O error by the current free space.
@@ -221,7 +221,7 @@ impl LogDirectory {
     }
 
     /// Looks how much space there is.
-    pub(crate) fn look(&self) -> Option<Space> {
+    pub(crate) fn refresh_space(&self) -> Option<Space> {
         let (space, ballast_bytes) =
             self.stall.activity.track(|| (Space::of(&self.path), self.ballast.held_bytes()));
         let space = space.ok()?;
@@ -238,7 +238,7 @@ impl LogDirectory {
         Some(space)
     }
 
-    /// The space at the last [`look`](Self::look).
+    /// The space at the last [`refresh_space`](Self::refresh_space).
     pub(crate) fn last_space(&self) -> Space {
         *self.space.lock()
     }

@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_that_panics_takes_no_thread_with_it() {
+    fn a_thread_survives_a_panicking_job() {
         let io_pool = IoPool::start("test", 1, 1).unwrap();
         assert!(io_pool.push(Box::new(|| panic!("as meant"))));
         let (done, wait) = mpsc::channel();

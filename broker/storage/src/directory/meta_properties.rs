@@ -126,20 +126,20 @@ mod tests {
 
     #[test]
     fn a_file_that_kafka_wrote_is_read() {
-        let folder = tempfile::tempdir().unwrap();
-        assert_eq!(MetaProperties::read(folder.path()).unwrap(), None);
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(MetaProperties::read(dir.path()).unwrap(), None);
         let text = "#\n#Fri Dec 18 14:56:00 UTC 2026\ncluster.id=J8qXRwI-Qyi2G0guFTiuYw\n\
                     directory.id=AAAAAAAAAAAAAAAAAAAB-Q\nnode.id=3\nversion=1\n";
-        std::fs::write(folder.path().join(FILE), text).unwrap();
-        let read = MetaProperties::read(folder.path()).unwrap().unwrap();
+        std::fs::write(dir.path().join(FILE), text).unwrap();
+        let read = MetaProperties::read(dir.path()).unwrap().unwrap();
         assert_eq!((read.cluster_id.as_str(), read.node_id), ("J8qXRwI-Qyi2G0guFTiuYw", BrokerId(3)));
-        read.write(folder.path()).unwrap();
-        assert_eq!(MetaProperties::read(folder.path()).unwrap(), Some(read));
+        read.write(dir.path()).unwrap();
+        assert_eq!(MetaProperties::read(dir.path()).unwrap(), Some(read));
     }
 
     #[test]
     fn damage_is_named_by_file_and_key() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         for (text, expected) in [
             ("", "`version` is missing"),
             ("\0\0\0\0", "`version` is missing"),
@@ -147,8 +147,8 @@ mod tests {
             ("version=1\ncluster.id=a\nnode.id=x\n", "`node.id` is not a number"),
             ("version=1\ncluster.id=a\nnode.id=1\ndirectory.id=short\n", "`directory.id` is not an id"),
         ] {
-            std::fs::write(folder.path().join(FILE), text).unwrap();
-            let error = MetaProperties::read(folder.path()).unwrap_err().to_string();
+            std::fs::write(dir.path().join(FILE), text).unwrap();
+            let error = MetaProperties::read(dir.path()).unwrap_err().to_string();
             assert!(error.contains(expected) && error.contains("meta.properties"), "{error}");
         }
     }

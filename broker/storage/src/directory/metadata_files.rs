@@ -33,18 +33,18 @@ pub enum RestoreError {
 #[derive(Debug, Default)]
 pub(super) struct MetadataFiles {
     /// As long as it is open, no other directory can be taken for it.
-    folder: Option<OwnedFd>,
+    dir: Option<OwnedFd>,
     identity: Option<MetaProperties>,
 }
 
 impl MetadataFiles {
     pub(super) fn of(directory: &Path) -> Self {
         let identity = MetaProperties::read(directory).ok().flatten();
-        Self { folder: open_folder(directory).ok(), identity }
+        Self { dir: open_dir(directory).ok(), identity }
     }
 }
 
-fn open_folder(path: &Path) -> Result<OwnedFd, FileError> {
+fn open_dir(path: &Path) -> Result<OwnedFd, FileError> {
     let opened = rustix::fs::open(path, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
     opened.map_err(|errno| FileError::of("open", path)(errno.into()))
 }
@@ -53,20 +53,20 @@ impl LogDirectory {
     /// The reason why the path no longer leads to the open directory, if it does not.
     pub(crate) fn displacement(&self) -> Result<Option<String>, FileError> {
         let metadata_files = self.metadata_files.lock();
-        let Some(folder) = &metadata_files.folder else { return Ok(None) };
-        let folder = Identity::of(folder, &self.path)?;
+        let Some(dir) = &metadata_files.dir else { return Ok(None) };
+        let dir = Identity::of(dir, &self.path)?;
         Ok(match Identity::named(&self.path)? {
-            Some(named) if named == folder => None,
-            Some(named) if named.device == folder.device => Some("another directory has its name".to_owned()),
+            Some(named) if named == dir => None,
+            Some(named) if named.device == dir.device => Some("another directory has its name".to_owned()),
             Some(_) => Some("its filesystem is not mounted there any more".to_owned()),
             None => Some("its directory was deleted or moved".to_owned()),
         })
     }
 
     /// Recreates the directory at its path.
-    pub(crate) fn restore_folder(&self) -> Result<(), RestoreError> {
+    pub(crate) fn restore_dir(&self) -> Result<(), RestoreError> {
         let mut metadata_files = self.metadata_files.lock();
-        let old = metadata_files.folder.as_ref().ok_or(RestoreError::Offline)?;
+        let old = metadata_files.dir.as_ref().ok_or(RestoreError::Offline)?;
         let device = Identity::of(old, &self.path)?.device;
         let above = self.path.ancestors().chain([Path::new(".")]);
         let nearest = above.into_iter().find_map(|path| Identity::named(path).transpose());
@@ -75,13 +75,13 @@ impl LogDirectory {
             return Err(RestoreError::OtherFilesystem(self.path.clone()));
         }
         io::create_with_parents(&self.path)?;
-        let folder = open_folder(&self.path)?;
-        let is_another = Identity::of(&folder, &self.path)? != Identity::of(old, &self.path)?;
+        let dir = open_dir(&self.path)?;
+        let is_another = Identity::of(&dir, &self.path)? != Identity::of(old, &self.path)?;
         // Another broker's identity keeps this one from its directory at the next start.
         if is_another && MetaProperties::read(&self.path).ok().flatten() != metadata_files.identity {
             MetaProperties::put_aside(&self.path)?;
         }
-        metadata_files.folder = Some(folder);
+        metadata_files.dir = Some(dir);
         Ok(())
     }
 

@@ -1,5 +1,6 @@
 //! One log directory: its state, its ballast, its threads and the files that are its own.
 
+mod back_online;
 mod ballast;
 pub(crate) mod checkpoint;
 pub(crate) mod clean_stop;
@@ -10,7 +11,6 @@ mod lock;
 mod meta_properties;
 mod metadata_files;
 mod open;
-mod relief;
 mod reserve;
 mod sharing;
 mod space;
@@ -29,6 +29,7 @@ use tokio::sync::{oneshot, watch};
 use wire::ids::DirectoryId;
 
 use crate::FileError;
+pub(crate) use back_online::ReturnBackoff;
 use ballast::Ballast;
 pub use ballast::{ballast_bytes, remove_ballast};
 use checkpoint::Checkpointed;
@@ -41,7 +42,6 @@ pub use meta_properties::{MetaProperties, MetaPropertiesError};
 use metadata_files::MetadataFiles;
 pub use metadata_files::RestoreError;
 pub use open::OpenDirectoryError;
-pub(crate) use relief::ReturnBackoff;
 pub(crate) use reserve::ReserveUse;
 pub(crate) use sharing::link_neighbors;
 pub use sharing::release_ballast;
@@ -66,7 +66,7 @@ pub(crate) struct LogDirectory {
     index: usize,
     statuses: Arc<Statuses>,
     /// The number of logs here, including those being created.
-    population: AtomicUsize,
+    log_count: AtomicUsize,
     /// A copy of the state that can be read without a lock.
     state: AtomicU8,
     /// Whether it is anything but online, or about to close: long work that needs space ends.
@@ -101,21 +101,21 @@ pub(crate) struct PlacementGuard(Arc<LogDirectory>);
 
 impl PlacementGuard {
     pub(crate) fn take(directory: &Arc<LogDirectory>) -> Self {
-        directory.population.fetch_add(1, Ordering::Relaxed);
+        directory.log_count.fetch_add(1, Ordering::Relaxed);
         Self(Arc::clone(directory))
     }
 }
 
 impl Drop for PlacementGuard {
     fn drop(&mut self) {
-        let before = self.0.population.fetch_sub(1, Ordering::Relaxed);
+        let before = self.0.log_count.fetch_sub(1, Ordering::Relaxed);
         debug_assert!(before > 0, "a log leaves a directory that has none");
     }
 }
 
 impl LogDirectory {
-    pub(crate) fn population(&self) -> usize {
-        self.population.load(Ordering::Relaxed)
+    pub(crate) fn log_count(&self) -> usize {
+        self.log_count.load(Ordering::Relaxed)
     }
 
     /// Notes that the checkpoints on disk say more of a log than is true.
@@ -174,14 +174,14 @@ impl LogDirectory {
             return Some(Err(unavailable));
         }
         let slot = self.writes.slot().await?;
-        let (answer, answered) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let directory = Arc::clone(self);
         self.writes.push(Box::new(move || {
             let result = directory.attempt(access, work);
             drop(slot);
             // A caller that has gone does not want to know.
-            let _ = answer.send(result);
+            let _ = sender.send(result);
         }));
-        answered.await.ok()
+        receiver.await.ok()
     }
 }

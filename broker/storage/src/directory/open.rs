@@ -103,7 +103,7 @@ impl LogDirectory {
             stall: Stall::default(),
             index,
             statuses,
-            population: AtomicUsize::new(0),
+            log_count: AtomicUsize::new(0),
             state: AtomicU8::new(state as u8),
             is_impaired: AtomicBool::new(state != State::Online),
             is_closing: AtomicBool::new(false),
@@ -125,7 +125,7 @@ impl LogDirectory {
             lock: Mutex::new(lock),
             restoring: Mutex::new(()),
         };
-        directory.look();
+        directory.refresh_space();
         Ok(directory)
     }
 }

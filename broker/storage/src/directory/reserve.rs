@@ -195,7 +195,7 @@ impl LogDirectory {
 
     /// The limits of a split that begins now.
     pub(crate) fn split_budget(&self) -> SplitBudget {
-        let space = self.look().unwrap_or_default();
+        let space = self.refresh_space().unwrap_or_default();
         let spare_inodes = space.free_inodes.map(|free| self.own_part(free).saturating_sub(2 * INODES_MIN));
         let pieces_max = spare_inodes.map_or(u64::MAX, |spare| (spare / SEGMENT_INODES).max(1));
         SplitBudget {

@@ -104,7 +104,9 @@ impl LogDirectory {
     pub(super) fn count_shared_reserve(&self) {
         // Separate quotas that are full report the same free space too: each its own released ballast.
         let has_seen_more = self.sharing.others_bytes.load(Ordering::Relaxed) > 0
-            || self.look().is_some_and(|space| space.writable_bytes > self.ballast.size_bytes() / 8 * 9);
+            || self
+                .refresh_space()
+                .is_some_and(|space| space.writable_bytes > self.ballast.size_bytes() / 8 * 9);
         let sharers = if has_seen_more { self.sharers(State::Saturated) } else { Vec::new() };
         let others_bytes = sharers.iter().map(|other| other.ballast.size_bytes()).sum();
         self.sharing.others_bytes.store(others_bytes, Ordering::Relaxed);

@@ -107,7 +107,7 @@ mod tests {
         /// The model has only events: a vanished directory ignores them until it is restored, a failure is
         /// permanent, and otherwise the last event decides.
         #[test]
-        fn a_failure_is_for_good_and_otherwise_the_last_event_counts(events in events()) {
+        fn a_failure_is_permanent_and_otherwise_the_last_event_decides(events in events()) {
             let state = events.iter().fold(State::Online, |state, event| state.transition(*event));
             let mut is_gone = false;
             let mut has_failed = false;

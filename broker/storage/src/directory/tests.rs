@@ -48,7 +48,7 @@ fn fill(directory: &LogDirectory) {
 fn wait_for_return(directory: &LogDirectory) {
     let deadline = Instant::now() + Duration::from_secs(60);
     let mut backoff = ReturnBackoff::default();
-    while !directory.try_return(&mut backoff, directory.look().unwrap(), || Ok(())) {
+    while !directory.try_return(&mut backoff, directory.refresh_space().unwrap(), || Ok(())) {
         assert!(Instant::now() < deadline, "{:?} does not return", directory.state());
         std::thread::yield_now();
     }
@@ -68,7 +68,9 @@ fn a_full_directory_saturates_gives_its_ballast_back_and_returns() {
         .attempt(Access::Administer, || DiskFile::create(directory.path.join("small")).map(drop))
         .unwrap();
 
-    assert!(!directory.try_return(&mut ReturnBackoff::default(), directory.look().unwrap(), || Ok(())));
+    assert!(
+        !directory.try_return(&mut ReturnBackoff::default(), directory.refresh_space().unwrap(), || Ok(()))
+    );
     disk.set_quota(64 * MIB).unwrap();
     wait_for_return(&directory);
     write(&directory, "more", MIB).unwrap();
@@ -142,7 +144,7 @@ fn each_error_leads_to_its_state() {
 }
 
 #[test]
-fn space_that_is_back_at_once_is_no_incident() {
+fn a_transient_enospc_is_retried() {
     let disk = QuotaDir::builder().quota(32 * MIB).build().unwrap();
     let directory = open(disk.path(), &config(BallastFailure::Shutdown)).unwrap();
     let mut errors = vec![FileError::needing("write to", disk.path(), 1)(Errno::NOSPC.into())];
@@ -152,19 +154,19 @@ fn space_that_is_back_at_once_is_no_incident() {
 
 #[test]
 fn a_sync_that_found_no_space_is_not_tried_again() {
-    let folder = tempfile::tempdir().unwrap();
-    let directory = open(folder.path(), &config(BallastFailure::Shutdown)).unwrap();
-    let mut errors = vec![FileError::of(io::SYNC, folder.path())(Errno::NOSPC.into())];
+    let dir = tempfile::tempdir().unwrap();
+    let directory = open(dir.path(), &config(BallastFailure::Shutdown)).unwrap();
+    let mut errors = vec![FileError::of(io::SYNC, dir.path())(Errno::NOSPC.into())];
     directory.attempt(Access::Administer, || errors.pop().map_or(Ok(()), Err)).unwrap_err();
     assert_eq!(directory.state(), State::Offline);
 }
 
 #[test]
 fn a_directory_of_another_cluster_is_refused_by_name() {
-    let folder = tempfile::tempdir().unwrap();
-    drop(open(folder.path(), &config(BallastFailure::Shutdown)).unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    drop(open(dir.path(), &config(BallastFailure::Shutdown)).unwrap());
     let other = StorageConfig { cluster_id: Some("other".to_owned()), ..config(BallastFailure::Shutdown) };
-    let error = open(folder.path(), &other).unwrap_err().to_string();
+    let error = open(dir.path(), &other).unwrap_err().to_string();
     assert!(error.contains("meta.properties has cluster.id=cluster, but this broker has other"), "{error}");
 }
 

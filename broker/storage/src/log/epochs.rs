@@ -122,8 +122,8 @@ impl Epochs {
 
     /// Reads the checkpoint; `None` if it is damaged. A log without one, or with an empty one as Kafka
     /// creates it, has no epochs yet.
-    pub(super) fn load(folder: &Path) -> Result<Option<Self>, FileError> {
-        let content = io::read(&folder.join(names::EPOCHS))?.filter(|content| !content.is_empty());
+    pub(super) fn load(dir: &Path) -> Result<Option<Self>, FileError> {
+        let content = io::read(&dir.join(names::EPOCHS))?.filter(|content| !content.is_empty());
         let Some(content) = content else { return Ok(Some(Self::default())) };
         Ok(std::str::from_utf8(&content).ok().and_then(Self::parse))
     }
@@ -143,13 +143,13 @@ impl Epochs {
         Some(Self(entries)).filter(Self::is_ordered)
     }
 
-    pub(super) fn save(&self, folder: &Path) -> Result<(), FileError> {
+    pub(super) fn save(&self, dir: &Path) -> Result<(), FileError> {
         debug_assert!(self.is_ordered(), "the checkpoint would be unreadable: {self:?}");
         let mut content = format!("0\n{}\n", self.0.len());
         for entry in &self.0 {
             content.push_str(&format!("{} {}\n", entry.epoch, entry.start_offset));
         }
-        io::replace(&folder.join(names::EPOCHS), content.as_bytes())
+        io::replace(&dir.join(names::EPOCHS), content.as_bytes())
     }
 }
 
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_s_ends_cut_the_epochs() {
+    fn epochs_are_trimmed_to_the_log_start_and_end() {
         let mut found = epochs(&[(2, 10), (5, 20), (6, 40)]);
         assert!(found.advance_start(Offset(25)));
         assert_eq!(found, epochs(&[(5, 25), (6, 40)]));
@@ -220,18 +220,18 @@ mod tests {
     }
 
     #[test]
-    fn the_checkpoint_comes_back_and_a_damaged_one_is_recognized() {
-        let folder = tempfile::tempdir().unwrap();
-        assert_eq!(Epochs::load(folder.path()).unwrap().unwrap(), Epochs::default());
+    fn the_checkpoint_round_trips_and_damage_is_detected() {
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(Epochs::load(dir.path()).unwrap().unwrap(), Epochs::default());
         let saved = epochs(&[(2, 10), (5, 20)]);
-        saved.save(folder.path()).unwrap();
-        assert_eq!(std::fs::read_to_string(folder.path().join(names::EPOCHS)).unwrap(), "0\n2\n2 10\n5 20\n");
-        assert_eq!(Epochs::load(folder.path()).unwrap().unwrap(), saved);
-        std::fs::write(folder.path().join(names::EPOCHS), "").unwrap();
-        assert_eq!(Epochs::load(folder.path()).unwrap(), Some(Epochs::default()));
+        saved.save(dir.path()).unwrap();
+        assert_eq!(std::fs::read_to_string(dir.path().join(names::EPOCHS)).unwrap(), "0\n2\n2 10\n5 20\n");
+        assert_eq!(Epochs::load(dir.path()).unwrap().unwrap(), saved);
+        std::fs::write(dir.path().join(names::EPOCHS), "").unwrap();
+        assert_eq!(Epochs::load(dir.path()).unwrap(), Some(Epochs::default()));
         for damaged in ["0\n2\n2 10\n", "0\n1\nx 3\n", "1\n0\n", "0\n2\n5 1\n2 9\n", "\0\0\0"] {
-            std::fs::write(folder.path().join(names::EPOCHS), damaged).unwrap();
-            assert_eq!(Epochs::load(folder.path()).unwrap(), None);
+            std::fs::write(dir.path().join(names::EPOCHS), damaged).unwrap();
+            assert_eq!(Epochs::load(dir.path()).unwrap(), None);
         }
     }
 }

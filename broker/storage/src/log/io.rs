@@ -224,7 +224,7 @@ pub(crate) fn size_bytes(path: &Path) -> Result<u64, FileError> {
 }
 
 /// Makes a directory; one that is there is fine.
-pub(crate) fn create_folder(path: &Path) -> Result<(), FileError> {
+pub(crate) fn create_dir(path: &Path) -> Result<(), FileError> {
     let made = check_change("create", path, Change::Create)
         .and_then(|()| rustix::fs::mkdir(path, Mode::from_raw_mode(0o755)));
     match made {
@@ -267,10 +267,10 @@ pub(crate) fn remove_to_free(path: &Path) -> Result<(), FileError> {
 }
 
 /// Makes created, renamed and removed names survive a crash.
-pub(crate) fn sync_folder(path: &Path) -> Result<(), FileError> {
+pub(crate) fn sync_dir(path: &Path) -> Result<(), FileError> {
     let synced = check_change("sync", path, Change::Metadata).and_then(|()| {
-        let folder = rustix::fs::open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
-        rustix::fs::fsync(folder)
+        let dir = rustix::fs::open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
+        rustix::fs::fsync(dir)
     });
     synced.map_err(|errno| error(SYNC, path, errno))
 }
@@ -303,7 +303,7 @@ pub(crate) fn create_with_parents(path: &Path) -> Result<(), FileError> {
     let path = path.canonicalize().map_err(FileError::of("open", path))?;
     let device = |path: &Path| rustix::fs::stat(path).ok().map(|stat| stat.st_dev);
     for parent in path.ancestors().skip(1).take_while(|parent| device(parent) == device(&path)) {
-        match sync_folder(parent) {
+        match sync_dir(parent) {
             Err(error) if error.source.kind() == std::io::ErrorKind::PermissionDenied => {}
             synced => synced?,
         }
@@ -319,7 +319,7 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> Result<(), FileError> {
     let written = DiskFile::create(beside.clone())
         .and_then(|file| file.write_at(&mut [IoSlice::new(content)], 0).and_then(|()| file.sync()))
         .and_then(|()| rename(&beside, path))
-        .and_then(|()| path.parent().map_or(Ok(()), sync_folder));
+        .and_then(|()| path.parent().map_or(Ok(()), sync_dir));
     if written.is_err() {
         // The rest of it would only take space; opening removes what stays anyway.
         let _ = remove(&beside);
@@ -328,12 +328,12 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> Result<(), FileError> {
 }
 
 /// The names in a directory.
-pub(crate) fn list(folder: &Path) -> Result<Vec<String>, FileError> {
-    fault::check("list").map_err(|errno| error("list", folder, errno))?;
+pub(crate) fn list(dir: &Path) -> Result<Vec<String>, FileError> {
+    fault::check("list").map_err(|errno| error("list", dir, errno))?;
     let mut names = Vec::new();
-    for entry in std::fs::read_dir(folder).map_err(FileError::of("list", folder))? {
+    for entry in std::fs::read_dir(dir).map_err(FileError::of("list", dir))? {
         // No file of a log has a name that is no UTF-8: such a file is not ours.
-        if let Ok(name) = entry.map_err(FileError::of("list", folder))?.file_name().into_string() {
+        if let Ok(name) = entry.map_err(FileError::of("list", dir))?.file_name().into_string() {
             names.push(name);
         }
     }
@@ -341,7 +341,7 @@ pub(crate) fn list(folder: &Path) -> Result<Vec<String>, FileError> {
 }
 
 /// The offset that a file of the log says.
-pub(super) fn read_offset(folder: &Path, name: &str) -> Result<Option<Offset>, FileError> {
-    let found = read(&folder.join(name))?;
+pub(super) fn read_offset(dir: &Path, name: &str) -> Result<Option<Offset>, FileError> {
+    let found = read(&dir.join(name))?;
     Ok(found.map(|text| Offset(String::from_utf8_lossy(&text).trim().parse().unwrap_or(0))))
 }

@@ -25,7 +25,7 @@ mod state;
 mod write;
 
 pub use compaction::{Compacted, Compaction, CompactionError};
-pub(crate) use compaction::{Relief, ReliefPolicy, Split, SplitBudget, Step, TombstoneHold};
+pub(crate) use compaction::{Reclamation, ReclamationPolicy, Split, SplitBudget, Step, TombstoneHold};
 pub use config::{ConfigError, LogConfig};
 pub(crate) use identity::Identity;
 pub(crate) use names::{PARTITION_METADATA, is_log_file, with_unique_suffix};
@@ -66,7 +66,7 @@ use state::damage::DamageList;
 /// The writer of one partition's log.
 #[derive(Debug)]
 pub struct Log {
-    folder: Arc<Path>,
+    dir: Arc<Path>,
     topic_id: Option<TopicId>,
     config: LogConfig,
     /// The state shared with readers.
@@ -109,7 +109,7 @@ impl Log {
     /// The directory that holds the log.
     #[must_use]
     pub fn folder(&self) -> &Path {
-        &self.folder
+        &self.dir
     }
 
     /// The topic's identity, from `partition.metadata`.
@@ -171,27 +171,27 @@ impl Log {
             None => Ok(()),
             Some(errno) => {
                 let source = std::io::Error::from_raw_os_error(errno);
-                Err(FileError::of("write, after an error that could not be undone, to", &self.folder)(source))
+                Err(FileError::of("write, after an error that could not be undone, to", &self.dir)(source))
             }
         }
     }
 
     /// Takes no more writes: what is on disk is not known.
     fn poison_after(&mut self, error: &FileError) {
-        tracing::error!(%error, folder = %self.folder.display(), "the log refuses writes until it is recovered");
+        tracing::error!(%error, folder = %self.dir.display(), "the log refuses writes until it is recovered");
         self.poisoned = Some(error.source.raw_os_error().unwrap_or(rustix::io::Errno::IO.raw_os_error()));
     }
 
     /// Takes no more writes until it is [reopened](Self::reopen): something with it ended half-way.
     pub fn poison(&mut self) {
-        tracing::error!(folder = %self.folder.display(), "internal error: the log will be recovered before its next use");
+        tracing::error!(folder = %self.dir.display(), "internal error: the log will be recovered before its next use");
         self.poisoned = Some(rustix::io::Errno::IO.raw_os_error());
     }
 
     /// Replaces a missing or damaged topic id.
     pub(crate) fn set_topic_id(&mut self, topic_id: TopicId) -> Result<(), FileError> {
         self.topic_id = Some(topic_id);
-        partition_metadata::save(&self.folder, topic_id)
+        partition_metadata::save(&self.dir, topic_id)
     }
 }
 

@@ -81,13 +81,13 @@ impl Kind {
         }
     }
 
-    pub(super) fn path(self, folder: &Path, offset: Offset) -> PathBuf {
-        folder.join(format!("{:020}{}", offset.0, self.suffix()))
+    pub(super) fn path(self, dir: &Path, offset: Offset) -> PathBuf {
+        dir.join(format!("{:020}{}", offset.0, self.suffix()))
     }
 
     /// The path of a file that is not, or no longer, a part of the log.
-    pub(super) fn path_with(self, folder: &Path, offset: Offset, suffix: &str) -> PathBuf {
-        folder.join(format!("{:020}{}{suffix}", offset.0, self.suffix()))
+    pub(super) fn path_with(self, dir: &Path, offset: Offset, suffix: &str) -> PathBuf {
+        dir.join(format!("{:020}{}{suffix}", offset.0, self.suffix()))
     }
 
     /// Reads a name such as `00000000000000000042.log`.
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_come_back() {
+    fn file_names_round_trip() {
         for kind in [Kind::Log, Kind::TransactionIndex, Kind::Snapshot] {
             let path = kind.path(Path::new("t-0"), Offset(42));
             assert_eq!(Kind::parse(path.file_name().unwrap().to_str().unwrap()), Some((Offset(42), kind)));

@@ -55,10 +55,10 @@ impl Log {
 
         // No repair will correct the state that was computed without these records. The store's copy has it.
         if self.shared.read().damage.taints(&(history.local_start..offset)) {
-            io::remove(&Kind::Snapshot.path(&self.folder, offset))?;
+            io::remove(&Kind::Snapshot.path(&self.dir, offset))?;
             self.has_forgotten_producers = true;
         }
-        let lacks_snapshot = self.has_forgotten_producers || Producers::load(&self.folder, offset)?.is_none();
+        let lacks_snapshot = self.has_forgotten_producers || Producers::load(&self.dir, offset)?.is_none();
         self.move_local_start(offset)?;
         self.shared.write().lacks_start_snapshot = lacks_snapshot;
         Ok(())
@@ -75,7 +75,7 @@ impl Log {
         if self.shared.read().offloaded_end() != Some(offset) {
             return Ok(());
         }
-        producers.save(&self.folder, offset)?;
+        producers.save(&self.dir, offset)?;
         self.sync_local_start()?;
 
         // Behind damage, a later snapshot knows more than a replay.
@@ -93,7 +93,7 @@ impl Log {
     /// ones. A follower then gets that state again.
     pub(crate) fn restart_without_snapshot(&mut self, now_ms: i64) -> Result<(), FileError> {
         let History { start, local_start, end, .. } = self.reader().history();
-        if start < local_start && local_start == end && Producers::load(&self.folder, end)?.is_none() {
+        if start < local_start && local_start == end && Producers::load(&self.dir, end)?.is_none() {
             self.truncate_fully_and_start_at(start, now_ms)?;
         }
         Ok(())
@@ -114,7 +114,7 @@ impl Log {
             self.truncate_fully_and_start_at(history.start, now_ms)?;
         }
         // The records that this state follows from are not local, so the log must not go on without it.
-        producers.save(&self.folder, history.end)?;
+        producers.save(&self.dir, history.end)?;
         let mut restore = || {
             self.sync_snapshot(history.end)?;
             {
@@ -125,14 +125,14 @@ impl Log {
             self.epochs_changed = true;
             self.save_or_remove_epochs()?;
             self.may_have_local_start = true;
-            write_local_start(&self.folder, Some(history.end))?;
+            write_local_start(&self.dir, Some(history.end))?;
             self.shared.write().remote_start = Some(history.start);
             self.drop_segments_keeping(Some(history.end), history.end, now_ms)?;
             self.snapshot = Some(history.end);
             self.shared.write().set_remote_start(history.start);
             self.producers = producers.clone();
             self.shared.write().transactions = State::of(producers.clone(), history.end).transactions;
-            io::sync_folder(&self.folder)
+            io::sync_dir(&self.dir)
         };
         let restored = restore();
         restored.inspect_err(|error| self.poison_after(error))

@@ -10,8 +10,8 @@ use crate::FileError;
 
 /// Reads the topic id. The file is absent in logs older than topic ids, and may be empty after a power loss.
 /// Without an id the log still opens, and the cluster metadata decides whose it is.
-pub(crate) fn load(folder: &Path) -> Result<Option<TopicId>, FileError> {
-    let path = folder.join(names::PARTITION_METADATA);
+pub(crate) fn load(dir: &Path) -> Result<Option<TopicId>, FileError> {
+    let path = dir.join(names::PARTITION_METADATA);
     let Some(content) = io::read(&path)? else { return Ok(None) };
     let parsed = parse(&content);
     if parsed.is_none() {
@@ -27,21 +27,21 @@ pub(super) fn parse(content: &[u8]) -> Option<TopicId> {
     if version == "0" { topic_id.parse().ok() } else { None }
 }
 
-pub(crate) fn save(folder: &Path, topic_id: TopicId) -> Result<(), FileError> {
-    io::replace(&folder.join(names::PARTITION_METADATA), content(topic_id).as_bytes())
+pub(crate) fn save(dir: &Path, topic_id: TopicId) -> Result<(), FileError> {
+    io::replace(&dir.join(names::PARTITION_METADATA), content(topic_id).as_bytes())
 }
 
 /// Says whose a new directory is. That survives a crash after [`sync`]: thousands of partitions may be made
 /// at once, and each sync takes as long as the disk does.
-pub(super) fn begin(folder: &Path, topic_id: TopicId) -> Result<(), FileError> {
-    io::write_new(&folder.join(names::PARTITION_METADATA), content(topic_id).as_bytes())
+pub(super) fn begin(dir: &Path, topic_id: TopicId) -> Result<(), FileError> {
+    io::write_new(&dir.join(names::PARTITION_METADATA), content(topic_id).as_bytes())
 }
 
 /// Makes a new directory survive a crash, with the name of its topic.
-pub(super) fn sync(folder: &Path) -> Result<(), FileError> {
-    DiskFile::open(folder.join(names::PARTITION_METADATA))?.sync()?;
-    io::sync_folder(folder)?;
-    folder.parent().map_or(Ok(()), io::sync_folder)
+pub(super) fn sync(dir: &Path) -> Result<(), FileError> {
+    DiskFile::open(dir.join(names::PARTITION_METADATA))?.sync()?;
+    io::sync_dir(dir)?;
+    dir.parent().map_or(Ok(()), io::sync_dir)
 }
 
 fn content(topic_id: TopicId) -> String {

@@ -42,13 +42,13 @@ impl Watches {
     }
 
     /// Watches a log's directory, or the directory itself, unless that is done already.
-    pub(super) fn add(&mut self, log: Option<&TopicPartition>, folder: &Path) {
+    pub(super) fn add(&mut self, log: Option<&TopicPartition>, dir: &Path) {
         let Some(inotify) = &self.inotify else { return };
         let log = log.cloned();
         if self.by_log.contains_key(&log) {
             return;
         }
-        if let Ok(number) = inotify::add_watch(inotify, folder, EVENTS) {
+        if let Ok(number) = inotify::add_watch(inotify, dir, EVENTS) {
             self.by_number.insert(number, log.clone());
             self.by_log.insert(log, number);
         }

@@ -22,15 +22,13 @@ pub fn check(path: &Path, report: &mut CheckReport) -> Result<(), FileError> {
     let mut checkpointed = checkpoint::read_with(directory, |path, reason| {
         report.damage.push(Finding::new(path, format!("{reason}; the broker rebuilds this file")));
     })?;
-    let folders =
-        if is_partition { vec![path.clone()] } else { names.iter().map(|it| path.join(it)).collect() };
+    let dirs = if is_partition { vec![path.clone()] } else { names.iter().map(|it| path.join(it)).collect() };
     let clean = clean_stop::is_marked(directory);
     let partitions_before = report.partitions;
-    for folder in folders
-        .into_iter()
-        .filter(|it| it.is_dir() && Content::of(it).ok().is_none_or(|it| it == Content::Log))
+    for dir in
+        dirs.into_iter().filter(|it| it.is_dir() && Content::of(it).ok().is_none_or(|it| it == Content::Log))
     {
-        let offsets = match DirectoryKind::of(&folder) {
+        let offsets = match DirectoryKind::of(&dir) {
             DirectoryKind::Log(partition) | DirectoryKind::Future(partition) => {
                 checkpointed.remove(&partition)
             }
@@ -38,7 +36,7 @@ pub fn check(path: &Path, report: &mut CheckReport) -> Result<(), FileError> {
             _ => continue,
         };
         let last_stop = LastStop { clean, offsets: offsets.unwrap_or_default() };
-        if let Err(error) = check_partition(&folder, last_stop, report) {
+        if let Err(error) = check_partition(&dir, last_stop, report) {
             report.damage.push(Finding::new(error.path, error.source));
         }
     }

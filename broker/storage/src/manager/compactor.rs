@@ -1,6 +1,6 @@
 //! A log directory's compaction thread. While the directory is saturated it frees space in small steps instead.
 
-mod relief;
+mod reclamation;
 
 use std::collections::HashSet;
 use std::panic::AssertUnwindSafe;
@@ -22,7 +22,7 @@ use crate::partition::Partition;
 const DEFAULT_KEYS_BYTES: usize = 128 << 20;
 
 /// The interval at which a saturated directory is searched for space to free.
-const RELIEF_INTERVAL: Duration = Duration::from_millis(250);
+const RECLAIM_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct Compactor {
     pub(super) directory: Arc<LogDirectory>,
@@ -54,11 +54,11 @@ impl LogManager {
 impl Compactor {
     pub(super) fn run(self) {
         let mut refused = Refused::new();
-        let mut deferred = relief::Deferred::new();
+        let mut deferred = reclamation::Deferred::new();
         let mut last = Instant::now();
-        while self.mailbox.rest(RELIEF_INTERVAL.min(self.pause())) {
+        while self.mailbox.rest(RECLAIM_INTERVAL.min(self.pause())) {
             if self.directory.state() == State::Saturated {
-                self.relieve(&mut deferred);
+                self.reclaim_space(&mut deferred);
             } else if self.is_enabled && last.elapsed() >= self.pause() {
                 self.compact_due(&mut refused);
                 last = Instant::now();
@@ -69,7 +69,7 @@ impl Compactor {
     /// Does one round's work without waiting for `log.cleaner.backoff.ms`.
     pub(super) fn run_once(&self) {
         if self.directory.state() == State::Saturated {
-            self.relieve(&mut relief::Deferred::new());
+            self.reclaim_space(&mut reclamation::Deferred::new());
         } else if self.is_enabled {
             self.compact_due(&mut Refused::new());
         }
@@ -167,9 +167,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_log_that_is_deleted_while_it_is_compacted_is_no_fault_of_the_disk() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let config = StorageConfig {
-            log_dirs: vec![folder.path().to_owned()],
+            log_dirs: vec![dir.path().to_owned()],
             cluster_id: Some("cluster".to_owned()),
             ballast_bytes: 0,
             compaction: false,

@@ -117,14 +117,14 @@ impl LogManager {
         let directory = self.choose(name, access, placement)?;
         let _placement_guard = PlacementGuard::take(&directory);
         let topic_id = partition.topic_id;
-        let folder = directory.path.join(name.to_string());
-        let path = folder.clone();
+        let dir = directory.path.join(name.to_string());
+        let path = dir.clone();
         let content = directory.run(Access::Administer, move || Content::of(&path)).await;
         if content.ok_or(CreateError::Stopped)?? == Content::Foreign {
             let reason =
                 "it exists but is not a readable Kafka log: fix its permissions or move it, then restart"
                     .into();
-            return Err(DirectoryUnavailable { path: folder, state: State::Offline, reason }.into());
+            return Err(DirectoryUnavailable { path: dir, state: State::Offline, reason }.into());
         }
         let target = Arc::clone(&directory);
         let logs = Arc::clone(&self.logs);
@@ -132,7 +132,7 @@ impl LogManager {
             // They may have offsets of a deleted log with this name, which recovery would take for this
             // one's.
             target.renew_checkpoints(|| checkpoints::offsets(&target, &logs))?;
-            Log::create(&folder, topic_id, Offset(0), config.clone(), now_ms()).map_err(FileError::from)
+            Log::create(&dir, topic_id, Offset(0), config.clone(), now_ms()).map_err(FileError::from)
         };
         let log = directory.run(access, create).await.ok_or(CreateError::Stopped)??;
         let log = PartitionLog::new(name.clone(), directory, log, true);
@@ -172,7 +172,7 @@ impl LogManager {
                         directory.is_cordoned(),
                         !is_reserved,
                         avoided,
-                        directory.population(),
+                        directory.log_count(),
                     )
                 });
                 emptiest.cloned().ok_or(CreateError::NoneOnline)

@@ -21,28 +21,28 @@ impl LogManager {
     /// When its directory is offline. After a restart the log is gone, or is there and can be deleted.
     pub async fn delete(&self, partition: &TopicPartition) -> Result<bool, DirectoryUnavailable> {
         let Some(log) = self.get(partition) else { return self.delete_unopened(partition).await };
-        let _staying = log.stay().await;
-        let doomed = log.place();
-        let directory = &Arc::clone(&doomed.directory);
-        let folder = directory.path.join(DirectoryKind::deleted(partition));
+        let _move_guard = log.stay().await;
+        let deleting = log.place();
+        let directory = &Arc::clone(&deleting.directory);
+        let dir = directory.path.join(DirectoryKind::deleted(partition));
         let delay = directory.run(Access::Administer, {
             let name = partition.to_string();
-            let folder = folder.clone();
+            let dir = dir.clone();
             move || {
-                let log = doomed.close();
-                let path = doomed.directory.path.join(&name);
-                match io::rename(&path, &folder) {
+                let log = deleting.close();
+                let path = deleting.directory.path.join(&name);
+                match io::rename(&path, &dir) {
                     // Someone has removed it by hand.
                     Err(error) if io::is_not_found(&error) => {}
                     // A copy-on-write filesystem needs space for a rename, and the ballast has not helped.
-                    Err(error) if io::is_full(&error) && doomed.directory.state() == State::Saturated => {
-                        remove_folder(&path)?;
+                    Err(error) if io::is_full(&error) && deleting.directory.state() == State::Saturated => {
+                        remove_dir(&path)?;
                     }
                     renamed => renamed?,
                 }
-                io::sync_folder(&doomed.directory.path)?;
-                if doomed.directory.state() == State::Saturated {
-                    remove_folder(&folder)?;
+                io::sync_dir(&deleting.directory.path)?;
+                if deleting.directory.state() == State::Saturated {
+                    remove_dir(&dir)?;
                     return Ok(None);
                 }
                 let delay_ms = log.map_or(0, |log| log.config().file_delete_delay_ms);
@@ -51,7 +51,7 @@ impl LogManager {
         });
         let Some(delay) = delay.await else { return Err(directory.unavailable()) };
         if let (Some(delay), Some(maintenance)) = (delay?, self.maintenance(directory)) {
-            maintenance.remove(folder, delay);
+            maintenance.remove(dir, delay);
         }
         self.logs.current.write().remove(partition);
         directory.outdate_checkpoints();
@@ -63,10 +63,10 @@ impl LogManager {
     async fn delete_unopened(&self, partition: &TopicPartition) -> Result<bool, DirectoryUnavailable> {
         let Some(unopened) = self.logs.unopened_log(partition) else { return Ok(false) };
         let directory = &unopened.directory;
-        let doomed = unopened.clone();
-        let removed = directory.run(Access::Administer, move || doomed.delete()).await;
+        let deleting = unopened.clone();
+        let removed = directory.run(Access::Administer, move || deleting.delete()).await;
         removed.unwrap_or_else(|| Err(directory.unavailable()))?;
-        self.logs.unopened().retain(|log| log.folder != unopened.folder);
+        self.logs.unopened().retain(|log| log.dir != unopened.dir);
         directory.outdate_checkpoints();
         Ok(true)
     }
@@ -74,7 +74,7 @@ impl LogManager {
 
 /// Removes a deleted log's directory, if it exists. Its files are truncated first, because an open descriptor
 /// would keep their space allocated.
-pub(super) fn remove_folder(path: &Path) -> Result<(), FileError> {
+pub(super) fn remove_dir(path: &Path) -> Result<(), FileError> {
     let is_gone = |error: &FileError| error.source.kind() == ErrorKind::NotFound;
     let names = match io::list(path) {
         Err(error) if is_gone(&error) => return Ok(()),

@@ -102,7 +102,7 @@ mod tests {
     #[test]
     fn kafkas_names_are_understood() {
         let partition = TopicPartition::new("a.b-c", 7);
-        for (name, folder) in [
+        for (name, dir) in [
             ("a.b-c-7", DirectoryKind::Log(partition.clone())),
             ("a.b-c-7.0123456789abcdef0123456789abcdef-future", DirectoryKind::Future(partition.clone())),
             ("a.b-c-7.0123456789abcdef0123456789abcdef-delete", DirectoryKind::Deleted),
@@ -115,7 +115,7 @@ mod tests {
             ("lost+found", DirectoryKind::Other),
             ("-1", DirectoryKind::Other),
         ] {
-            assert_eq!(DirectoryKind::of(Path::new(name)), folder, "{name}");
+            assert_eq!(DirectoryKind::of(Path::new(name)), dir, "{name}");
         }
         assert_eq!(DirectoryKind::of(Path::new(&DirectoryKind::deleted(&partition))), DirectoryKind::Deleted);
         assert_eq!(

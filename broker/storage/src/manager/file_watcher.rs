@@ -73,7 +73,7 @@ impl FileWatcher {
             if self.directory.state() == State::Offline || restoring.is_none() {
                 continue;
             }
-            self.look(&changed_paths, &mut state);
+            self.check(&changed_paths, &mut state);
             if changed_paths.all {
                 due = Instant::now() + ROUND.max(now.elapsed() * SHARE);
             }
@@ -83,11 +83,11 @@ impl FileWatcher {
     /// Compares all paths with the open files once.
     pub(super) fn run_once(&self) {
         if self.directory.state() != State::Offline {
-            self.look(&ChangedPaths { all: true, ..ChangedPaths::default() }, &mut WatchState::default());
+            self.check(&ChangedPaths { all: true, ..ChangedPaths::default() }, &mut WatchState::default());
         }
     }
 
-    fn look(&self, changed_paths: &ChangedPaths, state: &mut WatchState) {
+    fn check(&self, changed_paths: &ChangedPaths, state: &mut WatchState) {
         match self.directory.displacement() {
             // The disk is failing. The next operation on it changes the directory's state.
             Err(error) => return tracing::debug!(%error, "cannot check the files of a log directory"),
@@ -106,7 +106,7 @@ impl FileWatcher {
             .iter()
             .filter(|log| changed_paths.all || changed_paths.logs.contains(log.topic_partition()))
         {
-            if let Some(file) = self.look_at(log, state) {
+            if let Some(file) = self.check_log(log, state) {
                 lost.push(format!("{}: {}", log.topic_partition(), file.display()));
             }
         }
@@ -153,7 +153,7 @@ impl FileWatcher {
     }
 
     /// Compares one log with its files. Returns a newly missing one.
-    fn look_at(&self, log: &PartitionLog, state: &mut WatchState) -> Option<PathBuf> {
+    fn check_log(&self, log: &PartitionLog, state: &mut WatchState) -> Option<PathBuf> {
         let place = log.place();
         let mut writer = place.log();
         // It is being deleted, moved or restored.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use wire::ids::{BrokerEpoch, TopicPartition};
 
-use super::delete::remove_folder;
+use super::delete::remove_dir;
 use super::directory_kind::{Content, DirectoryKind};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, checkpoint, clean_stop};
@@ -37,7 +37,7 @@ pub(super) struct Loaded {
 pub(super) struct Unopened {
     pub(super) partition: TopicPartition,
     pub(super) directory: Arc<LogDirectory>,
-    pub(super) folder: PathBuf,
+    pub(super) dir: PathBuf,
     pub(super) last_stop: LastStop,
     /// The fault in its own files that keeps it offline until the next start.
     pub(super) failure: Arc<OnceLock<Arc<str>>>,
@@ -73,18 +73,18 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
     let stop = clean_stop::take(path)?;
     loaded.broker_epoch = stop.and_then(|stop| stop.broker_epoch);
     let mut checkpointed = checkpoint::read(path)?;
-    let mut found = |partition, folder| {
+    let mut found = |partition, dir| {
         let offsets = checkpointed.remove(&partition).unwrap_or_default();
-        Unopened::new(partition, Arc::clone(directory), folder, LastStop { clean: stop.is_some(), offsets })
+        Unopened::new(partition, Arc::clone(directory), dir, LastStop { clean: stop.is_some(), offsets })
     };
-    for folder in folders(path)? {
-        match DirectoryKind::of(&folder) {
-            DirectoryKind::Future(partition) => loaded.futures.push(found(partition, folder)),
-            DirectoryKind::Log(_) if Content::of(&folder)? != Content::Log => {
-                tracing::warn!(path = %folder.display(), "ignoring a directory without readable log files");
+    for dir in dirs(path)? {
+        match DirectoryKind::of(&dir) {
+            DirectoryKind::Future(partition) => loaded.futures.push(found(partition, dir)),
+            DirectoryKind::Log(_) if Content::of(&dir)? != Content::Log => {
+                tracing::warn!(path = %dir.display(), "ignoring a directory without readable log files");
             }
-            DirectoryKind::Log(partition) => loaded.unopened.push(found(partition, folder)),
-            DirectoryKind::Deleted => loaded.deleted.push(folder),
+            DirectoryKind::Log(partition) => loaded.unopened.push(found(partition, dir)),
+            DirectoryKind::Deleted => loaded.deleted.push(dir),
             DirectoryKind::Stray(_) | DirectoryKind::Other => {}
         }
     }
@@ -96,17 +96,17 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
     Ok((loaded, stop.is_some()))
 }
 
-fn folders(path: &Path) -> Result<Vec<PathBuf>, FileError> {
+fn dirs(path: &Path) -> Result<Vec<PathBuf>, FileError> {
     let error = || FileError::of("list", path);
-    let mut folders = Vec::new();
+    let mut dirs = Vec::new();
     for entry in std::fs::read_dir(path).map_err(error())? {
         let entry = entry.map_err(error())?;
         let kind = entry.file_type().map_err(error())?;
         if kind.is_dir() || kind.is_symlink() && entry.path().is_dir() {
-            folders.push(entry.path());
+            dirs.push(entry.path());
         }
     }
-    Ok(folders)
+    Ok(dirs)
 }
 
 fn open_all(found: Vec<Unopened>, loaded: Loaded, defaults: &LogConfig, threads: usize) -> Loaded {
@@ -116,7 +116,7 @@ fn open_all(found: Vec<Unopened>, loaded: Loaded, defaults: &LogConfig, threads:
         while let Some(unopened) = found.get(next.fetch_add(1, Ordering::Relaxed)) {
             let log = (0..TRIES).find_map(|_| unopened.open(defaults));
             let mut guard = loaded.lock();
-            let (loaded, told) = &mut *guard;
+            let (loaded, last_report) = &mut *guard;
             // Either the checkpoint is wrong or records are lost: the controller must not trust the clean
             // stop.
             if log.as_ref().is_some_and(|log| log.end_offset() < unopened.last_stop.offsets.recovery_point) {
@@ -127,8 +127,8 @@ fn open_all(found: Vec<Unopened>, loaded: Loaded, defaults: &LogConfig, threads:
                 None => loaded.unopened.push(unopened.clone()),
                 Some(log) => loaded.logs.push(log),
             }
-            if told.elapsed() > PROGRESS {
-                *told = Instant::now();
+            if last_report.elapsed() > PROGRESS {
+                *last_report = Instant::now();
                 let path = unopened.directory.path.display();
                 tracing::info!(%path, opened = loaded.logs.len(), count = found.len(), "opening the directory's logs");
             }
@@ -149,10 +149,10 @@ impl Unopened {
     pub(super) fn new(
         partition: TopicPartition,
         directory: Arc<LogDirectory>,
-        folder: PathBuf,
+        dir: PathBuf,
         last_stop: LastStop,
     ) -> Self {
-        Self { partition, directory, folder, last_stop, failure: Arc::default(), is_deleted: Arc::default() }
+        Self { partition, directory, dir, last_stop, failure: Arc::default(), is_deleted: Arc::default() }
     }
 
     /// Keeps it from being opened, and waits for an attempt that is under way.
@@ -173,7 +173,7 @@ impl Unopened {
     /// `None` after an error that concerns only this log's files, and says nothing about the disk.
     fn try_open(&self, defaults: &LogConfig) -> Result<Option<Log>, FileError> {
         use ErrorKind::{InvalidData, IsADirectory, PermissionDenied};
-        match Log::open_replica(&self.folder, defaults.clone(), self.last_stop, now_ms())
+        match Log::open_replica(&self.dir, defaults.clone(), self.last_stop, now_ms())
             .map_err(FileError::from)
         {
             Err(error) if matches!(error.source.kind(), InvalidData | IsADirectory | PermissionDenied) => {
@@ -188,6 +188,6 @@ impl Unopened {
     /// Deletes it, with its files.
     pub(super) fn delete(&self) -> Result<(), FileError> {
         self.close();
-        remove_folder(&self.folder)
+        remove_dir(&self.dir)
     }
 }

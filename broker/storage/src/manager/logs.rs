@@ -49,7 +49,7 @@ impl Logs {
             let Some(log) = unopened.open(defaults) else { continue };
             let mut waiting = self.unopened();
             // It may have been deleted meanwhile.
-            if let Some(index) = waiting.iter().position(|log| log.folder == unopened.folder) {
+            if let Some(index) = waiting.iter().position(|log| log.dir == unopened.dir) {
                 waiting.swap_remove(index);
                 // A duplicate in another directory is resolved at the next start.
                 drop(self.current.add(vec![log]));
@@ -78,7 +78,7 @@ impl Table {
     /// well: a move between them was interrupted at its last moment, and the longer log is the new one.
     pub(super) fn add(&self, logs: Vec<PartitionLog>) -> Vec<PartitionLog> {
         let mut table = self.write();
-        let mut doubles = Vec::new();
+        let mut duplicates = Vec::new();
         for log in logs {
             let name = log.topic_partition().clone();
             let other = table.remove(&name);
@@ -87,9 +87,9 @@ impl Table {
                 other => (log, other),
             };
             table.insert(name, used);
-            doubles.extend(double);
+            duplicates.extend(double);
         }
-        doubles
+        duplicates
     }
 
     /// The logs that are in `directory`.

@@ -25,7 +25,7 @@ use crate::log::Log;
 use crate::{PartitionLog, StorageConfig};
 
 /// The interval at which free space is checked, and reclaimed in a saturated directory.
-const LOOK: Duration = Duration::from_millis(500);
+const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// When retention runs for the first time.
 const RETENTION_FIRST: Duration = Duration::from_secs(30);
@@ -109,8 +109,8 @@ impl MaintenanceWorker {
     }
 
     /// Hands over the directory of a deleted log, to be removed after `delay`.
-    pub(super) fn remove(&self, folder: PathBuf, delay: Duration) {
-        self.mailbox.lock().deleted.push((folder, Instant::now() + delay));
+    pub(super) fn remove(&self, dir: PathBuf, delay: Duration) {
+        self.mailbox.lock().deleted.push((dir, Instant::now() + delay));
         self.mailbox.arrived.notify_all();
     }
 
@@ -159,7 +159,7 @@ impl Mailbox {
     fn wait(&self, deleted: &mut Vec<Deleted>) -> bool {
         let quiet = |waiting: &mut Waiting| !waiting.stop && waiting.deleted.is_empty();
         let mut waiting = self.lock();
-        self.arrived.wait_while_for(&mut waiting, quiet, LOOK);
+        self.arrived.wait_while_for(&mut waiting, quiet, SPACE_CHECK_INTERVAL);
         deleted.append(&mut waiting.deleted);
         !waiting.stop
     }
@@ -238,7 +238,7 @@ impl Work {
         if state == State::Saturated {
             self.directory.publish_freed_space();
         }
-        let Some(space) = self.directory.look().filter(|_| state != State::Offline) else { return };
+        let Some(space) = self.directory.refresh_space().filter(|_| state != State::Offline) else { return };
         self.directory.follow_sharers(&space);
         if state == State::Saturated || rounds.retention.has_passed() {
             self.retain(state);
@@ -314,9 +314,9 @@ impl Work {
     /// Removes the directories of deleted logs whose time has come; in a full directory, all of them.
     fn remove(&self, deleted: &mut Vec<Deleted>, state: State) {
         let now = Instant::now();
-        deleted.retain(|(folder, due)| {
+        deleted.retain(|(dir, due)| {
             let must_wait = *due > now && state != State::Saturated;
-            must_wait || self.directory.attempt(Access::Administer, || delete::remove_folder(folder)).is_err()
+            must_wait || self.directory.attempt(Access::Administer, || delete::remove_dir(dir)).is_err()
         });
     }
 }

@@ -14,9 +14,9 @@ pub(super) fn start<T: Send + 'static>(
     if !simulation::is_active() {
         return start_interleaved(name, work);
     }
-    let (answer, answered) = oneshot::channel();
-    let _ = answer.send(work());
-    Ok(answered)
+    let (sender, receiver) = oneshot::channel();
+    let _ = sender.send(work());
+    Ok(receiver)
 }
 
 /// As [`start`], for work that a simulation interleaves with other operations.
@@ -24,14 +24,14 @@ pub(super) fn start_interleaved<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<oneshot::Receiver<T>> {
-    let (answer, answered) = oneshot::channel();
+    let (sender, receiver) = oneshot::channel();
     let work = move || {
         // The caller may have stopped waiting.
-        let _ = answer.send(work());
+        let _ = sender.send(work());
     };
     match simulation::current() {
         Some(environment) => environment.spawn(Box::new(work)),
         None => drop(std::thread::Builder::new().name(name.to_owned()).spawn(work)?),
     }
-    Ok(answered)
+    Ok(receiver)
 }

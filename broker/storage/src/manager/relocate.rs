@@ -166,21 +166,21 @@ impl LogManager {
     ) -> Result<(), RelocateError> {
         let target = self.directories.iter().find(|directory| directory.id == Some(to));
         let target = Arc::clone(target.ok_or(RelocateError::UnknownDirectory(to))?);
-        let folder = target.path.join(DirectoryKind::future(partition));
-        self.begin(partition, target, folder, None, pace)
+        let dir = target.path.join(DirectoryKind::future(partition));
+        self.begin(partition, target, dir, None, pace)
     }
 
     /// Continues with the move that has left `copy`.
     pub(super) fn resume(&self, copy: &Unopened) -> Result<(), RelocateError> {
         let target = Arc::clone(&copy.directory);
-        self.begin(&copy.partition, target, copy.folder.clone(), Some(copy.last_stop), Pace::Unlimited)
+        self.begin(&copy.partition, target, copy.dir.clone(), Some(copy.last_stop), Pace::Unlimited)
     }
 
     fn begin(
         &self,
         partition: &TopicPartition,
         target: Arc<LogDirectory>,
-        folder: PathBuf,
+        dir: PathBuf,
         begun: Option<LastStop>,
         pace: Pace,
     ) -> Result<(), RelocateError> {
@@ -196,7 +196,7 @@ impl LogManager {
         let claim =
             self.in_progress.claim(partition).ok_or_else(|| RelocateError::InProgress(partition.clone()))?;
         let relocation = Relocation {
-            folder,
+            dir,
             begun,
             is_renamed: Cell::new(false),
             pace: self.moves.paces.register(partition, pace),
@@ -222,7 +222,7 @@ struct Relocation {
     log: PartitionLog,
     target: Arc<LogDirectory>,
     /// Of the new log, until it is complete.
-    folder: PathBuf,
+    dir: PathBuf,
     /// The checkpointed state of a future log from before the restart.
     begun: Option<LastStop>,
     /// Whether the copy has been given the log's name.
@@ -257,8 +257,8 @@ impl Relocation {
                 // A copy that cannot be removed now is handled at the next start.
                 let _ = self.target.attempt(Access::Administer, || {
                     // Until the copy has the log's name, a directory of that name is not this move's.
-                    let copy = if self.is_renamed.get() { &self.final_folder() } else { &self.folder };
-                    delete::remove_folder(copy)
+                    let copy = if self.is_renamed.get() { &self.final_dir() } else { &self.dir };
+                    delete::remove_dir(copy)
                 });
             }
         }
@@ -277,13 +277,13 @@ impl Relocation {
             old = self.retire(source);
             Ok::<_, MoveError>(moved)
         })?;
-        if let (Some((folder, delay)), Some(maintenance)) = (old, &self.source_maintenance) {
-            maintenance.remove(folder, delay);
+        if let (Some((dir, delay)), Some(maintenance)) = (old, &self.source_maintenance) {
+            maintenance.remove(dir, delay);
         }
         Ok(())
     }
 
-    fn final_folder(&self) -> PathBuf {
+    fn final_dir(&self) -> PathBuf {
         self.target.path.join(self.log.topic_partition().to_string())
     }
 
@@ -297,11 +297,11 @@ impl Relocation {
         let create = || {
             let config = config.clone();
             let log = match self.begun {
-                Some(last_stop) => Log::open(&self.folder, config, last_stop, now_ms()),
+                Some(last_stop) => Log::open(&self.dir, config, last_stop, now_ms()),
                 None => {
                     // They may have offsets of a deleted log with this name, as for any new log.
                     self.target.renew_checkpoints(|| checkpoints::offsets(&self.target, &self.logs))?;
-                    Log::create(&self.folder, topic_id, start_offset, config, now_ms())
+                    Log::create(&self.dir, topic_id, start_offset, config, now_ms())
                 }
             };
             log.map_err(FileError::from)
@@ -377,18 +377,18 @@ impl Relocation {
         debug_assert_eq!(copy.reader().end_offset(), history.end, "an incomplete copy would replace the log");
         let recovery_point = copy.flush()?;
         drop(copy.close());
-        let folder = self.final_folder();
-        if self.target.attempt(Access::Append, || Content::of(&folder))? != Content::Nothing {
+        let dir = self.final_dir();
+        if self.target.attempt(Access::Append, || Content::of(&dir))? != Content::Nothing {
             return Err(MoveError::NameTaken);
         }
-        self.target.attempt(Access::Append, || io::rename(&self.folder, &folder))?;
+        self.target.attempt(Access::Append, || io::rename(&self.dir, &dir))?;
         self.is_renamed.set(true);
-        self.target.attempt(Access::Append, || io::sync_folder(&self.target.path))?;
+        self.target.attempt(Access::Append, || io::sync_dir(&self.target.path))?;
         let known = source.reader().offsets();
         // The copy was made before the last compaction, perhaps.
         let offsets = Offsets { recovery_point, first_dirty: Offset(0), ..known };
         let last_stop = LastStop { clean: false, offsets };
-        let open = || Log::open(&folder, config.clone(), last_stop, now_ms()).map_err(FileError::from);
+        let open = || Log::open(&dir, config.clone(), last_stop, now_ms()).map_err(FileError::from);
         let mut log = self.target.attempt(Access::Append, open)?;
         log.inherit_producers(source.log().as_ref().ok_or(PartitionError::Closed)?);
         // Its leader may have written nothing yet.
@@ -464,5 +464,5 @@ fn divergence(copy: &LogReader, log: &LogReader) -> Offset {
 /// Renames a log's directory permanently.
 pub(super) fn rename_synced(from: &Path, to: &Path) -> Result<(), FileError> {
     io::rename(from, to)?;
-    io::sync_folder(to.parent().unwrap_or(to))
+    io::sync_dir(to.parent().unwrap_or(to))
 }

@@ -55,7 +55,7 @@ fn restore(directory: &Arc<LogDirectory>, logs: Vec<PartitionLog>) -> RestoredDi
     if directory.state() == State::Offline {
         return result;
     }
-    if let Err(error) = directory.restore_folder().and_then(|()| directory.repair_files().map(drop)) {
+    if let Err(error) = directory.restore_dir().and_then(|()| directory.repair_files().map(drop)) {
         return RestoredDirectory { error: Some(error), ..result };
     }
     for log in logs {

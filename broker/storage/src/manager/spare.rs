@@ -18,15 +18,15 @@ pub fn spare_files(path: &Path) -> Result<Vec<Spare>, FileError> {
     let checkpoints = checkpoint::dispensable(path);
     let mut spare: Vec<_> =
         checkpoints.filter_map(|file| Spare::of(file, SpareKind::Checkpoint, 0)).collect();
-    for folder in io::list(path)?.into_iter().map(|name| path.join(name)).filter(|it| it.is_dir()) {
-        match DirectoryKind::of(&folder) {
+    for dir in io::list(path)?.into_iter().map(|name| path.join(name)).filter(|it| it.is_dir()) {
+        match DirectoryKind::of(&dir) {
             DirectoryKind::Log(partition) => {
                 let offsets = checkpointed.remove(&partition).unwrap_or_default();
-                spare.extend(spare_in_partition(&folder, LastStop { clean, offsets }).unwrap_or_default());
+                spare.extend(spare_in_partition(&dir, LastStop { clean, offsets }).unwrap_or_default());
             }
             DirectoryKind::Deleted => {
-                let files = io::list(&folder).unwrap_or_default().into_iter();
-                spare.extend(files.filter_map(|name| Spare::of(folder.join(name), SpareKind::Leftover, 0)));
+                let files = io::list(&dir).unwrap_or_default().into_iter();
+                spare.extend(files.filter_map(|name| Spare::of(dir.join(name), SpareKind::Leftover, 0)));
             }
             _ => {}
         }
@@ -36,8 +36,8 @@ pub fn spare_files(path: &Path) -> Result<Vec<Spare>, FileError> {
 
 /// Whether a log directory has a partition's log.
 pub(super) fn holds_logs(path: &Path) -> bool {
-    io::list(path).unwrap_or_default().into_iter().map(|name| path.join(name)).any(|folder| {
-        DirectoryKind::of(&folder) != DirectoryKind::Other
-            && Content::of(&folder).is_ok_and(|it| it == Content::Log)
+    io::list(path).unwrap_or_default().into_iter().map(|name| path.join(name)).any(|dir| {
+        DirectoryKind::of(&dir) != DirectoryKind::Other
+            && Content::of(&dir).is_ok_and(|it| it == Content::Log)
     })
 }

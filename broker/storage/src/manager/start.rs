@@ -98,20 +98,20 @@ impl LogManager {
         let last_epoch = last_epoch.filter(|_| loaded.iter().all(|loaded| loaded.broker_epoch == last_epoch));
         let mut maintenance_workers = Vec::new();
         let mut copies = Vec::new();
-        let mut doubles = Vec::new();
+        let mut duplicates = Vec::new();
         for (directory, loaded) in directories.iter().zip(loaded) {
             logs.strays.refresh(directory);
-            doubles.extend(logs.current.add(loaded.logs));
+            duplicates.extend(logs.current.add(loaded.logs));
             logs.unopened().extend(loaded.unopened);
             logs.vanished.lock().extend(loaded.vanished);
             copies.extend(loaded.futures);
             let maintenance =
                 MaintenanceWorker::start(Arc::clone(directory), Arc::clone(&logs), Arc::clone(config));
             let maintenance = Arc::new(maintenance.map_err(StartError::Threads)?);
-            loaded.deleted.into_iter().for_each(|folder| maintenance.remove(folder, Duration::ZERO));
+            loaded.deleted.into_iter().for_each(|dir| maintenance.remove(dir, Duration::ZERO));
             maintenance_workers.push(maintenance);
         }
-        for double in doubles {
+        for double in duplicates {
             let index = directories.iter().position(|directory| double.is_in(directory));
             let maintenance = index.and_then(|index| maintenance_workers.get(index));
             let used = logs.current.get(double.topic_partition());
@@ -130,9 +130,9 @@ impl LogManager {
     /// Continues with the move that has left `copy`. A copy that can be of no use is removed.
     fn resume_or_remove(&self, copy: &Unopened) {
         let partition = &copy.partition;
-        let path = copy.folder.display();
+        let path = copy.dir.display();
         let log = self.get(partition);
-        let topic_id = partition_metadata::load(&copy.folder).ok().flatten();
+        let topic_id = partition_metadata::load(&copy.dir).ok().flatten();
         if log.is_none_or(|log| topic_id.is_some_and(|id| id != log.topic_id())) {
             tracing::error!(%path, "the log that was being moved here is missing or unreadable");
             // After an error the copy keeps its name, and the next start tries again.
@@ -145,7 +145,7 @@ impl LogManager {
             tracing::warn!(%path, %error, "cannot resume a log's move to this directory; request it again");
         }
         if let Some(maintenance) = self.maintenance(&copy.directory) {
-            maintenance.remove(copy.folder.clone(), Duration::ZERO);
+            maintenance.remove(copy.dir.clone(), Duration::ZERO);
         }
     }
 }
@@ -162,12 +162,12 @@ fn is_redundant(double: &PartitionLog, used: &PartitionLog) -> bool {
 /// Removes a log that another directory has as well, if nothing is in it that the other does not have.
 fn give_up(double: &PartitionLog, used: &PartitionLog, maintenance: &MaintenanceWorker, logs: &Logs) {
     let place = double.place();
-    let folder = place.directory.path.join(double.topic_partition().to_string());
-    let path = folder.display();
+    let dir = place.directory.path.join(double.topic_partition().to_string());
+    let path = dir.display();
     if is_redundant(double, used) {
         tracing::warn!(%path, "deleting a log that has moved to another directory");
         drop(place.close());
-        maintenance.remove(folder, Duration::ZERO);
+        maintenance.remove(dir, Duration::ZERO);
     } else {
         tracing::error!(%path, "another directory has a different log of this partition");
         // After an error the log keeps its name, and the next start tries again.

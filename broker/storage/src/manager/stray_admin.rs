@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use wire::ids::{LeaderEpoch, Offset, TopicId, TopicPartition};
 
-use super::delete::remove_folder;
+use super::delete::remove_dir;
 use super::directory_kind::Content;
 use super::load::Unopened;
 use super::relocate::rename_synced;
@@ -64,8 +64,8 @@ impl LogManager {
         if let Some(log) = self.get(partition) {
             return Ok(Some((&log).into()));
         }
-        let Some(Unopened { directory, folder, .. }) = unopened else { return Ok(None) };
-        let topic_id = administer(&directory, move || partition_metadata::load(&folder)).await?;
+        let Some(Unopened { directory, dir, .. }) = unopened else { return Ok(None) };
+        let topic_id = administer(&directory, move || partition_metadata::load(&dir)).await?;
         Ok(Some(LogIdentity { topic_id, latest_epoch: None }))
     }
 
@@ -76,7 +76,7 @@ impl LogManager {
     pub async fn mark_stray(&self, partition: &TopicPartition) -> Result<(), DirectoryUnavailable> {
         let logs = Arc::clone(&self.logs);
         if let Some(log) = self.get(partition) {
-            let _staying = log.stay().await;
+            let _move_guard = log.stay().await;
             let stray = log.clone();
             administer(&log.place().directory, move || logs.strays.keep_open(&stray)).await?;
             self.logs.current.write().remove(partition);
@@ -84,7 +84,7 @@ impl LogManager {
         } else if let Some(log) = self.logs.unopened_log(partition) {
             let stray = log.clone();
             administer(&log.directory, move || logs.strays.keep_unopened(&stray)).await?;
-            self.logs.unopened().retain(|other| other.folder != log.folder);
+            self.logs.unopened().retain(|other| other.dir != log.dir);
             log.directory.outdate_checkpoints();
         }
         Ok(())
@@ -158,7 +158,7 @@ impl LogManager {
     /// # Errors
     /// When its directory is unavailable.
     pub async fn delete_stray(&self, stray: &Stray) -> Result<(), StrayError> {
-        self.with_stray(stray, |stray| remove_folder(&stray.path)).await?;
+        self.with_stray(stray, |stray| remove_dir(&stray.path)).await?;
         self.logs.strays.remove(&stray.path);
         stray.directory.announce();
         Ok(())

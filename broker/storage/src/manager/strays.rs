@@ -113,7 +113,7 @@ impl Strays {
     /// Renames a log `-stray` that is not open.
     pub(super) fn keep_unopened(&self, log: &Unopened) -> Result<(), FileError> {
         log.close();
-        self.keep(&log.directory, &log.folder, &log.partition, log.last_stop.offsets)
+        self.keep(&log.directory, &log.dir, &log.partition, log.last_stop.offsets)
     }
 
     fn keep(

@@ -87,7 +87,7 @@ impl PartitionLog {
     /// # Errors
     /// When the log lacks files, or its directory is offline or stalled.
     pub async fn delete_segments_before(&self, offset: Offset) -> Result<u64, PartitionError> {
-        let _staying = self.stay().await;
+        let _move_guard = self.stay().await;
         self.place().admit(Access::Administer)?;
         if !self.is_configured() {
             return Ok(0);
@@ -99,7 +99,7 @@ impl PartitionLog {
             log.remove_deleted(now_ms())?;
             directory.outdate_checkpoints();
             // The decision to delete more must not rest on the free space from before.
-            directory.look();
+            directory.refresh_space();
             Ok(reclaimed.bytes)
         };
         self.administer(delete).await

@@ -179,24 +179,24 @@ impl PartitionLog {
         T: Send + 'static,
         E: Into<LogError>,
     {
-        let staying = Arc::clone(&self.0.gate).read_owned().await;
+        let move_guard = Arc::clone(&self.0.gate).read_owned().await;
         let place = self.place();
         place.directory.check_responsive()?;
         place.admit(access)?;
         let slot = place.directory.writes.slot().await.ok_or(PartitionError::Closed)?;
-        let (answer, answered) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         place.push(Box::new(move |partition, mut log| {
             let mut result = partition.with(log.as_deref_mut(), access, work);
             if result.is_ok() && log.as_ref().is_some_and(|log| log.is_flush_due(now_ms())) {
                 let flushed = partition.with(log, Access::Administer, Log::flush);
                 result = flushed.and(result);
             }
-            drop((slot, staying));
+            drop((slot, move_guard));
             then(&result);
             // A caller that has gone does not want to know.
-            let _ = answer.send(result);
+            let _ = sender.send(result);
         }));
-        Ok(Queued(answered))
+        Ok(Queued(receiver))
     }
 
     /// Queues a read, which does not wait for writes. It may run more than once.
@@ -233,16 +233,16 @@ impl PartitionLog {
         directory.admit(Access::Administer)?;
         directory.check_responsive()?;
         let slot = directory.unless_stalled(directory.reads.slot()).await?.ok_or(PartitionError::Closed)?;
-        let (answer, answered) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         directory.reads.push(Box::new(move || {
-            if answer.is_closed() {
+            if sender.is_closed() {
                 return;
             }
             let result = partition.read(work);
             drop(slot);
-            let _ = answer.send(result);
+            let _ = sender.send(result);
         }));
-        directory.unless_stalled(answered).await?.unwrap_or(Err(PartitionError::Closed))
+        directory.unless_stalled(receiver).await?.unwrap_or(Err(PartitionError::Closed))
     }
 
     /// Appends batches as the leader: checks them as `origin` calls for, gives them offsets and stamps

@@ -100,7 +100,7 @@ impl PartitionLog {
     pub async fn truncate_unsynced(&self, epoch: LeaderEpoch) -> Result<Option<Truncated>, PartitionError> {
         let directory = Arc::clone(&self.place().directory);
         let truncate = move |log: &mut Log| {
-            let space = directory.look().filter(|_| directory.state() == State::Online);
+            let space = directory.refresh_space().filter(|_| directory.state() == State::Online);
             log.truncate_unsynced(epoch, space.map_or(0, |space| space.writable_bytes / 2), now_ms())
         };
         let truncated = self.write(Access::Administer, truncate).await?;

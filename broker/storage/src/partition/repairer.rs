@@ -14,7 +14,7 @@ pub use sources::{Sources, Supply};
 
 use super::{PartitionError, PartitionLog, Repair};
 use crate::log::without_dropped;
-use sources::Asked;
+use sources::TrackedSources;
 
 const FETCH_BYTES: usize = 1 << 20;
 
@@ -53,7 +53,7 @@ pub enum RepairError {
 #[derive(Debug)]
 pub struct Repairer<'a, S> {
     log: &'a PartitionLog,
-    sources: Asked<S>,
+    sources: TrackedSources<S>,
     unsupplied: Unsupplied,
     dropped: Vec<Range<Offset>>,
 }
@@ -91,7 +91,7 @@ impl Prepared {
 impl<'a, S: Sources> Repairer<'a, S> {
     /// The sources are asked in their order.
     pub const fn new(log: &'a PartitionLog, sources: S, unsupplied: Unsupplied) -> Self {
-        Self { log, sources: Asked::new(sources), unsupplied, dropped: Vec::new() }
+        Self { log, sources: TrackedSources::new(sources), unsupplied, dropped: Vec::new() }
     }
 
     /// The ranges that were given up so far.

@@ -7,9 +7,9 @@ use wire::ids::{TopicIdPartition, TopicPartition};
 use super::*;
 use crate::{LogManager, Placement, StorageConfig};
 
-async fn start(folder: &Path, config: LogConfig) -> (Arc<LogManager>, PartitionLog) {
+async fn start(dir: &Path, config: LogConfig) -> (Arc<LogManager>, PartitionLog) {
     let storage = StorageConfig {
-        log_dirs: vec![folder.to_owned()],
+        log_dirs: vec![dir.to_owned()],
         cluster_id: Some("cluster".to_owned()),
         ballast_bytes: 0,
         checkpoint_interval_ms: 3_600_000,
@@ -39,8 +39,8 @@ async fn until_synced(log: &PartitionLog) {
 
 #[tokio::test]
 async fn an_internal_error_costs_no_more_than_one_operation() {
-    let folder = tempfile::tempdir().unwrap();
-    let (manager, log) = start(folder.path(), LogConfig::default()).await;
+    let dir = tempfile::tempdir().unwrap();
+    let (manager, log) = start(dir.path(), LogConfig::default()).await;
     append(&log).await;
     let failed = log.write(Access::Append, |_| -> Result<(), LogError> { panic!("as meant") }).await;
     assert!(matches!(failed, Err(PartitionError::Internal)), "{failed:?}");
@@ -51,8 +51,8 @@ async fn an_internal_error_costs_no_more_than_one_operation() {
 
 #[tokio::test]
 async fn flush_ms_syncs_a_log_that_gets_no_further_append() {
-    let folder = tempfile::tempdir().unwrap();
-    let (manager, log) = start(folder.path(), LogConfig::default()).await;
+    let dir = tempfile::tempdir().unwrap();
+    let (manager, log) = start(dir.path(), LogConfig::default()).await;
     append(&log).await;
     assert!(!log.place().directory.has_timed_flush.load(Ordering::Acquire));
     // Longer than the interval between two checks, so the first check finds nothing due.
@@ -65,8 +65,8 @@ async fn flush_ms_syncs_a_log_that_gets_no_further_append() {
 
 #[tokio::test]
 async fn committed_records_are_not_kept_for_a_follower() {
-    let folder = tempfile::tempdir().unwrap();
-    let (manager, log) = start(folder.path(), LogConfig::default()).await;
+    let dir = tempfile::tempdir().unwrap();
+    let (manager, log) = start(dir.path(), LogConfig::default()).await;
     append(&log).await;
     assert_ne!(log.find(Offset(0), 1 << 20, Offset(1), true).await.unwrap().size_bytes(), 0);
     append(&log).await;
@@ -77,8 +77,8 @@ async fn committed_records_are_not_kept_for_a_follower() {
 
 #[tokio::test]
 async fn a_consumer_that_has_caught_up_does_not_wait_for_the_read_threads() {
-    let folder = tempfile::tempdir().unwrap();
-    let (manager, log) = start(folder.path(), LogConfig::default()).await;
+    let dir = tempfile::tempdir().unwrap();
+    let (manager, log) = start(dir.path(), LogConfig::default()).await;
     let find = async |from| log.find(Offset(from), 1 << 20, Offset(from + 1), true).await.unwrap();
     append(&log).await;
     log.set_high_watermark(Offset(1));

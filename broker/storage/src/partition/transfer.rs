@@ -223,9 +223,9 @@ mod tests {
 
     #[tokio::test]
     async fn everything_arrives_once_and_in_order_from_several_directories() {
-        let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+        let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
         let config = StorageConfig {
-            log_dirs: folders.iter().map(|folder| folder.path().to_owned()).collect(),
+            log_dirs: dirs.iter().map(|dir| dir.path().to_owned()).collect(),
             cluster_id: Some("cluster".to_owned()),
             ballast_bytes: 0,
             ..StorageConfig::default()

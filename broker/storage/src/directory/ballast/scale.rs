@@ -40,7 +40,7 @@ impl LogDirectory {
     }
 
     fn update_ballast_size(&self) {
-        let logs = (self.population() as u64).next_multiple_of(STEP_LOGS);
+        let logs = (self.log_count() as u64).next_multiple_of(STEP_LOGS);
         let scaled_bytes = logs.saturating_mul(self.ballast.bytes_per_log.load(Ordering::Relaxed));
         self.ballast.scaled_bytes.store(scaled_bytes, Ordering::Relaxed);
     }

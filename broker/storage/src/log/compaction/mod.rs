@@ -7,14 +7,14 @@
 mod filter;
 mod hold;
 mod keys;
-mod relief;
+mod reclamation;
 mod split;
 mod steps;
 mod transactions;
 
 pub(crate) use hold::TombstoneHold;
 pub(super) use keys::Keys;
-pub(crate) use relief::{Relief, ReliefPolicy};
+pub(crate) use reclamation::{Reclamation, ReclamationPolicy};
 pub(crate) use split::{Split, SplitBudget};
 pub(crate) use steps::Step;
 
@@ -32,7 +32,7 @@ use super::read::aborted;
 use super::read::view::Shared;
 use super::segment::output::Output;
 use super::segment::records::INFLATED_BYTES_MAX;
-use super::segment::tail::is_countable;
+use super::segment::tail::fits_index;
 use super::segment::transaction_index::AbortedTransaction;
 use super::segment::{Segment, swap};
 use super::state::damage::Damage;
@@ -44,7 +44,7 @@ use transactions::{Open, Transactions};
 /// The compactable part of a log.
 #[derive(Debug)]
 pub struct Compaction {
-    folder: Arc<Path>,
+    dir: Arc<Path>,
     config: LogConfig,
     shared: Arc<Shared>,
     /// From the log's first segment to the last that may be compacted.
@@ -210,7 +210,7 @@ impl Log {
             "{open:?} hold back {stable}"
         );
         Ok(Some(Compaction {
-            folder: self.folder.clone(),
+            dir: self.dir.clone(),
             config: self.config.clone(),
             segments,
             first_dirty,
@@ -250,7 +250,7 @@ impl Log {
         let is_unchanged =
             replaced.iter().all(|segment| present.next().is_some_and(|it| Arc::ptr_eq(it, segment)));
         if !is_unchanged || compacted.damage_count != self.reader().damage_count() {
-            swap::discard(&self.folder, compacted.groups.iter().map(|group| group.base_offset))?;
+            swap::discard(&self.dir, compacted.groups.iter().map(|group| group.base_offset))?;
             return Ok(false);
         }
         self.allow_gaps_until(compacted.end_offset)?;
@@ -273,15 +273,15 @@ impl Log {
 
     fn replace(&mut self, group: &Group, now_ms: i64) -> Result<(), FileError> {
         let base_offset = group.base_offset;
-        swap::announce(&self.folder, base_offset)?;
+        swap::announce(&self.dir, base_offset)?;
         for segment in &group.replaced {
             self.discard_segment(segment, now_ms)?;
         }
         for segment in group.replaced.iter().skip(1) {
             self.discard_file(Kind::Snapshot, segment.base_offset, now_ms)?;
         }
-        swap::complete(&self.folder, base_offset)?;
-        let new = Arc::new(Segment::open(&self.folder, base_offset, group.has_aborted)?);
+        swap::complete(&self.dir, base_offset)?;
+        let new = Arc::new(Segment::open(&self.dir, base_offset, group.has_aborted)?);
         let mut view = self.shared.write();
         let from = view.older.partition_point(|segment| segment.base_offset < base_offset);
         let to = from + group.replaced.len();
@@ -301,11 +301,11 @@ impl Compaction {
     /// # Errors
     /// When it was stopped, or the disk fails or is full. What was written is removed again.
     pub fn run(self, memory_bytes: usize, stop: &AtomicBool) -> Result<Compacted, CompactionError> {
-        let folder = self.folder.clone();
+        let dir = self.dir.clone();
         let bases: Vec<_> = self.segments.iter().map(|segment| segment.base_offset).collect();
         self.write(memory_bytes, stop).inspect_err(|_| {
             // Opening the log removes what stays anyway.
-            let _ = swap::discard(&folder, bases);
+            let _ = swap::discard(&dir, bases);
         })
     }
 
@@ -318,7 +318,7 @@ impl Compaction {
         let mut groups = Vec::new();
         for group in group(&self.segments, next_offset, &self.config) {
             let Some(first) = group.first() else { continue };
-            let mut output = Output::create(&self.folder, first.base_offset, &self.config)?;
+            let mut output = Output::create(&self.dir, first.base_offset, &self.config)?;
             for segment in group {
                 let _: ControlFlow<()> = for_each_batch(&self.shared, segment, stop, |batch| {
                     let (batch, aborted) = filter.apply(batch);
@@ -335,7 +335,7 @@ impl Compaction {
     fn read_transactions(&mut self, end_offset: Offset) -> Result<(), CompactionError> {
         self.aborted = aborted::between(&self.shared, Offset(0), end_offset)??;
         let base_offsets: Vec<_> = self.shared.read().segments().map(|segment| segment.base_offset).collect();
-        self.open_in_snapshots = transactions::open_in_snapshots(&self.folder, &base_offsets)?;
+        self.open_in_snapshots = transactions::open_in_snapshots(&self.dir, &base_offsets)?;
         Ok(())
     }
 
@@ -452,7 +452,7 @@ fn group<'a>(
         let next_offsets = rest.iter().skip(1).map(|segment| segment.base_offset).chain([next_offset]);
         let together = rest.iter().zip(next_offsets).take_while(|(segment, next_offset)| {
             bytes += segment.size_bytes();
-            bytes <= config.segment_bytes && is_countable(first.base_offset, *next_offset)
+            bytes <= config.segment_bytes && fits_index(first.base_offset, *next_offset)
         });
         let (group, after) = rest.split_at(together.count().max(1));
         groups.push(group);

@@ -28,7 +28,7 @@ pub(crate) use cuts::SplitBudget;
 /// The split of one segment.
 #[derive(Debug)]
 pub(crate) struct Split {
-    folder: Arc<Path>,
+    dir: Arc<Path>,
     config: LogConfig,
     shared: Arc<Shared>,
     base_offset: Offset,
@@ -67,7 +67,7 @@ impl Log {
     /// Plans to move the batches behind a hole, which ends at `boundary`, out of its segment.
     pub(in crate::log) fn plan_split_behind_hole(&self, base_offset: Offset, boundary: Offset) -> Split {
         Split {
-            folder: self.folder.clone(),
+            dir: self.dir.clone(),
             config: self.config.clone(),
             shared: self.shared.clone(),
             base_offset,
@@ -88,7 +88,7 @@ impl Log {
             view.generation == piece.generation && view.older.iter().any(|it| Arc::ptr_eq(it, &piece.source))
         };
         if !is_current || piece.damage_count != self.reader().damage_count() {
-            return swap::discard(&self.folder, [piece.cut.offset]).map(|()| false);
+            return swap::discard(&self.dir, [piece.cut.offset]).map(|()| false);
         }
         self.exchange_piece(piece, now_ms).inspect_err(|error| self.poison_after(error)).map(|()| true)
     }
@@ -98,15 +98,15 @@ impl Log {
         debug_assert!(cut.offset > source.base_offset, "a piece would take the name of its source");
         debug_assert!((1..source.size_bytes()).contains(&cut.position), "a split leaves an empty segment");
         if let Some(producers) = &cut.producers {
-            io::unless_full(producers.save(&self.folder, cut.offset))?;
+            io::unless_full(producers.save(&self.dir, cut.offset))?;
         }
         source.hold_open()?;
-        swap::announce(&self.folder, cut.offset)?;
+        swap::announce(&self.dir, cut.offset)?;
         truncate_indexes(&source, cut.offset)?;
         let is_deleted = cut.offset <= self.shared.read().start_offset;
         // Readers move to the new segment before the old file shrinks, which is before it gets its final name.
-        let new = Segment::open_swapped(&self.folder, cut.offset, !behind.is_empty())?;
-        let front = Segment::open(&self.folder, source.base_offset, source.transactions.file().is_some())?;
+        let new = Segment::open_swapped(&self.dir, cut.offset, !behind.is_empty())?;
+        let front = Segment::open(&self.dir, source.base_offset, source.transactions.file().is_some())?;
         front.publish(cut.position);
         front.sending.stop();
         if is_intact {
@@ -126,7 +126,7 @@ impl Log {
             source.withdraw(cut.position);
             truncate_records(&front, cut.position, cut.offset)?;
         }
-        swap::complete(&self.folder, cut.offset)
+        swap::complete(&self.dir, cut.offset)
     }
 
     /// Deletes a segment that ends by the log's start, and those before it.
@@ -137,7 +137,7 @@ impl Log {
             view.older.drain(..count).collect()
         };
         deleted.iter().try_for_each(|segment| self.discard(segment, now_ms))?;
-        io::sync_folder(&self.folder)
+        io::sync_dir(&self.dir)
     }
 }
 
@@ -164,7 +164,7 @@ impl Split {
         let behind = self.aborted.split_off(self.aborted.partition_point(|it| it.last_offset < cut.offset));
         self.copy(&source, &cut, &behind, stop).inspect_err(|_| {
             // Opening the log removes what stays anyway.
-            let _ = swap::discard(&self.folder, [cut.offset]);
+            let _ = swap::discard(&self.dir, [cut.offset]);
         })?;
         Ok(Some(Piece {
             source,
@@ -183,7 +183,7 @@ impl Split {
         aborted: &[AbortedTransaction],
         stop: &AtomicBool,
     ) -> Result<(), CompactionError> {
-        let mut output = Output::create(&self.folder, cut.offset, &self.config)?;
+        let mut output = Output::create(&self.dir, cut.offset, &self.config)?;
         let mut aborted = aborted.iter().copied().peekable();
         let _: ControlFlow<()> =
             for_each_batch_from(&self.shared, source, cut.offset, stop, |position, batch| {

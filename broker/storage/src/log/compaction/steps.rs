@@ -14,7 +14,7 @@ use super::keys::Keys;
 use super::transactions::Transactions;
 use super::{Compacted, Compaction, CompactionError, Group, for_each_batch};
 use crate::log::segment::output::Output;
-use crate::log::segment::tail::is_countable;
+use crate::log::segment::tail::fits_index;
 use crate::log::segment::{Segment, swap};
 
 /// A compaction whose keys are read.
@@ -106,7 +106,7 @@ impl Steps {
         }
         let group = self.write_group(bytes_max, stop).inspect_err(|_| {
             // Opening the log removes what stays anyway.
-            let _ = swap::discard(&self.plan.folder, [base_offset]);
+            let _ = swap::discard(&self.plan.dir, [base_offset]);
         })?;
         debug_assert!(self.next_offset > base_offset, "a compaction step makes no progress");
         Ok(self.written(vec![group]))
@@ -129,13 +129,13 @@ impl Steps {
     fn write_group(&mut self, bytes_max: u64, stop: &AtomicBool) -> Result<Group, CompactionError> {
         let base_offset = self.next_offset;
         let bytes_max = bytes_max.min(self.plan.config.segment_bytes);
-        let mut output = Output::create(&self.plan.folder, base_offset, &self.plan.config)?;
+        let mut output = Output::create(&self.plan.dir, base_offset, &self.plan.config)?;
         let mut replaced = Vec::new();
         while self.next_offset < self.plan.end_offset {
             let (segment, next_offset) = self.segment_at(self.next_offset)?;
             let left_bytes = bytes_max.saturating_sub(output.size_bytes());
             let fits = replaced.is_empty()
-                || is_countable(base_offset, next_offset)
+                || fits_index(base_offset, next_offset)
                     && (segment.size_bytes() <= left_bytes
                         || self.estimate(&segment, left_bytes, stop)?.size_bytes <= left_bytes);
             if !fits {

@@ -59,10 +59,10 @@ impl Transactions {
 /// The producers with an open transaction in any snapshot, if a segment lacks its own. The state there is then
 /// replayed from an earlier snapshot, and without its marker such a transaction would stay open for good.
 pub(super) fn open_in_snapshots(
-    folder: &Path,
+    dir: &Path,
     base_offsets: &[Offset],
 ) -> Result<BTreeSet<ProducerId>, FileError> {
-    let files = io::list(folder)?.into_iter().filter_map(|name| Kind::parse(&name));
+    let files = io::list(dir)?.into_iter().filter_map(|name| Kind::parse(&name));
     let snapshots: BTreeSet<_> =
         files.filter_map(|(offset, kind)| (kind == Kind::Snapshot).then_some(offset)).collect();
     let mut open = BTreeSet::new();
@@ -70,7 +70,7 @@ pub(super) fn open_in_snapshots(
         return Ok(open);
     }
     for offset in snapshots {
-        let producers = Producers::load(folder, offset)?.unwrap_or_default();
+        let producers = Producers::load(dir, offset)?.unwrap_or_default();
         open.extend(producers.iter().filter_map(|(id, producer)| producer.transaction_start.map(|_| id)));
     }
     Ok(open)

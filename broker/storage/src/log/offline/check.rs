@@ -14,7 +14,7 @@ use crate::log::names::{EPOCHS, HOLES, Kind, PARTITION_METADATA};
 use crate::log::open::evidence::{self, EndEvidence};
 use crate::log::open::{LastStop, gaps};
 use crate::log::partition_metadata;
-use crate::log::segment::batches::{Bounds, Entry, Fault, Hole, Walk};
+use crate::log::segment::batches::{BatchIter, Bounds, Entry, Fault, Hole};
 use crate::log::segment::index::{self, OffsetEntry, TimeEntry};
 use crate::log::segment::index_check::IndexCheck;
 use crate::log::segment::listing::Listing;
@@ -68,7 +68,7 @@ pub struct CheckReport {
 }
 
 struct PartitionCheck<'a> {
-    folder: &'a Path,
+    dir: &'a Path,
     last_stop: LastStop,
     /// Whether older records are in remote storage. `last_stop` then has the local start offset.
     is_offloaded: bool,
@@ -84,33 +84,33 @@ struct PartitionCheck<'a> {
 }
 
 pub(crate) fn check_partition(
-    folder: &Path,
+    dir: &Path,
     mut last_stop: LastStop,
     report: &mut CheckReport,
 ) -> Result<(), FileError> {
     report.partitions += 1;
-    let listing = Listing::read(folder)?;
-    let known = DamageList::load(folder)?;
-    let epochs = Epochs::load(folder)?;
+    let listing = Listing::read(dir)?;
+    let known = DamageList::load(dir)?;
+    let epochs = Epochs::load(dir)?;
     if listing.has_swap() {
-        report.notes.push(Finding::new(folder.into(), "not checked: the next start completes a compaction"));
+        report.notes.push(Finding::new(dir.into(), "not checked: the next start completes a compaction"));
         return Ok(());
     }
     let remote =
-        evidence::remote_range(folder, listing.local_start(), last_stop, &epochs.clone().unwrap_or_default());
+        evidence::remote_range(dir, listing.local_start(), last_stop, &epochs.clone().unwrap_or_default());
     if let Some(remote) = &remote {
         last_stop.offsets.start = remote.end;
     }
     let mut check = PartitionCheck {
         is_offloaded: remote.is_some(),
-        evidence: EndEvidence::read(folder, last_stop, &listing.snapshots, known.end_offset())?,
-        gaps_until: read_offset(folder, HOLES)?.unwrap_or_default().max(last_stop.offsets.first_dirty),
+        evidence: EndEvidence::read(dir, last_stop, &listing.snapshots, known.end_offset())?,
+        gaps_until: read_offset(dir, HOLES)?.unwrap_or_default().max(last_stop.offsets.first_dirty),
         epochs: epochs.clone().unwrap_or_default(),
         runs: EpochRuns::default(),
         state: State::default(),
         end_offset: Offset(0),
         listing: &listing,
-        folder,
+        dir,
         last_stop,
         known,
         report,
@@ -138,21 +138,21 @@ impl PartitionCheck<'_> {
                 if start > first && self.epochs.starts().next().is_some_and(|confirmed| confirmed < start) {
                     let reason =
                         format!("log start offset {start} in log-start-offset-checkpoint is unconfirmed");
-                    self.report.damage.push(Finding::new(self.folder.into(), reason));
+                    self.report.damage.push(Finding::new(self.dir.into(), reason));
                 }
                 let orphan =
-                    self.listing.orphans(self.folder)?.first().copied().filter(|it| start.max(*it) < first);
+                    self.listing.orphans(self.dir)?.first().copied().filter(|it| start.max(*it) < first);
                 orphan
-                    .or(evidence::lost_start(self.folder, self.last_stop, &self.epochs, first))
+                    .or(evidence::lost_start(self.dir, self.last_stop, &self.epochs, first))
                     .map(|start| start..first)
             }
         };
-        self.report.damage.extend(lost.map(|offsets| Damage::missing(self.folder, offsets).into()));
+        self.report.damage.extend(lost.map(|offsets| Damage::missing(self.dir, offsets).into()));
         Ok(())
     }
 
     fn segment(&mut self, base_offset: Offset, next: Option<Offset>) -> Result<(), FileError> {
-        let file = DiskFile::open_read_only(Kind::Log.path(self.folder, base_offset))?;
+        let file = DiskFile::open_read_only(Kind::Log.path(self.dir, base_offset))?;
         let bounds = Bounds::new(base_offset, next, file.size_bytes()?);
         let bounds = Bounds { boundary: next.is_none().then_some(self.evidence.synced), ..bounds };
         self.report.bytes += bounds.size_bytes;
@@ -164,10 +164,10 @@ impl PartitionCheck<'_> {
         let mut indexes = IndexCheck::new(base_offset, &offsets, times);
         let mut aborted = Vec::new();
         let mut is_whole = true;
-        if let Some(state) = State::load(self.folder, base_offset)? {
+        if let Some(state) = State::load(self.dir, base_offset)? {
             self.state = state;
         }
-        for entry in Walk::new(&file, &bounds) {
+        for entry in BatchIter::new(&file, &bounds) {
             match entry? {
                 Entry::Batch(position, batch) => {
                     indexes.add(&batch.header, position);
@@ -188,7 +188,7 @@ impl PartitionCheck<'_> {
         }
         if is_whole && is_synced {
             for kind in indexes.wrong(true) {
-                self.derived(kind.path(self.folder, base_offset), "the index does not match its segment");
+                self.derived(kind.path(self.dir, base_offset), "the index does not match its segment");
             }
             self.transactions(base_offset, &aborted)?;
         }
@@ -196,7 +196,7 @@ impl PartitionCheck<'_> {
     }
 
     fn index<E: index::Entry>(&mut self, base_offset: Offset, is_synced: bool) -> Result<Vec<E>, FileError> {
-        let path = E::KIND.path(self.folder, base_offset);
+        let path = E::KIND.path(self.dir, base_offset);
         let content = io::read(&path)?;
         if is_synced && content.as_ref().is_none_or(|content| content.len() % E::SIZE_BYTES != 0) {
             self.derived(path, "the index is missing or truncated");
@@ -210,7 +210,7 @@ impl PartitionCheck<'_> {
             && (hole.offsets.end <= self.gaps_until
                 || gaps::is_unverified(self.listing, self.last_stop, hole.offsets.end))
             && self.known.find(&hole.offsets).is_none()
-            && self.listing.orphans(self.folder)?.range(hole.offsets.clone()).next().is_none())
+            && self.listing.orphans(self.dir)?.range(hole.offsets.clone()).next().is_none())
     }
 
     /// Reports a hole, unless no record is missing because of it. True if it did.
@@ -226,9 +226,9 @@ impl PartitionCheck<'_> {
             hole.offsets.end = self.evidence.damaged_end(file, &hole)?.unwrap_or(hole.offsets.start);
         }
         if hole.offsets.end > hole.offsets.start.max(self.last_stop.offsets.start) {
-            let is_orphaned = self.listing.orphans(self.folder)?.contains(&hole.offsets.start);
+            let is_orphaned = self.listing.orphans(self.dir)?.contains(&hole.offsets.start);
             let damage = if is_orphaned {
-                Damage::missing(self.folder, hole.offsets)
+                Damage::missing(self.dir, hole.offsets)
             } else {
                 Damage::new(file.path().into(), &hole)
             };
@@ -244,7 +244,7 @@ impl PartitionCheck<'_> {
     }
 
     fn transactions(&mut self, base_offset: Offset, derived: &[AbortedTransaction]) -> Result<(), FileError> {
-        let path = Kind::TransactionIndex.path(self.folder, base_offset);
+        let path = Kind::TransactionIndex.path(self.dir, base_offset);
         let stored = transaction_index::decode(&io::read(&path)?.unwrap_or_default());
         // Compaction and retention remove the first records of a transaction, but not its entry.
         let complete_from = self.gaps_until.max(self.listing.segments.first().copied().unwrap_or_default());
@@ -263,24 +263,24 @@ impl PartitionCheck<'_> {
         for (offsets, epoch) in self.runs.apply(&mut rebuilt) {
             let segment =
                 self.listing.segments.range(..=offsets.start).next_back().copied().unwrap_or_default();
-            let finding = Finding::new(Kind::Log.path(self.folder, segment), Fault::Epoch(epoch));
+            let finding = Finding::new(Kind::Log.path(self.dir, segment), Fault::Epoch(epoch));
             self.report.damage.push(Finding { offsets: Some(offsets), ..finding });
         }
         let first = self.listing.segments.first().copied().unwrap_or_default();
         let start = first.max(self.last_stop.offsets.start);
         let synced = self.evidence.synced.min(self.end_offset);
         if !is_readable || rebuilt.common_end(&self.epochs, start, synced) < synced {
-            self.derived(self.folder.join(EPOCHS), "the leader epochs do not match the log");
+            self.derived(self.dir.join(EPOCHS), "the leader epochs do not match the log");
         }
     }
 
     fn side_files(&mut self) -> Result<(), FileError> {
         for &offset in self.listing.snapshots.range(..=self.evidence.synced) {
-            if State::load(self.folder, offset)?.is_none() {
-                self.derived(Kind::Snapshot.path(self.folder, offset), "the producer snapshot is unreadable");
+            if State::load(self.dir, offset)?.is_none() {
+                self.derived(Kind::Snapshot.path(self.dir, offset), "the producer snapshot is unreadable");
             }
         }
-        let path = self.folder.join(PARTITION_METADATA);
+        let path = self.dir.join(PARTITION_METADATA);
         let topic_id = io::read(&path)?.and_then(|content| partition_metadata::parse(&content));
         if topic_id.is_none() && self.end_offset > Offset(0) {
             self.report.damage.push(Finding::new(path, "the file is missing or names no topic id"));

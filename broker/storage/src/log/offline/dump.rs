@@ -11,7 +11,7 @@ use super::decode_index;
 use crate::FileError;
 use crate::log::io::DiskFile;
 use crate::log::names::Kind;
-use crate::log::segment::batches::{Bounds, Entry, Walk};
+use crate::log::segment::batches::{BatchIter, Bounds, Entry};
 use crate::log::segment::index::{Entry as _, OffsetEntry, TimeEntry};
 use crate::log::segment::transaction_index::{self, AbortedTransaction};
 use crate::log::state::producers::{Producer, Producers};
@@ -49,7 +49,7 @@ pub fn dump<E: From<FileError>>(
             .into_iter()
             .try_for_each(visit);
     }
-    for entry in Walk::new(&file, &Bounds::new(base_offset, Some(Offset(i64::MAX)), size_bytes)) {
+    for entry in BatchIter::new(&file, &Bounds::new(base_offset, Some(Offset(i64::MAX)), size_bytes)) {
         match entry? {
             Entry::Batch(position, batch) => visit(DumpEntry::Batch(position, batch))?,
             Entry::Hole(hole) if hole.bytes.is_empty() => {}

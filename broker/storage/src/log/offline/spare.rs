@@ -69,52 +69,52 @@ impl Spare {
 
 const BLOCK_BYTES: u64 = 4096;
 
-pub(crate) fn spare_in_partition(folder: &Path, last_stop: LastStop) -> Result<Vec<Spare>, FileError> {
-    let listing = Listing::read(folder)?;
+pub(crate) fn spare_in_partition(dir: &Path, last_stop: LastStop) -> Result<Vec<Spare>, FileError> {
+    let listing = Listing::read(dir)?;
     // An interrupted compaction needs its files.
     if listing.has_swap() {
         return Ok(Vec::new());
     }
     let is_leftover =
         |name: &String| is_temporary(name) && (name.ends_with(DELETED) || name.ends_with(CLEANED));
-    let leftovers = io::list(folder)?.into_iter().filter(is_leftover);
+    let leftovers = io::list(dir)?.into_iter().filter(is_leftover);
     let mut spare: Vec<_> =
-        leftovers.filter_map(|name| Spare::of(folder.join(name), SpareKind::Leftover, 0)).collect();
+        leftovers.filter_map(|name| Spare::of(dir.join(name), SpareKind::Leftover, 0)).collect();
     let (Some(&first), Some(&last)) = (listing.segments.first(), listing.segments.last()) else {
         return Ok(spare);
     };
-    if let Some(position) = torn_tail(folder, last, &listing, last_stop)? {
-        spare.extend(Spare::of(Kind::Log.path(folder, last), SpareKind::Leftover, position));
+    if let Some(position) = torn_tail(dir, last, &listing, last_stop)? {
+        spare.extend(Spare::of(Kind::Log.path(dir, last), SpareKind::Leftover, position));
     }
     // An index without its segment is the evidence of a loss.
     for base_offset in &listing.segments {
-        let paths = [Kind::OffsetIndex, Kind::TimeIndex].map(|kind| kind.path(folder, *base_offset));
+        let paths = [Kind::OffsetIndex, Kind::TimeIndex].map(|kind| kind.path(dir, *base_offset));
         spare.extend(paths.into_iter().filter_map(|path| Spare::of(path, SpareKind::Index, 0)));
     }
     // The first epoch also confirms a log start offset that is not the start of a segment.
-    if Epochs::load(folder)?.is_some_and(|epochs| epochs.starts().next() == Some(first)) {
-        spare.extend(Spare::of(folder.join(EPOCHS), SpareKind::State, 0));
+    if Epochs::load(dir)?.is_some_and(|epochs| epochs.starts().next() == Some(first)) {
+        spare.extend(Spare::of(dir.join(EPOCHS), SpareKind::State, 0));
     }
     // A log that has lost segments has producers that only its snapshots know.
     let snapshots = listing.snapshots.iter().filter(|_| first == Offset(0));
-    spare.extend(snapshots.filter_map(|at| Spare::of(Kind::Snapshot.path(folder, *at), SpareKind::State, 0)));
+    spare.extend(snapshots.filter_map(|at| Spare::of(Kind::Snapshot.path(dir, *at), SpareKind::State, 0)));
     Ok(spare)
 }
 
 /// The position of an incomplete last batch that recovery would truncate.
 fn torn_tail(
-    folder: &Path,
+    dir: &Path,
     base_offset: Offset,
     listing: &Listing,
     last_stop: LastStop,
 ) -> Result<Option<u64>, FileError> {
     let evidence =
-        EndEvidence::read(folder, last_stop, &listing.snapshots, DamageList::load(folder)?.end_offset())?;
-    let segment = Segment::open(&Arc::from(folder), base_offset, false)?;
+        EndEvidence::read(dir, last_stop, &listing.snapshots, DamageList::load(dir)?.end_offset())?;
+    let segment = Segment::open(&Arc::from(dir), base_offset, false)?;
     let bounds = Bounds { boundary: Some(evidence.synced), ..segment.bounds() };
     segment.log.with(|file| {
         let last = segment
-            .walk_from(file, &bounds, Offset(i64::MAX - 1))?
+            .batches_from(file, &bounds, Offset(i64::MAX - 1))?
             .try_fold(None, |_, entry| entry.map(Some))?;
         let Some(Entry::Hole(hole)) = last else { return Ok(None) };
         let is_torn = matches!(hole.fault, Fault::Batch(BatchError::Incomplete { .. }))

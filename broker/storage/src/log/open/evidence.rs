@@ -14,7 +14,7 @@ use crate::log::epochs::Epochs;
 use crate::log::io::{self, DiskFile, read_offset};
 use crate::log::names::{DELETED, Kind, TRUNCATED};
 use crate::log::segment::batches::{Hole, MAGIC, MAGIC_AT};
-use crate::log::segment::read_buffer::Window;
+use crate::log::segment::read_buffer::ReadBuffer;
 
 /// A power loss leaves unwritten blocks as zeros. Records themselves rarely end with this many.
 const ZEROS_MIN: usize = 16;
@@ -32,13 +32,13 @@ pub(crate) struct EndEvidence {
 
 impl EndEvidence {
     pub(crate) fn read(
-        folder: &Path,
+        dir: &Path,
         last_stop: LastStop,
         snapshots: &BTreeSet<Offset>,
         damaged: Offset,
     ) -> Result<Self, FileError> {
         let snapshot = snapshots.last().copied().unwrap_or_default();
-        let truncated = if last_stop.clean { None } else { read_offset(folder, TRUNCATED)? };
+        let truncated = if last_stop.clean { None } else { read_offset(dir, TRUNCATED)? };
         let synced = last_stop.offsets.recovery_point.min(truncated.unwrap_or(Offset(i64::MAX)));
         Ok(Self { synced, witnessed: snapshot.max(last_stop.offsets.high_watermark), damaged })
     }
@@ -63,7 +63,7 @@ pub(crate) fn complete_batch_end(
     hole: &Hole,
     has_witness: bool,
 ) -> Result<Option<Offset>, FileError> {
-    let mut window = Window::new(file, hole.bytes.end);
+    let mut window = ReadBuffer::new(file, hole.bytes.end);
     let stored = window.get(hole.bytes.start, HEADER_BYTES)?;
     let Some(mut bytes) = stored.first_chunk::<HEADER_BYTES>().copied() else { return Ok(None) };
     let length = (hole.bytes.end - hole.bytes.start) as usize - LENGTH_PREFIX_BYTES;
@@ -92,13 +92,13 @@ pub(crate) fn complete_batch_end(
 }
 
 /// The checkpointed log start offset, as far as the first leader epoch, which moves with it, confirms it.
-pub(crate) fn confirmed_start(folder: &Path, last_stop: LastStop, epochs: &Epochs, first: Offset) -> Offset {
+pub(crate) fn confirmed_start(dir: &Path, last_stop: LastStop, epochs: &Epochs, first: Offset) -> Offset {
     let claimed = last_stop.offsets.start;
     let committed = Some(claimed).filter(|claimed| *claimed <= last_stop.offsets.high_watermark);
     let confirmed = epochs.starts().next().or(committed).unwrap_or(first).min(claimed).max(first);
     if confirmed < claimed {
         tracing::warn!(
-            directory = %folder.display(), %claimed, %confirmed,
+            directory = %dir.display(), %claimed, %confirmed,
             "log-start-offset-checkpoint is not confirmed by leader-epoch-checkpoint: keeping the records"
         );
     }
@@ -106,12 +106,7 @@ pub(crate) fn confirmed_start(folder: &Path, last_stop: LastStop, epochs: &Epoch
 }
 
 /// The start of the log, if two files record that it is before the `first` segment.
-pub(crate) fn lost_start(
-    folder: &Path,
-    last_stop: LastStop,
-    epochs: &Epochs,
-    first: Offset,
-) -> Option<Offset> {
+pub(crate) fn lost_start(dir: &Path, last_stop: LastStop, epochs: &Epochs, first: Offset) -> Option<Offset> {
     let start = last_stop.offsets.start;
     let is_recorded = last_stop.offsets.recovery_point >= first && epochs.starts().next() == Some(start);
     // Kafka and release 0.1.0 delete segments before they update those files, and may have crashed in
@@ -119,18 +114,17 @@ pub(crate) fn lost_start(
     let is_deleted = |name: &String| {
         name.strip_suffix(DELETED).and_then(Kind::parse).is_some_and(|(base, _)| base < first)
     };
-    let was_deleting =
-        || !last_stop.clean && io::list(folder).is_ok_and(|names| names.iter().any(is_deleted));
+    let was_deleting = || !last_stop.clean && io::list(dir).is_ok_and(|names| names.iter().any(is_deleted));
     (is_recorded && start < first && !was_deleting()).then_some(start)
 }
 
 /// The offsets that are only in remote storage, given the `local_start` that a file names.
 pub(crate) fn remote_range(
-    folder: &Path,
+    dir: &Path,
     local_start: Option<Offset>,
     last_stop: LastStop,
     epochs: &Epochs,
 ) -> Option<Range<Offset>> {
     let local_start = local_start?;
-    Some(confirmed_start(folder, last_stop, epochs, Offset(0))..local_start).filter(|it| !it.is_empty())
+    Some(confirmed_start(dir, last_stop, epochs, Offset(0))..local_start).filter(|it| !it.is_empty())
 }

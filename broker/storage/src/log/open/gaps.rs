@@ -26,7 +26,7 @@ pub(crate) fn is_unverified(listing: &Listing, last_stop: LastStop, base_offset:
 
 /// The end of the last gap that another program may have left on purpose.
 pub(crate) fn last_foreign(
-    folder: &Arc<Path>,
+    dir: &Arc<Path>,
     listing: &Listing,
     last_stop: LastStop,
     damage: &DamageList,
@@ -38,13 +38,13 @@ pub(crate) fn last_foreign(
             continue;
         }
         // Its files are closed again when it is dropped.
-        let segment = Segment::open(folder, base_offset, false)?;
+        let segment = Segment::open(dir, base_offset, false)?;
         let (position, end) = segment.intact_end_before(next)?;
         let hole = Hole { bytes: position..position, offsets: end..next, fault: Fault::Missing };
         let is_gap = end < next && position == segment.size_bytes() && damage.find(&hole.offsets).is_none();
         if is_gap && !segment.is_indexed(&hole)? {
             tracing::warn!(
-                directory = %folder.display(), first_offset = %end, last_offset = %next.plus(-1),
+                directory = %dir.display(), first_offset = %end, last_offset = %next.plus(-1),
                 "no segment has these offsets, and nothing shows that one had: consumers skip them, as after compaction"
             );
             return Ok(Some(next));

@@ -24,13 +24,13 @@ pub(crate) struct Missing {
 /// The names in a log's directory, with the inode of each.
 type Names = HashMap<String, u64>;
 
-fn names(folder: &Path) -> Result<Names, FileError> {
+fn names(dir: &Path) -> Result<Names, FileError> {
     let list = || -> std::io::Result<Names> {
-        std::fs::read_dir(folder)?
+        std::fs::read_dir(dir)?
             .map(|entry| entry.map(|entry| (entry.file_name().to_string_lossy().into_owned(), entry.ino())))
             .collect()
     };
-    match list().map_err(FileError::of("list", folder)) {
+    match list().map_err(FileError::of("list", dir)) {
         Err(error) if io::is_not_found(&error) => Ok(Names::new()),
         names => names,
     }
@@ -68,7 +68,7 @@ impl Segment {
 impl Log {
     /// Compares the names in the log's directory with what it has open.
     pub(crate) fn missing(&self) -> Result<Missing, FileError> {
-        let names = names(&self.folder)?;
+        let names = names(&self.dir)?;
         let mut missing = Missing::default();
         let view = self.shared.read();
         let segments: Vec<_> = view.segments().cloned().collect();
@@ -86,10 +86,10 @@ impl Log {
                 }
             }
         }
-        let snapshot = self.snapshot.map(|offset| Kind::Snapshot.path(&self.folder, offset));
+        let snapshot = self.snapshot.map(|offset| Kind::Snapshot.path(&self.dir, offset));
         let expected = [
-            has_epochs.then(|| self.folder.join(EPOCHS)),
-            self.topic_id.map(|_| self.folder.join(PARTITION_METADATA)),
+            has_epochs.then(|| self.dir.join(EPOCHS)),
+            self.topic_id.map(|_| self.dir.join(PARTITION_METADATA)),
             snapshot,
         ];
         let is_gone = |path: &PathBuf| {
@@ -105,14 +105,14 @@ impl Log {
     /// When a file cannot be written.
     pub(crate) fn repair_files(&mut self, missing: &Missing) -> Result<(), FileError> {
         let is_missing = |path: PathBuf| missing.others.contains(&path);
-        if let Some(topic_id) = self.topic_id.filter(|_| is_missing(self.folder.join(PARTITION_METADATA))) {
-            partition_metadata::save(&self.folder, topic_id)?;
+        if let Some(topic_id) = self.topic_id.filter(|_| is_missing(self.dir.join(PARTITION_METADATA))) {
+            partition_metadata::save(&self.dir, topic_id)?;
         }
-        if is_missing(self.folder.join(EPOCHS)) {
+        if is_missing(self.dir.join(EPOCHS)) {
             self.epochs_changed = true;
             self.save_epochs()?;
         }
-        if self.snapshot.is_some_and(|offset| is_missing(Kind::Snapshot.path(&self.folder, offset))) {
+        if self.snapshot.is_some_and(|offset| is_missing(Kind::Snapshot.path(&self.dir, offset))) {
             let end_offset = self.shared.read().end_offset;
             self.snapshot = None;
             self.save_producers(end_offset)?;
@@ -128,8 +128,8 @@ impl Log {
     /// Puts a segment with indexes of its own in the place of one that writes to files without a name.
     fn renew(&self, old: &std::sync::Arc<Segment>) -> Result<(), FileError> {
         let has_aborted =
-            Identity::named(&Kind::TransactionIndex.path(&self.folder, old.base_offset))?.is_some();
-        let segment = Segment::open(&self.folder, old.base_offset, has_aborted)?;
+            Identity::named(&Kind::TransactionIndex.path(&self.dir, old.base_offset))?.is_some();
+        let segment = Segment::open(&self.dir, old.base_offset, has_aborted)?;
         // If the indexes were deleted, the segments may be next.
         segment.log.share(&old.log)?;
         // The file may be longer: room that was taken beforehand.

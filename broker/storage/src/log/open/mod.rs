@@ -17,7 +17,7 @@ use wire::ids::{Offset, TopicId};
 use super::epochs::Epochs;
 use super::io::{self, read_offset};
 use super::names::{EPOCHS, HOLES, Kind, LACKING, TRUNCATED, with_unique_suffix};
-use super::read::recent_appends::Fresh;
+use super::read::recent_appends::RecentAppends;
 use super::read::tail_cache::TailCache;
 use super::read::view::{Offsets, Shared, View};
 use super::segment::listing::Listing;
@@ -82,78 +82,73 @@ impl Log {
     /// # Errors
     /// When a file cannot be made; what was made stays and is used next time.
     pub fn create(
-        folder: &Path,
+        dir: &Path,
         topic_id: TopicId,
         start_offset: Offset,
         config: LogConfig,
         now_ms: i64,
     ) -> Result<Self, OpenError> {
-        io::create_folder(folder)?;
-        let known = partition_metadata::load(folder)?;
+        io::create_dir(dir)?;
+        let known = partition_metadata::load(dir)?;
         match known {
             Some(known) if known == topic_id => {}
             Some(other) => {
-                let name = folder.file_name().unwrap_or_default().to_string_lossy();
-                let stray = folder.with_file_name(with_unique_suffix(&name, "stray"));
-                io::rename(folder, &stray)?;
+                let name = dir.file_name().unwrap_or_default().to_string_lossy();
+                let stray = dir.with_file_name(with_unique_suffix(&name, "stray"));
+                io::rename(dir, &stray)?;
                 tracing::warn!(path = %stray.display(), topic_id = %other, "kept another topic's log as a stray");
-                io::create_folder(folder)?;
-                partition_metadata::save(folder, topic_id)?;
-                folder.parent().map_or(Ok(()), io::sync_folder)?;
+                io::create_dir(dir)?;
+                partition_metadata::save(dir, topic_id)?;
+                dir.parent().map_or(Ok(()), io::sync_dir)?;
             }
-            None => partition_metadata::begin(folder, topic_id)?,
+            None => partition_metadata::begin(dir, topic_id)?,
         }
         let offsets = Offsets { recovery_point: start_offset, start: start_offset, ..Offsets::default() };
         let last_stop = LastStop { clean: true, offsets };
-        let opened = Self::open(folder, config, last_stop, now_ms)?;
+        let opened = Self::open(dir, config, last_stop, now_ms)?;
         Ok(Self { is_new: known.is_none(), ..opened })
     }
 
-    /// Opens the log in `folder`. After an unclean stop every batch from the recovery point on is checked,
+    /// Opens the log in `dir`. After an unclean stop every batch from the recovery point on is checked,
     /// and the log ends at the first hole there. Holes before the recovery point are [damage](super::Damage).
     ///
     /// # Errors
     /// When the disk fails, or a file is damaged in a way that no repair is safe for.
-    pub fn open(
-        folder: &Path,
-        config: LogConfig,
-        last_stop: LastStop,
-        now_ms: i64,
-    ) -> Result<Self, OpenError> {
-        Self::open_for(Purpose::Copy, folder, config, last_stop, now_ms)
+    pub fn open(dir: &Path, config: LogConfig, last_stop: LastStop, now_ms: i64) -> Result<Self, OpenError> {
+        Self::open_for(Purpose::Copy, dir, config, last_stop, now_ms)
     }
 
     /// As [`open`](Self::open), but keeps intact batches behind any hole, and cross-checks the log start
     /// offset.
     pub(crate) fn open_replica(
-        folder: &Path,
+        dir: &Path,
         config: LogConfig,
         last_stop: LastStop,
         now_ms: i64,
     ) -> Result<Self, OpenError> {
-        Self::open_for(Purpose::Replica, folder, config, last_stop, now_ms)
+        Self::open_for(Purpose::Replica, dir, config, last_stop, now_ms)
     }
 
     fn open_for(
         purpose: Purpose,
-        folder: &Path,
+        dir: &Path,
         config: LogConfig,
         last_stop: LastStop,
         now_ms: i64,
     ) -> Result<Self, OpenError> {
-        let folder: Arc<Path> = folder.into();
-        let topic_id = partition_metadata::load(&folder)?;
-        let saved_epochs = Epochs::load(&folder)?;
-        let saved_damage = DamageList::load(&folder)?;
+        let dir: Arc<Path> = dir.into();
+        let topic_id = partition_metadata::load(&dir)?;
+        let saved_epochs = Epochs::load(&dir)?;
+        let saved_damage = DamageList::load(&dir)?;
         if saved_epochs.is_none() {
-            tracing::warn!(path = %folder.join(EPOCHS).display(), "the file is damaged and is rebuilt from the log");
+            tracing::warn!(path = %dir.join(EPOCHS).display(), "the file is damaged and is rebuilt from the log");
         }
         let mut opening = Opening {
-            listing: Listing::read_completed(&folder)?,
+            listing: Listing::read_completed(&dir)?,
             epochs: saved_epochs.clone().unwrap_or_default(),
             damage: saved_damage.clone(),
-            gaps_until: read_offset(&folder, HOLES)?.unwrap_or_default(),
-            folder: &folder,
+            gaps_until: read_offset(&dir, HOLES)?.unwrap_or_default(),
+            dir: &dir,
             config: &config,
             purpose,
             last_stop,
@@ -173,7 +168,7 @@ impl Log {
         let epochs_changed = Some(&view.epochs) != saved_epochs.as_ref();
         let has_forgotten_producers = view.lacks_start_snapshot;
         let mut log = Self {
-            folder,
+            dir,
             topic_id,
             config,
             shared: Arc::new(Shared::new(view)),
@@ -195,17 +190,17 @@ impl Log {
             poisoned: None,
         };
         log.adopt_segments(has_foreign_gaps)?;
-        log.go_on_at(end_offset, now_ms)?;
+        log.skip_to_offset(end_offset, now_ms)?;
         // New records must not get offsets that the file calls offloaded.
         log.save_local_start()?;
         log.save_damage()?;
         log.reader().damage().iter().for_each(Damage::log);
         if is_lacking {
-            io::remove(&log.folder.join(LACKING))?;
+            io::remove(&log.dir.join(LACKING))?;
         }
         if end_offset < start_offset {
             tracing::warn!(
-                folder = %log.folder.display(), %end_offset, %start_offset,
+                folder = %log.dir.display(), %end_offset, %start_offset,
                 "the log end offset is below the log start offset; truncating fully"
             );
             log.truncate_fully_and_start_at(start_offset, now_ms)?;
@@ -230,7 +225,7 @@ impl Log {
         let last_stop = LastStop { clean: false, offsets: self.shared.read().offsets() };
         self.save_damage()?;
         self.save_local_start()?;
-        let opened = Self::open_for(Purpose::Reopened, &self.folder, self.config.clone(), last_stop, now_ms)?;
+        let opened = Self::open_for(Purpose::Reopened, &self.dir, self.config.clone(), last_stop, now_ms)?;
         let shared = self.shared.clone();
         let checkpointed = self.checkpointed;
         shared.replace(&opened.shared);
@@ -242,7 +237,7 @@ impl Log {
 
 /// The steps of opening a log.
 struct Opening<'a> {
-    folder: &'a Arc<Path>,
+    dir: &'a Arc<Path>,
     config: &'a LogConfig,
     purpose: Purpose,
     last_stop: LastStop,
@@ -258,24 +253,24 @@ impl Opening<'_> {
     /// Determines the log's segments and its start offset.
     fn prepare(&mut self) -> Result<(), OpenError> {
         if let Some(remote) =
-            evidence::remote_range(self.folder, self.listing.local_start(), self.last_stop, &self.epochs)
+            evidence::remote_range(self.dir, self.listing.local_start(), self.last_stop, &self.epochs)
         {
             (self.remote_start, self.last_stop.offsets.start) = (Some(remote.start), remote.end);
         }
         if self.purpose != Purpose::Copy || self.last_stop.clean {
             self.find_lost_segments()?;
         }
-        self.listing.remove_leftovers(self.folder)?;
+        self.listing.remove_leftovers(self.dir)?;
         let Some(&first) = self.listing.segments.first() else { return Ok(()) };
         self.last_stop.offsets.start = match self.purpose {
             Purpose::Replica | Purpose::Reopened if self.remote_start.is_none() => {
-                evidence::confirmed_start(self.folder, self.last_stop, &self.epochs, first)
+                evidence::confirmed_start(self.dir, self.last_stop, &self.epochs, first)
             }
             _ => self.last_stop.offsets.start.max(first),
         };
         // Messages from before Kafka 0.11 have no epoch.
         if self.epochs.epoch_at(first).is_none() {
-            upgrade(self.folder, self.listing.segments.iter().copied(), self.config)?;
+            upgrade(self.dir, self.listing.segments.iter().copied(), self.config)?;
         }
         Ok(())
     }
@@ -283,41 +278,41 @@ impl Opening<'_> {
     /// Returns whether there are any that are not recorded yet.
     fn accept_foreign_gaps(&mut self) -> Result<bool, FileError> {
         let known = self.gaps_until.max(self.last_stop.offsets.first_dirty);
-        let found = gaps::last_foreign(self.folder, &self.listing, self.last_stop, &self.damage, known)?;
+        let found = gaps::last_foreign(self.dir, &self.listing, self.last_stop, &self.damage, known)?;
         self.gaps_until = found.unwrap_or(self.gaps_until);
         Ok(found.is_some())
     }
 
     fn find_lost_segments(&mut self) -> Result<(), FileError> {
-        let mut lost = self.listing.orphans(self.folder)?;
+        let mut lost = self.listing.orphans(self.dir)?;
         let first = self.listing.segments.first().into_iter().chain(lost.first()).min().copied();
         lost.extend(
-            first.and_then(|first| evidence::lost_start(self.folder, self.last_stop, &self.epochs, first)),
+            first.and_then(|first| evidence::lost_start(self.dir, self.last_stop, &self.epochs, first)),
         );
         let start = self.last_stop.offsets.start;
         lost.extend((self.remote_start.is_some() && first > Some(start)).then_some(start));
         for &base_offset in lost.iter().rev() {
-            if let Some(offsets) = self.listing.lost_range(self.folder, base_offset)?
+            if let Some(offsets) = self.listing.lost_range(self.dir, base_offset)?
                 && offsets.end > self.last_stop.offsets.start
             {
-                self.damage.add(Damage::missing(self.folder, offsets));
-                self.listing.add_placeholder(self.folder, base_offset)?;
+                self.damage.add(Damage::missing(self.dir, offsets));
+                self.listing.add_placeholder(self.dir, base_offset)?;
             }
         }
         Ok(())
     }
 
     fn recover(&mut self, now_ms: i64) -> Result<(Vec<Arc<Segment>>, Found), OpenError> {
-        let Self { folder, config, purpose, last_stop, ref listing, .. } = *self;
-        let mut segments = open_segments(folder, listing, last_stop, config)?;
+        let Self { dir, config, purpose, last_stop, ref listing, .. } = *self;
+        let mut segments = open_segments(dir, listing, last_stop, config)?;
         let snapshots = &listing.snapshots;
-        let evidence = EndEvidence::read(folder, last_stop, snapshots, self.damage.end_offset())?;
+        let evidence = EndEvidence::read(dir, last_stop, snapshots, self.damage.end_offset())?;
         self.last_stop.offsets.recovery_point = evidence.synced;
         let gaps_until = self.gaps_until.max(last_stop.offsets.first_dirty);
         let damage = &mut self.damage;
         let may_have_lost_power = purpose == Purpose::Replica && !last_stop.clean;
         let mut recovery = Recovery {
-            folder,
+            dir,
             config,
             snapshots,
             purpose,
@@ -327,14 +322,14 @@ impl Opening<'_> {
             damage,
             now_ms,
         };
-        let lacking = read_offset(folder, LACKING)?;
+        let lacking = read_offset(dir, LACKING)?;
         let resumed = if last_stop.clean && lacking.is_none() { recovery.resume(&segments)? } else { None };
         let from = lacking.map_or(evidence.synced, |lacking| lacking.plus(-1).min(evidence.synced));
         let found = resumed.map_or_else(|| recovery.recover(&mut segments, from, &mut self.epochs), Ok)?;
         // Each clean stop leaves one. Only those at a segment's start go with their segment.
         for &snapshot in snapshots.difference(&listing.segments) {
             if found.state.snapshot != Some(snapshot) {
-                io::remove(&Kind::Snapshot.path(folder, snapshot))?;
+                io::remove(&Kind::Snapshot.path(dir, snapshot))?;
             }
         }
         Ok((segments, found))
@@ -349,11 +344,11 @@ impl Opening<'_> {
         let log_start = self.remote_start.unwrap_or(start);
         self.epochs.truncate(end.max(log_start.plus(1)));
         self.epochs.advance_start(log_start);
-        let active = segments.pop().ok_or_else(|| OpenError::damaged(self.folder, 0, "it has no segment"))?;
+        let active = segments.pop().ok_or_else(|| OpenError::damaged(self.dir, 0, "it has no segment"))?;
         active.transactions.track_from(end);
         Ok(View {
             tail_cache: TailCache::default(),
-            fresh: Fresh::default(),
+            fresh: RecentAppends::default(),
             older: segments,
             active,
             start_offset: start.min(end),
@@ -369,25 +364,24 @@ impl Opening<'_> {
             gaps_until: self.gaps_until,
             generation: 0,
             is_truncating: false,
-            lacks_start_snapshot: self.remote_start.is_some()
-                && Producers::load(self.folder, start)?.is_none(),
+            lacks_start_snapshot: self.remote_start.is_some() && Producers::load(self.dir, start)?.is_none(),
         })
     }
 }
 
 fn open_segments(
-    folder: &Arc<Path>,
+    dir: &Arc<Path>,
     listing: &Listing,
     last_stop: LastStop,
     config: &LogConfig,
 ) -> Result<Vec<Arc<Segment>>, OpenError> {
     if listing.segments.is_empty() {
-        return Ok(vec![Arc::new(Segment::create(folder, last_stop.offsets.start, config)?)]);
+        return Ok(vec![Arc::new(Segment::create(dir, last_stop.offsets.start, config)?)]);
     }
     let mut segments = Vec::with_capacity(listing.segments.len());
     for &base_offset in &listing.segments {
         let has = |kind| listing.indexes.contains(&(base_offset, kind));
-        let segment = Segment::open(folder, base_offset, has(Kind::TransactionIndex))?;
+        let segment = Segment::open(dir, base_offset, has(Kind::TransactionIndex))?;
         if !has(Kind::OffsetIndex) || !has(Kind::TimeIndex) {
             indexer::rebuild_indexes(&segment, config)?;
         }

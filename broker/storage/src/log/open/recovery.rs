@@ -15,7 +15,7 @@ use crate::log::LogConfig;
 use crate::log::epochs::Epochs;
 use crate::log::io::{self, DiskFile};
 use crate::log::names::Kind;
-use crate::log::segment::batches::{Bounds, Entry, Fault, Hole, Walk};
+use crate::log::segment::batches::{BatchIter, Bounds, Entry, Fault, Hole};
 use crate::log::segment::indexer::Indexer;
 use crate::log::segment::tail::{Tail, read_tail};
 use crate::log::segment::{Segment, transaction_index};
@@ -37,7 +37,7 @@ pub(crate) struct Found {
 
 /// The recovery of one log.
 pub(crate) struct Recovery<'a> {
-    pub(crate) folder: &'a Path,
+    pub(crate) dir: &'a Path,
     pub(crate) config: &'a LogConfig,
     pub(crate) snapshots: &'a BTreeSet<Offset>,
     pub(crate) purpose: Purpose,
@@ -72,7 +72,7 @@ impl Recovery<'_> {
             return Ok(None);
         }
         let tail = read_tail(active, self.config, self.now_ms)?;
-        let state = replay(self.folder, segments, self.snapshots, end_offset, self.damage)?;
+        let state = replay(self.dir, segments, self.snapshots, end_offset, self.damage)?;
         Ok(Some(Found { end_offset, tail, state }))
     }
 
@@ -86,7 +86,7 @@ impl Recovery<'_> {
         let first = segments.partition_point(|segment| segment.base_offset <= from).saturating_sub(1);
         let (checked, mut rest) = segments.split_at(first);
         let end_offset = rest.first().map_or(Offset(0), |segment| segment.base_offset);
-        let state = replay(self.folder, checked, self.snapshots, end_offset, self.damage)?;
+        let state = replay(self.dir, checked, self.snapshots, end_offset, self.damage)?;
         let mut found = Found { end_offset, tail: Tail::new(self.config, self.now_ms), state };
         let mut runs = EpochRuns::default();
         while let Some((segment, later)) = rest.split_first() {
@@ -98,7 +98,7 @@ impl Recovery<'_> {
             let end =
                 later.first().map_or(found.end_offset.max(self.damage.end_offset()), |it| it.base_offset);
             if self.damage.find(&(segment.base_offset..end)).is_some()
-                && let Some(state) = State::load(self.folder, end)?
+                && let Some(state) = State::load(self.dir, end)?
             {
                 found.state = state;
             }
@@ -126,7 +126,7 @@ impl Recovery<'_> {
         let mut aborted = Vec::new();
         let mut is_torn = false;
         found.end_offset = base_offset;
-        let mut walk = Walk::new(file, &bounds);
+        let mut walk = BatchIter::new(file, &bounds);
         while !is_torn && let Some(entry) = walk.next().transpose()? {
             match entry {
                 Entry::Batch(position, batch) => {
@@ -171,7 +171,7 @@ impl Recovery<'_> {
                 // one.
                 let is_next_file = hole.bytes.is_empty() && self.snapshots.contains(&hole.offsets.start);
                 let damage = if is_next_file {
-                    Damage::missing(self.folder, hole.offsets.clone())
+                    Damage::missing(self.dir, hole.offsets.clone())
                 } else {
                     Damage::new(segment.log.path(), &hole)
                 };
@@ -236,15 +236,15 @@ impl Recovery<'_> {
             tracing::warn!(path = %segment.log.path().display(), "removed: the log ends before this segment");
             // The indexes go first, because without their segment they would be evidence of a loss.
             for kind in Kind::SEGMENT.into_iter().rev() {
-                io::remove(&kind.path(self.folder, segment.base_offset))?;
+                io::remove(&kind.path(self.dir, segment.base_offset))?;
             }
         }
         if !segments.is_empty() {
             // Or another crash would bring them back among what is written from now on.
-            io::sync_folder(self.folder)?;
+            io::sync_dir(self.dir)?;
         }
         let mut snapshots = self.snapshots.range(end_offset.plus(1)..);
-        snapshots.try_for_each(|offset| io::remove(&Kind::Snapshot.path(self.folder, *offset)))
+        snapshots.try_for_each(|offset| io::remove(&Kind::Snapshot.path(self.dir, *offset)))
     }
 }
 

@@ -20,7 +20,7 @@ use crate::log::identity::Identity;
 use crate::log::io::{self, DiskFile};
 use crate::log::names::{ASIDE, Kind, PARTIAL};
 use crate::log::segment::Segment;
-use crate::log::segment::batches::{Bounds, Walk};
+use crate::log::segment::batches::{BatchIter, Bounds};
 use crate::log::state::damage::Damage;
 use crate::log::{Log, partition_metadata};
 
@@ -56,9 +56,9 @@ impl Log {
     /// When a file cannot be written or linked. What is back stays, and another attempt continues from there.
     pub(crate) fn restore(&mut self, now_ms: i64) -> Result<Restored, OpenError> {
         let mut restored = Restored::default();
-        io::create_folder(&self.folder)?;
+        io::create_dir(&self.dir)?;
         let segments: Vec<_> = self.shared.read().segments().cloned().collect();
-        self.clear_strangers(&segments, &mut restored)?;
+        self.move_foreign_files_aside(&segments, &mut restored)?;
         self.rebuild(restored, put_back, now_ms)
     }
 
@@ -80,11 +80,11 @@ impl Log {
                 SegmentOutcome::InPlace => continue,
                 SegmentOutcome::Back => {
                     restored.bytes += segment.size_bytes();
-                    self.let_go(segment)?;
+                    self.reopen_segment(segment)?;
                 }
                 SegmentOutcome::Gone if next_offset > segment.base_offset => {
                     restored.lost.push(segment.base_offset..next_offset);
-                    self.shared.report(Damage::missing(&self.folder, segment.base_offset..next_offset));
+                    self.shared.report(Damage::missing(&self.dir, segment.base_offset..next_offset));
                     DiskFile::create(segment.log.path())?;
                 }
                 SegmentOutcome::Gone => {}
@@ -92,12 +92,12 @@ impl Log {
             changed_from.get_or_insert(segment.base_offset);
         }
         if let Some(topic_id) = self.topic_id {
-            partition_metadata::save(&self.folder, topic_id)?;
+            partition_metadata::save(&self.dir, topic_id)?;
         }
-        self.shared.read().epochs.clone().save(&self.folder)?;
+        self.shared.read().epochs.clone().save(&self.dir)?;
         let damage = self.shared.read().current_damage();
-        damage.save(&self.folder)?;
-        io::sync_folder(&self.folder)?;
+        damage.save(&self.dir)?;
+        io::sync_dir(&self.dir)?;
         if let Some(offset) = changed_from {
             let mut view = self.shared.write();
             view.recovery_point = view.recovery_point.min(offset);
@@ -108,7 +108,7 @@ impl Log {
         let intact_end = self.shared.read().end_offset;
         if intact_end < end_offset {
             // Recovery took these records for a torn tail, but they had been written.
-            self.shared.report(Damage::missing(&self.folder, intact_end..end_offset));
+            self.shared.report(Damage::missing(&self.dir, intact_end..end_offset));
             self.shared.read().active.transactions.invalidate();
         }
         if restored.lost.is_empty() && intact_end <= end_offset {
@@ -116,13 +116,13 @@ impl Log {
             self.producers = producers;
             self.shared.write().transactions = transactions;
         }
-        self.go_on_at(end_offset, now_ms)?;
+        self.skip_to_offset(end_offset, now_ms)?;
         Ok(restored)
     }
 
     /// Continues with the file that has the segment's name now, so that the space of the old one is free.
-    fn let_go(&self, segment: &Arc<Segment>) -> Result<(), FileError> {
-        let restored = Segment::open(&self.folder, segment.base_offset, false)?;
+    fn reopen_segment(&self, segment: &Arc<Segment>) -> Result<(), FileError> {
+        let restored = Segment::open(&self.dir, segment.base_offset, false)?;
         restored.log.get()?;
         self.shared.write().exchange(segment, Arc::new(restored));
         Ok(())
@@ -130,7 +130,11 @@ impl Log {
 
     /// Gives other names to the files of another log, if the directory has none of the files that are open
     /// here. Those with the name of a segment are left to be compared with it.
-    fn clear_strangers(&self, segments: &[Arc<Segment>], restored: &mut Restored) -> Result<(), FileError> {
+    fn move_foreign_files_aside(
+        &self,
+        segments: &[Arc<Segment>],
+        restored: &mut Restored,
+    ) -> Result<(), FileError> {
         let open = segments.iter().filter_map(|segment| Some((segment.log.path(), segment.log.opened()?)));
         let mut any_open = false;
         for (path, file) in open {
@@ -142,12 +146,12 @@ impl Log {
         if !any_open {
             return Ok(());
         }
-        for name in io::list(&self.folder)? {
+        for name in io::list(&self.dir)? {
             let Some((offset, kind)) = Kind::parse(&name) else { continue };
             let is_compared =
                 kind == Kind::Log && segments.iter().any(|segment| segment.base_offset == offset);
             if !is_compared {
-                restored.put_aside.push(put_aside(&self.folder.join(name))?);
+                restored.put_aside.push(put_aside(&self.dir.join(name))?);
             }
         }
         Ok(())
@@ -166,9 +170,9 @@ fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result
         return Ok(SegmentOutcome::InPlace);
     }
     if named.is_some() {
-        let stranger = DiskFile::open(path.clone())?;
+        let foreign = DiskFile::open(path.clone())?;
         let ours = Content::measure(open, segment.base_offset, segment.size_bytes())?;
-        let theirs = Content::measure(&stranger, segment.base_offset, stranger.size_bytes()?)?;
+        let theirs = Content::measure(&foreign, segment.base_offset, foreign.size_bytes()?)?;
         let is_whole = segment.moved_bytes() == 0;
         // Someone has copied it back.
         if is_whole && theirs == ours {
@@ -199,7 +203,7 @@ impl Content {
     fn measure(file: &DiskFile, base_offset: Offset, size_bytes: u64) -> Result<Self, FileError> {
         let mut content = Self { epoch: LeaderEpoch::NONE, end_offset: Offset(-1), digest: 0 };
         let bounds = Bounds::new(base_offset, None, size_bytes);
-        let mut walk = Walk::new(file, &bounds);
+        let mut walk = BatchIter::new(file, &bounds);
         while let Ok((_, batch)) = walk.take_intact()? {
             content.epoch = batch.header.leader_epoch;
             content.end_offset = batch.header.next_offset();

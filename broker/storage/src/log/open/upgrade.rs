@@ -23,22 +23,22 @@ const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
 /// Writes those of a log's segments again that begin with old messages. They are its oldest.
 pub(in crate::log) fn upgrade(
-    folder: &Arc<Path>,
+    dir: &Arc<Path>,
     segments: impl IntoIterator<Item = Offset>,
     config: &LogConfig,
 ) -> Result<(), OpenError> {
     for base_offset in segments {
-        let file = DiskFile::open(Kind::Log.path(folder, base_offset))?;
+        let file = DiskFile::open(Kind::Log.path(dir, base_offset))?;
         if !is_old(&file)? {
             break;
         }
         tracing::info!(path = %file.path().display(), "converting a segment from a message format older than Kafka 0.11");
-        let mut output = Output::create(folder, base_offset, config)?;
+        let mut output = Output::create(dir, base_offset, config)?;
         for_each_batch(&file, |batch| Ok(output.add(batch, None)?))?;
         output.finish()?;
-        swap::announce(folder, base_offset)?;
+        swap::announce(dir, base_offset)?;
         // The new files take the old ones' names at once.
-        swap::complete(folder, base_offset)?;
+        swap::complete(dir, base_offset)?;
     }
     Ok(())
 }

@@ -44,7 +44,7 @@ pub(crate) struct Interrupted {
 
 /// The first batches of one producer behind a hole.
 #[derive(Debug, Default)]
-struct Sequel {
+struct NextBatches {
     records: Option<BatchHeader>,
     marker: Option<BatchHeader>,
 }
@@ -84,9 +84,9 @@ pub(crate) fn interrupted(
     }
     open.sort_by_key(|transaction| transaction.first_offset);
 
-    let (remains, sequels) = view.segment.log.with(|file| examine(view, file, unread.start, &open))?;
+    let (remains, next_batches) = view.segment.log.with(|file| examine(view, file, unread.start, &open))?;
     let has_no_marker = remains == Remains::Records
-        || open.iter().any(|it| sequels.get(&it.id).is_some_and(|next| fills_gap(&it.producer, next)));
+        || open.iter().any(|it| next_batches.get(&it.id).is_some_and(|next| fills_gap(&it.producer, next)));
     let later = Later::read(shared, view, unread)?;
 
     for transaction in &mut open {
@@ -103,7 +103,7 @@ pub(crate) fn interrupted(
                 Outcome::Continues
             }
             (_, Remains::Marker(owner, marker)) if owner == id && marker.committed => Outcome::Committed,
-            _ if sequels.get(&id).is_some_and(|next| ends_epoch(epoch.0, next)) => Outcome::Continues,
+            _ if next_batches.get(&id).is_some_and(|next| ends_epoch(epoch.0, next)) => Outcome::Continues,
             (Some(_), _) => Outcome::AbortedLater,
             (None, _) if aborts.is_complete && later.snapshot.is_some() => Outcome::Committed,
             (None, _) => Outcome::Unknown,
@@ -113,14 +113,14 @@ pub(crate) fn interrupted(
 }
 
 /// Whether the producer's sequence accounts for every offset up to its next records.
-fn fills_gap(producer: &Producer, next: &Sequel) -> bool {
+fn fills_gap(producer: &Producer, next: &NextBatches) -> bool {
     let Some((last_offset, records)) = producer.last_offset().zip(next.records) else { return false };
     let sequences = i64::from(records.base_sequence) - i64::from(producer.last_sequence());
     records.producer_epoch == producer.epoch && sequences == records.base_offset.0 - last_offset.0
 }
 
 /// With KIP-890, each transaction has an epoch of its own, and its marker has the next one.
-fn ends_epoch(epoch: i16, next: &Sequel) -> bool {
+fn ends_epoch(epoch: i16, next: &NextBatches) -> bool {
     next.records.is_none_or(|records| records.producer_epoch.0 == epoch)
         && next.marker.is_some_and(|marker| epoch.checked_add(1) == Some(marker.producer_epoch.0))
 }
@@ -159,10 +159,10 @@ fn examine(
     file: &DiskFile,
     offset: Offset,
     open: &[Interrupted],
-) -> Result<(Remains, HashMap<ProducerId, Sequel>), FileError> {
+) -> Result<(Remains, HashMap<ProducerId, NextBatches>), FileError> {
     let mut remains = None;
-    let mut sequels: HashMap<_, _> = open.iter().map(|it| (it.id, Sequel::default())).collect();
-    for entry in view.segment.walk_from(file, &view.bounds, offset)? {
+    let mut next_batches: HashMap<_, _> = open.iter().map(|it| (it.id, NextBatches::default())).collect();
+    for entry in view.segment.batches_from(file, &view.bounds, offset)? {
         match (entry?, remains) {
             (Entry::Hole(hole), None) if hole.offsets.end > offset => {
                 remains = Some(read_remains(file, &hole)?)
@@ -170,7 +170,7 @@ fn examine(
             (_, None) => {}
             (Entry::Hole(_), Some(_)) => break,
             (Entry::Batch(_, Batch { header, .. }), Some(_)) => {
-                let Some(sequel) = sequels.get_mut(&header.producer_id).filter(|it| it.marker.is_none())
+                let Some(sequel) = next_batches.get_mut(&header.producer_id).filter(|it| it.marker.is_none())
                 else {
                     continue;
                 };
@@ -179,13 +179,13 @@ fn examine(
                     continue;
                 }
                 sequel.marker = Some(header);
-                if sequels.values().all(|sequel| sequel.marker.is_some()) {
+                if next_batches.values().all(|sequel| sequel.marker.is_some()) {
                     break;
                 }
             }
         }
     }
-    Ok((remains.unwrap_or(Remains::Unreadable), sequels))
+    Ok((remains.unwrap_or(Remains::Unreadable), next_batches))
 }
 
 /// Any one field of a damaged batch may be wrong, so two of them must agree on its kind.

@@ -13,13 +13,13 @@ pub(crate) const TRUSTED: Duration = PERIOD.saturating_mul(2);
 
 /// The batches whose CRC was checked within [`TRUSTED`].
 #[derive(Debug, Default)]
-pub(crate) struct Fresh {
+pub(crate) struct RecentAppends {
     /// The first offset and the start of the previous and of the current period.
     periods: [Option<(Offset, Instant)>; 2],
     pub(crate) reads: VerifiedReads,
 }
 
-impl Fresh {
+impl RecentAppends {
     pub(crate) fn appended(&mut self, first_offset: Offset, now: Instant) {
         let [_, current] = self.periods;
         if current.is_none_or(|(_, start)| now >= start + PERIOD) {
@@ -38,7 +38,7 @@ mod tests {
 
     #[test]
     fn appends_stay_fresh_for_at_most_two_periods() {
-        let mut fresh = Fresh::default();
+        let mut fresh = RecentAppends::default();
         let start = Instant::now();
         fresh.appended(Offset(10), start);
         fresh.appended(Offset(20), start + PERIOD);

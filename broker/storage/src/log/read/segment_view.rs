@@ -79,7 +79,7 @@ impl SegmentView {
         mut visitor: impl FnMut(Verified) -> Result<ControlFlow<T>, E>,
     ) -> Result<Option<T>, E> {
         self.segment.log.with(|file| {
-            for entry in self.segment.walk_from(file, &self.bounds, offset)? {
+            for entry in self.segment.batches_from(file, &self.bounds, offset)? {
                 let verified = match entry? {
                     Entry::Batch(_, batch) if batch.header.last_offset() < offset => continue,
                     Entry::Batch(position, batch) => Ok((position, batch)),
@@ -120,7 +120,7 @@ pub(crate) fn first_hole(
     offsets: &Range<Offset>,
 ) -> Result<Option<(SegmentView, Hole)>, FileError> {
     for view in shared.views_from(offsets.start).take_while(|view| view.segment.base_offset < offsets.end) {
-        for entry in view.segment.walk_from(view.segment.log.get()?, &view.bounds, offsets.start)? {
+        for entry in view.segment.batches_from(view.segment.log.get()?, &view.bounds, offsets.start)? {
             match entry? {
                 Entry::Hole(hole) if overlap(&hole.offsets, offsets) => {
                     return Ok(Some((view.clone(), hole)));

@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_without_a_gap_is_read_together() {
+    fn contiguous_appends_are_read_together() {
         let mut tail_cache = TailCache::default();
         [0, 2, 6].map(append).into_iter().for_each(|append| tail_cache.push(append));
         let count =
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_stays_as_it_came_only_where_it_is_most_of_its_request() {
+    fn a_batch_is_copied_unless_it_is_most_of_its_request() {
         let mut batches = batches(0, &[7; 200_000]);
         batches[0].header.base_offset = Offset(5);
         let size_bytes = batches[0].bytes.len();

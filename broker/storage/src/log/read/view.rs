@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use wire::ids::Offset;
 
-use super::recent_appends::Fresh;
+use super::recent_appends::RecentAppends;
 use super::tail_cache::TailCache;
 use crate::log::epochs::Epochs;
 use crate::log::segment::Segment;
@@ -58,7 +58,7 @@ pub(crate) struct View {
     pub(crate) epochs: Epochs,
     pub(crate) transactions: Transactions,
     pub(crate) tail_cache: TailCache,
-    pub(crate) fresh: Fresh,
+    pub(crate) fresh: RecentAppends,
     pub(crate) damage: DamageList,
     /// Whether the topic is compacted, or its settings are not known yet.
     pub(crate) may_be_compacted: bool,
@@ -156,7 +156,7 @@ impl View {
     pub(crate) fn begin_truncation(&mut self) {
         self.generation += 1;
         self.is_truncating = true;
-        self.fresh = Fresh::default();
+        self.fresh = RecentAppends::default();
     }
 
     /// All segments.

@@ -34,7 +34,7 @@ impl Log {
         }
         self.save_damage()?;
         if offsets.end > self.shared.read().active.base_offset {
-            self.roll_sparingly(now_ms)?;
+            self.roll_to_free_space(now_ms)?;
         }
         let start_offset = self.shared.read().start_offset;
         let Some((old, hole)) = first_hole(&self.shared, &(offsets.start.max(start_offset)..offsets.end))?
@@ -50,7 +50,7 @@ impl Log {
         let behind = self.shared.read().damage.end_of_run(hole.offsets.end);
         Ok(Patch {
             gap_end: first_batch(&self.shared, behind)?.unwrap_or(behind),
-            file: temporary_file(&self.folder, base_offset)?,
+            file: temporary_file(&self.dir, base_offset)?,
             shared: self.shared.clone(),
             config: self.config.clone(),
             position: if is_new_segment { 0 } else { hole.bytes.start },
@@ -99,20 +99,17 @@ impl Log {
             old.hold_open()?;
         }
         // After a crash, missing indexes are rebuilt for whichever file has the name.
-        io::remove(&Kind::OffsetIndex.path(&self.folder, base_offset))?;
-        io::remove(&Kind::TimeIndex.path(&self.folder, base_offset))?;
+        io::remove(&Kind::OffsetIndex.path(&self.dir, base_offset))?;
+        io::remove(&Kind::TimeIndex.path(&self.dir, base_offset))?;
         let mut moved = if replaces { Vec::new() } else { old.transactions.read_file()? };
         moved.retain(|entry| (base_offset..patch.hole.offsets.end).contains(&entry.last_offset));
         if patch.leaves_hole() {
             self.replace_end(patch).inspect_err(|error| self.poison_after(error))?;
         } else {
-            io::rename(patch.file.path(), &Kind::Log.path(&self.folder, base_offset))?;
+            io::rename(patch.file.path(), &Kind::Log.path(&self.dir, base_offset))?;
         }
-        let new = Arc::new(Segment::open(
-            &self.folder,
-            base_offset,
-            replaces && old.transactions.file().is_some(),
-        )?);
+        let new =
+            Arc::new(Segment::open(&self.dir, base_offset, replaces && old.transactions.file().is_some())?);
         let indexed = indexer.write(&new);
         let mut view = self.shared.write();
         let at = view.older.partition_point(|segment| segment.base_offset < base_offset);
@@ -136,12 +133,12 @@ impl Log {
     /// completes both.
     fn replace_end(&self, patch: &Patch) -> Result<(), FileError> {
         let old = &patch.old.segment;
-        io::rename(patch.file.path(), &Kind::Log.path_with(&self.folder, patch.base_offset, SWAP))?;
-        io::sync_folder(&self.folder)?;
+        io::rename(patch.file.path(), &Kind::Log.path_with(&self.dir, patch.base_offset, SWAP))?;
+        io::sync_dir(&self.dir)?;
         old.withdraw(patch.hole.bytes.start);
         truncate_segment(old, patch.hole.bytes.start, patch.base_offset)?;
         old.set_latest_time(old.read_latest_time()?);
-        swap::complete(&self.folder, patch.base_offset)
+        swap::complete(&self.dir, patch.base_offset)
     }
 
     /// Serves `offsets` again, after recomputing all that was derived without their records.
@@ -152,7 +149,7 @@ impl Log {
         };
         let is_reloaded = changes_producers || cleared.0.iter().any(|damage| damage.taints_producers);
         if is_reloaded {
-            let snapshots = Listing::read(&self.folder)?.snapshots;
+            let snapshots = Listing::read(&self.dir)?.snapshots;
             let transactions = self.reload_producers(offsets.start, end_offset)?;
             self.shared.write().transactions = transactions;
             for segment in &segments {
@@ -171,7 +168,7 @@ impl Log {
             // Without a snapshot, its entries were derived from a state that lacked the damaged records.
             if !segment.transactions.aborts().is_complete
                 || segment.base_offset > offsets.start
-                    && Producers::load(&self.folder, segment.base_offset)?.is_none()
+                    && Producers::load(&self.dir, segment.base_offset)?.is_none()
             {
                 segment.transactions.invalidate();
             }

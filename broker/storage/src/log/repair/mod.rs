@@ -27,10 +27,10 @@ use super::names::Kind;
 use super::read::segment_view::SegmentView;
 use super::read::view::{Shared, View};
 use super::read::{aborted, outcome};
-use super::segment::batches::{Bounds, Hole, Walk};
+use super::segment::batches::{BatchIter, Bounds, Hole};
 use super::segment::indexer::Indexer;
 use super::segment::records::INFLATED_BYTES_MAX;
-use super::segment::tail::is_countable;
+use super::segment::tail::fits_index;
 use super::segment::transaction_index::AbortedTransaction;
 use super::state::damage::Damage;
 use super::state::epoch_rebuild::EpochRuns;
@@ -73,8 +73,8 @@ pub(crate) struct Patch {
     indexer: Option<Indexer>,
 }
 
-fn temporary_file(folder: &Path, base_offset: Offset) -> Result<DiskFile, FileError> {
-    DiskFile::create(Kind::Log.path_with(folder, base_offset, &format!(".{:08x}.tmp", rand::random::<u32>())))
+fn temporary_file(dir: &Path, base_offset: Offset) -> Result<DiskFile, FileError> {
+    DiskFile::create(Kind::Log.path_with(dir, base_offset, &format!(".{:08x}.tmp", rand::random::<u32>())))
 }
 
 /// The batch with only the records that it `keeps`; `None` if those are all, or it cannot be decoded.
@@ -131,7 +131,7 @@ impl Patch {
             }
             if header.base_offset < self.next_offset
                 || !wanted.contains(&header.last_offset())
-                || !is_countable(self.base_offset, header.last_offset())
+                || !fits_index(self.base_offset, header.last_offset())
             {
                 break;
             }
@@ -369,7 +369,7 @@ fn for_each_batch(
     mut work: impl FnMut(&Batch) -> Result<(), FileError>,
 ) -> Result<(), FileError> {
     let bounds = Bounds::new(offset, None, bytes.end);
-    let mut walk = Walk::new(file, &bounds);
+    let mut walk = BatchIter::new(file, &bounds);
     walk.jump(bytes.start, offset);
     while let Ok((_, batch)) = walk.take_intact()? {
         work(&batch)?;

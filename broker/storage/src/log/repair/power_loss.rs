@@ -89,7 +89,7 @@ impl Log {
             }
         }
         tracing::warn!(
-            directory = %self.folder.display(), first_offset = %end, last_offset = %old_end.plus(-1), ?kept_in,
+            directory = %self.dir.display(), first_offset = %end, last_offset = %old_end.plus(-1), ?kept_in,
             "truncated the log at a hole that a power loss left in its unsynced records"
         );
         Ok(Some(Truncated { offsets: end..old_end, kept_in, markers }))
@@ -144,7 +144,7 @@ impl Log {
             return Ok(None);
         }
 
-        let path = free_name(&Kind::Log.path(&self.folder, offset))?;
+        let path = free_name(&Kind::Log.path(&self.dir, offset))?;
         let mut copy = || {
             let aside = DiskFile::create(path.clone())?;
             let mut written = 0;
@@ -156,7 +156,7 @@ impl Log {
                 }
             }
             aside.sync()?;
-            io::sync_folder(&self.folder)
+            io::sync_dir(&self.dir)
         };
         copy().inspect_err(|_| drop(io::remove(&path)))?;
         Ok(Some(path))

@@ -14,7 +14,7 @@ use super::{Patch, retain};
 use crate::FileError;
 use crate::log::Log;
 use crate::log::read::LogReader;
-use crate::log::segment::batches::{Entry, Fault, Hole, Walk};
+use crate::log::segment::batches::{BatchIter, Entry, Fault, Hole};
 use crate::log::segment::records::INFLATED_BYTES_MAX;
 use crate::log::write::filler;
 
@@ -133,7 +133,7 @@ impl Patch {
     /// Copies the segment without the records that are not `remaining`. Its holes are copied as they are.
     pub(crate) fn prune(&mut self, remaining: &Remaining) -> Result<(), FileError> {
         let old = self.old.clone();
-        for entry in Walk::new(old.segment.log.get()?, &old.bounds) {
+        for entry in BatchIter::new(old.segment.log.get()?, &old.bounds) {
             match entry? {
                 Entry::Batch(_, batch) => self.write_instead(&batch, remaining.apply(&batch))?,
                 Entry::Hole(hole) => {

@@ -85,9 +85,9 @@ impl Log {
         if segment.transactions.rebuild_file()? {
             tracing::info!(path = %path.display(), "rebuilt the transaction index from its segment");
         }
-        if !is_active && Producers::load(&self.folder, end_offset)?.is_none() {
+        if !is_active && Producers::load(&self.dir, end_offset)?.is_none() {
             tracing::info!(path = %path.display(), "rebuilt the producer snapshot at the end of a segment");
-            producers.save(&self.folder, end_offset)?;
+            producers.save(&self.dir, end_offset)?;
         }
         Ok(())
     }

@@ -54,7 +54,7 @@ impl Log {
         let mut segments = deletable.min(older);
         self.drop_first(segments, missing, now_ms)?;
         // A directory that was moved away could not be moved back once a new one has its name.
-        if deletable > older && missing.contains(&active) && Identity::named(&self.folder)?.is_some() {
+        if deletable > older && missing.contains(&active) && Identity::named(&self.dir)?.is_some() {
             self.give_up_removed(missing, None, now_ms)?;
             segments += 1;
         }
@@ -91,7 +91,7 @@ impl Log {
         if copied_end.is_none() {
             self.keep_remote_records(missing)?;
         } else if first_kept > self.shared.read().start_offset {
-            io::create_folder(&self.folder)?;
+            io::create_dir(&self.dir)?;
             self.move_local_start(first_kept)?;
         }
         self.drop_first(leading, missing, now_ms)?;
@@ -114,7 +114,7 @@ impl Log {
             return Ok(());
         }
         drop(view);
-        io::create_folder(&self.folder)?;
+        io::create_dir(&self.dir)?;
         self.move_local_start(first_kept)
     }
 
@@ -131,16 +131,16 @@ impl Log {
         };
         // The leading segments are gone already, so a missing first one is the only one.
         let is_emptied = !keeps_start && missing.contains(&first);
-        io::create_folder(&self.folder)?;
+        io::create_dir(&self.dir)?;
         if is_emptied {
             self.start_at(end_offset)?;
             self.discard_files(first.base_offset, now_ms)?;
-            DiskFile::create(Kind::Log.path(&self.folder, end_offset))?;
+            DiskFile::create(Kind::Log.path(&self.dir, end_offset))?;
             // An earlier snapshot has transactions open whose markers are gone now.
-            for offset in Listing::read(&self.folder)?.snapshots {
-                io::remove(&Kind::Snapshot.path(&self.folder, offset))?;
+            for offset in Listing::read(&self.dir)?.snapshots {
+                io::remove(&Kind::Snapshot.path(&self.dir, offset))?;
             }
-            io::unless_full(self.producers.save(&self.folder, end_offset))?;
+            io::unless_full(self.producers.save(&self.dir, end_offset))?;
         }
         let outcome = |segment: &Segment, _, _: &mut Restored| {
             Ok(if missing.contains(segment) && !is_emptied {

@@ -12,15 +12,15 @@ use crate::{FileError, LogUsage, OldestSegment, SegmentUsage};
 impl Log {
     /// Measures the blocks of the log's files. A file with another hard link frees nothing.
     pub(crate) fn usage(&self) -> Result<LogUsage, FileError> {
-        let names = match io::list(&self.folder) {
+        let names = match io::list(&self.dir) {
             Err(error) if io::is_not_found(&error) => Vec::new(),
             names => names?,
         };
-        let mut other_bytes = self.folder.metadata().map_or(0, |folder| folder.blocks() * 512);
+        let mut other_bytes = self.dir.metadata().map_or(0, |dir| dir.blocks() * 512);
         let mut other_inodes = 1;
         let mut by_offset = HashMap::<_, (u64, u64)>::new();
         for name in names {
-            let Ok(file) = self.folder.join(&name).symlink_metadata() else { continue };
+            let Ok(file) = self.dir.join(&name).symlink_metadata() else { continue };
             if file.nlink() > 1 {
                 continue;
             }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use wire::batch::{Batch, BatchError, BatchHeader, HEADER_BYTES};
 use wire::ids::{LeaderEpoch, Offset};
 
-use super::read_buffer::Window;
+use super::read_buffer::ReadBuffer;
 use crate::FileError;
 use crate::log::epochs::Epochs;
 use crate::log::io::DiskFile;
@@ -71,17 +71,17 @@ impl Bounds {
 
 /// The intact batches and the holes of a segment, in order.
 #[derive(Debug)]
-pub(crate) struct Walk<'a> {
-    window: Window<'a>,
+pub(crate) struct BatchIter<'a> {
+    window: ReadBuffer<'a>,
     bounds: &'a Bounds,
     position: u64,
     next_offset: Offset,
     last_epoch: Option<LeaderEpoch>,
 }
 
-impl<'a> Walk<'a> {
+impl<'a> BatchIter<'a> {
     pub(crate) fn new(file: &'a DiskFile, bounds: &'a Bounds) -> Self {
-        let window = Window::new(file, bounds.size_bytes);
+        let window = ReadBuffer::new(file, bounds.size_bytes);
         Self { window, bounds, position: 0, next_offset: bounds.offsets.start, last_epoch: None }
     }
 
@@ -232,7 +232,7 @@ impl<'a> Walk<'a> {
     }
 }
 
-impl Iterator for Walk<'_> {
+impl Iterator for BatchIter<'_> {
     type Item = Result<Entry, FileError>;
 
     fn next(&mut self) -> Option<Self::Item> {

@@ -11,7 +11,7 @@ use crate::log::names::{Kind, SWAP};
 
 #[derive(Debug)]
 pub(crate) struct SegmentFile {
-    folder: Arc<Path>,
+    dir: Arc<Path>,
     offset: Offset,
     kind: Kind,
     file: OnceLock<DiskFile>,
@@ -19,31 +19,31 @@ pub(crate) struct SegmentFile {
 
 impl SegmentFile {
     /// A file that is there, or will be.
-    pub(crate) const fn new(folder: Arc<Path>, offset: Offset, kind: Kind) -> Self {
-        Self { folder, offset, kind, file: OnceLock::new() }
+    pub(crate) const fn new(dir: Arc<Path>, offset: Offset, kind: Kind) -> Self {
+        Self { dir, offset, kind, file: OnceLock::new() }
     }
 
     /// Makes it empty, also when it is there already. It is closed again: thousands of partitions may be made
     /// at once.
-    pub(crate) fn create(folder: Arc<Path>, offset: Offset, kind: Kind) -> Result<Self, FileError> {
-        let this = Self::new(folder, offset, kind);
+    pub(crate) fn create(dir: Arc<Path>, offset: Offset, kind: Kind) -> Result<Self, FileError> {
+        let this = Self::new(dir, offset, kind);
         DiskFile::create(this.path())?;
         Ok(this)
     }
 
     /// Opens the file under the name that it has until a swap is complete.
     pub(crate) fn open_swapped(&self) -> Result<(), FileError> {
-        let file = DiskFile::open(self.kind.path_with(&self.folder, self.offset, SWAP))?;
+        let file = DiskFile::open(self.kind.path_with(&self.dir, self.offset, SWAP))?;
         let _ = self.file.set(file.named(self.path()));
         Ok(())
     }
 
     pub(crate) fn folder(&self) -> &Path {
-        &self.folder
+        &self.dir
     }
 
     pub(crate) fn path(&self) -> PathBuf {
-        self.kind.path(&self.folder, self.offset)
+        self.kind.path(&self.dir, self.offset)
     }
 
     /// The file, if it is open.

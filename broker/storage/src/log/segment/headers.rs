@@ -7,12 +7,12 @@ use crate::log::io::DiskFile;
 
 /// A batch's header and place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Scanned {
+pub(crate) struct LocatedHeader {
     pub(crate) position: u64,
     pub(crate) header: BatchHeader,
 }
 
-impl Scanned {
+impl LocatedHeader {
     /// The position after the batch.
     pub(crate) const fn end(&self) -> u64 {
         self.position + self.header.size_bytes() as u64
@@ -23,7 +23,7 @@ const WINDOW_BYTES: usize = 4096;
 
 /// The headers of whole batches, in order; ends at `end` or at the first thing that is none.
 #[derive(Debug)]
-pub(crate) struct Scan<'a> {
+pub(crate) struct HeaderIter<'a> {
     file: &'a DiskFile,
     position: u64,
     end: u64,
@@ -32,7 +32,7 @@ pub(crate) struct Scan<'a> {
     stopped_by: Option<BatchError>,
 }
 
-impl<'a> Scan<'a> {
+impl<'a> HeaderIter<'a> {
     pub(crate) const fn new(file: &'a DiskFile, position: u64, end: u64) -> Self {
         Self { file, position, end, window: Vec::new(), window_position: 0, stopped_by: None }
     }
@@ -50,8 +50,8 @@ impl<'a> Scan<'a> {
     }
 }
 
-impl Iterator for Scan<'_> {
-    type Item = Result<Scanned, FileError>;
+impl Iterator for HeaderIter<'_> {
+    type Item = Result<LocatedHeader, FileError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.position >= self.end || self.stopped_by.is_some() {
@@ -65,7 +65,7 @@ impl Iterator for Scan<'_> {
             }
             Err(error) => return Some(Err(error)),
         };
-        let found = Scanned { position: self.position, header };
+        let found = LocatedHeader { position: self.position, header };
         if found.end() > self.end {
             let present_bytes = (self.end - self.position) as usize;
             self.stopped_by =

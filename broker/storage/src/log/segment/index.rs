@@ -100,14 +100,14 @@ pub(crate) struct Index<E> {
 
 impl<E: Entry> Index<E> {
     /// An index that is there.
-    pub(crate) const fn new(folder: Arc<Path>, base_offset: Offset) -> Self {
-        let file = SegmentFile::new(folder, base_offset, E::KIND);
+    pub(crate) const fn new(dir: Arc<Path>, base_offset: Offset) -> Self {
+        let file = SegmentFile::new(dir, base_offset, E::KIND);
         Self { file, written: AtomicU32::new(UNKNOWN), pending: RwLock::new(Vec::new()) }
     }
 
     /// Makes an empty one.
-    pub(crate) fn create(folder: Arc<Path>, base_offset: Offset) -> Result<Self, FileError> {
-        let file = SegmentFile::create(folder, base_offset, E::KIND)?;
+    pub(crate) fn create(dir: Arc<Path>, base_offset: Offset) -> Result<Self, FileError> {
+        let file = SegmentFile::create(dir, base_offset, E::KIND)?;
         Ok(Self { file, written: AtomicU32::new(0), pending: RwLock::new(Vec::new()) })
     }
 
@@ -339,9 +339,9 @@ mod tests {
 
     #[test]
     fn searches_find_the_last_entry_up_to_a_key() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         for count in [0_u32, 1, 2, 1023, 1024, 1025, 5000] {
-            let index = Index::create(folder.path().into(), Offset(0)).unwrap();
+            let index = Index::create(dir.path().into(), Offset(0)).unwrap();
             let entries: Vec<_> =
                 (0..count).map(|i| OffsetEntry { relative_offset: i * 3 + 3, position: i }).collect();
             index.append(&entries).unwrap();
@@ -356,7 +356,7 @@ mod tests {
                 assert_eq!(index.last().unwrap(), entries.last().copied());
                 index.write_pending().unwrap();
             }
-            let reopened = Index::<OffsetEntry>::new(folder.path().into(), Offset(0));
+            let reopened = Index::<OffsetEntry>::new(dir.path().into(), Offset(0));
             assert_eq!(reopened.len().unwrap(), count);
             reopened.truncate_where(|entry| entry.relative_offset < 300).unwrap();
             assert_eq!(reopened.len().unwrap(), count.min(99));

@@ -4,7 +4,7 @@ use wire::batch::BatchHeader;
 use wire::ids::Offset;
 
 use super::Segment;
-use super::batches::{Bounds, Entry, Walk};
+use super::batches::{BatchIter, Bounds, Entry};
 use super::index::{OffsetEntry, TimeEntry};
 use super::tail::Tail;
 use crate::FileError;
@@ -30,7 +30,7 @@ impl Indexer {
     /// Indexes the intact batches of a file.
     pub(crate) fn of(file: &DiskFile, bounds: &Bounds, config: &LogConfig) -> Result<Self, FileError> {
         let mut indexer = Self::new(bounds.offsets.start, config, 0);
-        for entry in Walk::new(file, bounds) {
+        for entry in BatchIter::new(file, bounds) {
             if let Entry::Batch(position, batch) = entry? {
                 indexer.add(&batch.header, position);
             }

@@ -23,9 +23,9 @@ pub(crate) struct Listing {
 }
 
 impl Listing {
-    pub(crate) fn read(folder: &Path) -> Result<Self, FileError> {
+    pub(crate) fn read(dir: &Path) -> Result<Self, FileError> {
         let mut listing = Self::default();
-        for name in io::list(folder)? {
+        for name in io::list(dir)? {
             match Kind::parse(&name) {
                 Some((offset, Kind::Log)) => listing.segments.insert(offset),
                 Some((offset, Kind::Snapshot)) => listing.snapshots.insert(offset),
@@ -37,18 +37,18 @@ impl Listing {
     }
 
     /// Lists the directory after completing an interrupted compaction or restoration.
-    pub(crate) fn read_completed(folder: &Path) -> Result<Self, FileError> {
-        let mut listing = Self::read(folder)?;
+    pub(crate) fn read_completed(dir: &Path) -> Result<Self, FileError> {
+        let mut listing = Self::read(dir)?;
         if listing.has_swap() {
-            finish_interrupted(folder, &io::list(folder)?)?;
-            listing = Self::read(folder)?;
+            finish_interrupted(dir, &io::list(dir)?)?;
+            listing = Self::read(dir)?;
         }
         for name in &listing.others {
             // The deleted file that it was copied from went with the last process.
             if let Some((offset, Kind::Log)) = name.strip_suffix(PARTIAL).and_then(Kind::parse)
                 && listing.segments.insert(offset)
             {
-                io::rename(&folder.join(name), &Kind::Log.path(folder, offset))?;
+                io::rename(&dir.join(name), &Kind::Log.path(dir, offset))?;
             }
         }
         Ok(listing)
@@ -73,11 +73,11 @@ impl Listing {
     }
 
     /// The base offsets of indexes with entries whose segment file is gone although it was not being deleted.
-    pub(crate) fn orphans(&self, folder: &Path) -> Result<BTreeSet<Offset>, FileError> {
+    pub(crate) fn orphans(&self, dir: &Path) -> Result<BTreeSet<Offset>, FileError> {
         let mut orphans = BTreeSet::new();
         for &(offset, kind) in self.indexes.iter().filter(|(offset, _)| !self.segments.contains(offset)) {
             let deleted = Kind::Log.path_with(Path::new(""), offset, DELETED);
-            if !self.has(&deleted.to_string_lossy()) && io::size_bytes(&kind.path(folder, offset))? > 0 {
+            if !self.has(&deleted.to_string_lossy()) && io::size_bytes(&kind.path(dir, offset))? > 0 {
                 orphans.insert(offset);
             }
         }
@@ -88,12 +88,12 @@ impl Listing {
     /// now.
     pub(crate) fn lost_range(
         &self,
-        folder: &Arc<Path>,
+        dir: &Arc<Path>,
         base_offset: Offset,
     ) -> Result<Option<Range<Offset>>, FileError> {
         let Some(&next) = self.segments.range(base_offset..).next() else { return Ok(None) };
         if let Some(&previous) = self.segments.range(..base_offset).next_back()
-            && Segment::open(folder, previous, false)?.intact_end_before(next)?.1 > base_offset
+            && Segment::open(dir, previous, false)?.intact_end_before(next)?.1 > base_offset
         {
             return Ok(None);
         }
@@ -101,19 +101,19 @@ impl Listing {
     }
 
     /// Puts an empty file in the place of a lost segment, so that its offsets stay part of the log.
-    pub(crate) fn add_placeholder(&mut self, folder: &Path, base_offset: Offset) -> Result<(), FileError> {
+    pub(crate) fn add_placeholder(&mut self, dir: &Path, base_offset: Offset) -> Result<(), FileError> {
         if self.segments.insert(base_offset) {
-            DiskFile::create(Kind::Log.path(folder, base_offset))?;
+            DiskFile::create(Kind::Log.path(dir, base_offset))?;
         }
         Ok(())
     }
 
     /// Removes indexes without a segment, and then the temporary files that explain them.
-    pub(crate) fn remove_leftovers(&self, folder: &Path) -> Result<(), FileError> {
+    pub(crate) fn remove_leftovers(&self, dir: &Path) -> Result<(), FileError> {
         for (offset, kind) in self.indexes.iter().filter(|(offset, _)| !self.segments.contains(offset)) {
-            io::remove(&kind.path(folder, *offset))?;
+            io::remove(&kind.path(dir, *offset))?;
         }
         let mut temporary = self.others.iter().filter(|name| names::is_temporary(name));
-        temporary.try_for_each(|name| io::remove(&folder.join(name)))
+        temporary.try_for_each(|name| io::remove(&dir.join(name)))
     }
 }

@@ -4,7 +4,7 @@ use wire::batch::NO_TIMESTAMP;
 use wire::ids::Offset;
 
 use super::Segment;
-use super::batches::{Bounds, Entry, Hole, Walk};
+use super::batches::{BatchIter, Bounds, Entry, Hole};
 use super::index::{OffsetEntry, TimeEntry};
 use crate::FileError;
 use crate::log::io::DiskFile;
@@ -19,18 +19,18 @@ impl Segment {
     }
 
     /// Walks from an intact batch at or before `offset`, or from the start of the segment.
-    pub(crate) fn walk_from<'a>(
+    pub(crate) fn batches_from<'a>(
         &self,
         file: &'a DiskFile,
         bounds: &'a Bounds,
         offset: Offset,
     ) -> Result<impl Iterator<Item = Result<Entry, FileError>> + use<'a>, FileError> {
-        let mut walk = Walk::new(file, bounds);
+        let mut walk = BatchIter::new(file, bounds);
         let first = self.seek(&mut walk, offset)?;
         Ok(first.map(Ok).into_iter().chain(walk))
     }
 
-    fn seek(&self, walk: &mut Walk<'_>, offset: Offset) -> Result<Option<Entry>, FileError> {
+    fn seek(&self, walk: &mut BatchIter<'_>, offset: Offset) -> Result<Option<Entry>, FileError> {
         let mut entry = self.entry_up_to(offset)?;
         if entry.map_or(Ok(true), |entry| self.jump(walk, entry, offset))?
             && walk.skip_to(offset)?
@@ -52,7 +52,7 @@ impl Segment {
     }
 
     /// Moves `walk` to the batch of `entry`, if it is there and does not lie behind `offset`.
-    fn jump(&self, walk: &mut Walk<'_>, entry: OffsetEntry, offset: Offset) -> Result<bool, FileError> {
+    fn jump(&self, walk: &mut BatchIter<'_>, entry: OffsetEntry, offset: Offset) -> Result<bool, FileError> {
         let position = entry.position.into();
         let last_offset = self.absolute(entry.relative_offset);
         let Ok(header) = walk.header_at(position)? else { return Ok(false) };
@@ -69,7 +69,7 @@ impl Segment {
         let bounds = self.bounds();
         let mut end = (0, self.base_offset);
         self.log.with(|file| {
-            for entry in self.walk_from(file, &bounds, offset.plus(-1))? {
+            for entry in self.batches_from(file, &bounds, offset.plus(-1))? {
                 let Entry::Batch(position, batch) = entry? else { continue };
                 if batch.header.base_offset >= offset {
                     break;
@@ -89,7 +89,7 @@ impl Segment {
         let offset = self.absolute(entry.relative_offset);
         let bounds = self.bounds();
         self.log.with(|file| {
-            for found in self.walk_from(file, &bounds, offset)? {
+            for found in self.batches_from(file, &bounds, offset)? {
                 if let Entry::Batch(_, batch) = found?
                     && batch.header.last_offset() >= offset
                 {
@@ -109,7 +109,7 @@ impl Segment {
         let from = self.offset_of(indexed)?;
         let mut latest: Option<TimeEntry> = None;
         self.log.with(|file| {
-            for entry in self.walk_from(file, &bounds, from)? {
+            for entry in self.batches_from(file, &bounds, from)? {
                 let (timestamp_ms, offset) = match entry? {
                     Entry::Batch(_, batch) => (batch.header.max_timestamp_ms, batch.header.last_offset()),
                     Entry::Hole(hole) if hole.bytes.is_empty() => continue,

@@ -31,7 +31,7 @@ use super::io::{self, DiskFile};
 use super::names::Kind;
 use crate::FileError;
 use file::SegmentFile;
-use headers::{Scan, Scanned};
+use headers::{HeaderIter, LocatedHeader};
 use index::{Index, OffsetEntry, TimeEntry};
 use sendfile::Sending;
 use transaction_index::TransactionIndex;
@@ -58,34 +58,25 @@ pub(super) struct Segment {
 
 impl Segment {
     /// A segment that is there; `has_aborted` says whether it has an index of aborted transactions.
-    pub(super) fn open(
-        folder: &Arc<Path>,
-        base_offset: Offset,
-        has_aborted: bool,
-    ) -> Result<Self, FileError> {
-        Self::with_log(
-            folder,
-            SegmentFile::new(folder.clone(), base_offset, Kind::Log),
-            base_offset,
-            has_aborted,
-        )
+    pub(super) fn open(dir: &Arc<Path>, base_offset: Offset, has_aborted: bool) -> Result<Self, FileError> {
+        Self::with_log(dir, SegmentFile::new(dir.clone(), base_offset, Kind::Log), base_offset, has_aborted)
     }
 
     /// As [`open`](Self::open), for a segment whose files are still named `.swap`.
     pub(super) fn open_swapped(
-        folder: &Arc<Path>,
+        dir: &Arc<Path>,
         base_offset: Offset,
         has_aborted: bool,
     ) -> Result<Self, FileError> {
-        let log = SegmentFile::new(folder.clone(), base_offset, Kind::Log);
+        let log = SegmentFile::new(dir.clone(), base_offset, Kind::Log);
         log.open_swapped()?;
-        let segment = Self::with_log(folder, log, base_offset, has_aborted)?;
+        let segment = Self::with_log(dir, log, base_offset, has_aborted)?;
         segment.indexes().try_for_each(SegmentFile::open_swapped)?;
         Ok(segment)
     }
 
     fn with_log(
-        folder: &Arc<Path>,
+        dir: &Arc<Path>,
         log: SegmentFile,
         base_offset: Offset,
         has_aborted: bool,
@@ -94,9 +85,9 @@ impl Segment {
         Ok(Self {
             base_offset,
             log,
-            offsets: Index::new(folder.clone(), base_offset),
-            times: Index::new(folder.clone(), base_offset),
-            transactions: TransactionIndex::new(folder.clone(), base_offset, has_aborted),
+            offsets: Index::new(dir.clone(), base_offset),
+            times: Index::new(dir.clone(), base_offset),
+            transactions: TransactionIndex::new(dir.clone(), base_offset, has_aborted),
             sending: Sending::default(),
             size_bytes,
             cuts: AtomicU64::new(0),
@@ -109,14 +100,14 @@ impl Segment {
     /// Makes an empty one, with the files that Kafka expects of every segment. After an error none of them is
     /// there.
     pub(super) fn create(
-        folder: &Arc<Path>,
+        dir: &Arc<Path>,
         base_offset: Offset,
         config: &LogConfig,
     ) -> Result<Self, FileError> {
         let create = || {
-            let offsets = Index::create(folder.clone(), base_offset)?;
-            let times = Index::create(folder.clone(), base_offset)?;
-            let log = SegmentFile::create(folder.clone(), base_offset, Kind::Log)?;
+            let offsets = Index::create(dir.clone(), base_offset)?;
+            let times = Index::create(dir.clone(), base_offset)?;
+            let log = SegmentFile::create(dir.clone(), base_offset, Kind::Log)?;
             if config.preallocate {
                 log.get()?.reserve(config.segment_bytes)?;
             }
@@ -125,7 +116,7 @@ impl Segment {
                 log,
                 offsets,
                 times,
-                transactions: TransactionIndex::empty(folder.clone(), base_offset),
+                transactions: TransactionIndex::empty(dir.clone(), base_offset),
                 sending: Sending::default(),
                 size_bytes: AtomicU64::new(0),
                 cuts: AtomicU64::new(0),
@@ -137,7 +128,7 @@ impl Segment {
         create().inspect_err(|_| {
             for kind in Kind::SEGMENT {
                 // An index without a log is dropped when the log is opened again.
-                let _ = io::remove(&kind.path(folder, base_offset));
+                let _ = io::remove(&kind.path(dir, base_offset));
             }
         })
     }
@@ -176,12 +167,12 @@ impl Segment {
     }
 
     /// The headers from `position` on.
-    pub(super) fn scan(&self, position: u64) -> Result<Scan<'_>, FileError> {
-        Ok(Scan::new(self.log.get()?, position, self.size_bytes()))
+    pub(super) fn scan(&self, position: u64) -> Result<HeaderIter<'_>, FileError> {
+        Ok(HeaderIter::new(self.log.get()?, position, self.size_bytes()))
     }
 
     /// The first batch that ends at `offset` or after it.
-    pub(super) fn find(&self, offset: Offset) -> Result<Option<Scanned>, FileError> {
+    pub(super) fn find(&self, offset: Offset) -> Result<Option<LocatedHeader>, FileError> {
         if self.size_bytes() == 0 {
             return Ok(None);
         }
@@ -247,7 +238,7 @@ impl Segment {
 
     /// The time of its first batch, if that has one.
     pub(super) fn first_ms(&self) -> Result<Option<i64>, FileError> {
-        let first = self.log.with(|file| Scan::new(file, 0, self.size_bytes()).next().transpose())?;
+        let first = self.log.with(|file| HeaderIter::new(file, 0, self.size_bytes()).next().transpose())?;
         Ok(first.map(|first| first.header.max_timestamp_ms).filter(|time| *time != NO_TIMESTAMP))
     }
 

@@ -18,7 +18,7 @@ use crate::log::names::{CLEANED, Kind};
 
 #[derive(Debug)]
 pub(crate) struct Output {
-    folder: Arc<Path>,
+    dir: Arc<Path>,
     base_offset: Offset,
     log: DiskFile,
     size_bytes: u64,
@@ -35,14 +35,14 @@ const PENDING_BYTES: usize = 1 << 20;
 
 impl Output {
     pub(crate) fn create(
-        folder: &Arc<Path>,
+        dir: &Arc<Path>,
         base_offset: Offset,
         config: &LogConfig,
     ) -> Result<Self, FileError> {
         Ok(Self {
-            folder: folder.clone(),
+            dir: dir.clone(),
             base_offset,
-            log: DiskFile::create(Kind::Log.path_with(folder, base_offset, CLEANED))?,
+            log: DiskFile::create(Kind::Log.path_with(dir, base_offset, CLEANED))?,
             size_bytes: 0,
             pending: Vec::new(),
             interval_bytes: config.index_interval_bytes,
@@ -99,7 +99,7 @@ impl Output {
     }
 
     fn write(&self, kind: Kind, content: &[u8]) -> Result<(), FileError> {
-        let file = DiskFile::create(kind.path_with(&self.folder, self.base_offset, CLEANED))?;
+        let file = DiskFile::create(kind.path_with(&self.dir, self.base_offset, CLEANED))?;
         file.write_at(&mut [IoSlice::new(content)], 0)?;
         file.sync()
     }

@@ -15,7 +15,7 @@ const READ_BYTES_MAX: usize = 256 << 10;
 const CRC_FROM: usize = 21;
 
 #[derive(Debug)]
-pub(crate) struct Window<'a> {
+pub(crate) struct ReadBuffer<'a> {
     file: &'a DiskFile,
     end: u64,
     position: u64,
@@ -23,7 +23,7 @@ pub(crate) struct Window<'a> {
     read_bytes: usize,
 }
 
-impl<'a> Window<'a> {
+impl<'a> ReadBuffer<'a> {
     pub(crate) const fn new(file: &'a DiskFile, end: u64) -> Self {
         Self { file, end, position: 0, bytes: Bytes::new(), read_bytes: READ_BYTES_MIN }
     }

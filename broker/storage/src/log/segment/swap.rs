@@ -8,7 +8,7 @@ use std::path::Path;
 
 use wire::ids::Offset;
 
-use super::batches::{Bounds, Entry, Walk};
+use super::batches::{BatchIter, Bounds, Entry};
 use super::truncate::finish_split;
 use crate::FileError;
 use crate::log::io::{self, DiskFile, is_not_found};
@@ -18,33 +18,33 @@ use crate::log::names::{CLEANED, Kind, SWAP};
 const ORDER: [Kind; 4] = [Kind::TransactionIndex, Kind::TimeIndex, Kind::OffsetIndex, Kind::Log];
 
 /// Makes the new segment valid.
-pub(crate) fn announce(folder: &Path, base_offset: Offset) -> Result<(), FileError> {
-    rename(folder, base_offset, CLEANED, SWAP)
+pub(crate) fn announce(dir: &Path, base_offset: Offset) -> Result<(), FileError> {
+    rename(dir, base_offset, CLEANED, SWAP)
 }
 
 /// Gives the new segment its name, once the old ones have none any more.
-pub(crate) fn complete(folder: &Path, base_offset: Offset) -> Result<(), FileError> {
-    rename(folder, base_offset, SWAP, "")
+pub(crate) fn complete(dir: &Path, base_offset: Offset) -> Result<(), FileError> {
+    rename(dir, base_offset, SWAP, "")
 }
 
-fn rename(folder: &Path, base_offset: Offset, from: &str, to: &str) -> Result<(), FileError> {
+fn rename(dir: &Path, base_offset: Offset, from: &str, to: &str) -> Result<(), FileError> {
     for kind in ORDER {
-        let from = kind.path_with(folder, base_offset, from);
-        let to = kind.path_with(folder, base_offset, to);
+        let from = kind.path_with(dir, base_offset, from);
+        let to = kind.path_with(dir, base_offset, to);
         match io::rename(&from, &to) {
             // Without aborted transactions there is no index of them; and an interrupted swap is done again.
             Err(error) if kind != Kind::Log && is_not_found(&error) => {}
             result => result?,
         }
     }
-    io::sync_folder(folder)
+    io::sync_dir(dir)
 }
 
 /// Removes new segments that are not wanted.
-pub(crate) fn discard(folder: &Path, bases: impl IntoIterator<Item = Offset>) -> Result<(), FileError> {
+pub(crate) fn discard(dir: &Path, bases: impl IntoIterator<Item = Offset>) -> Result<(), FileError> {
     for base_offset in bases {
         for kind in ORDER {
-            io::remove(&kind.path_with(folder, base_offset, CLEANED))?;
+            io::remove(&kind.path_with(dir, base_offset, CLEANED))?;
         }
     }
     Ok(())
@@ -52,18 +52,18 @@ pub(crate) fn discard(folder: &Path, bases: impl IntoIterator<Item = Offset>) ->
 
 /// Completes a swap that a crash interrupted, and removes the rest of one that had not begun. `names` are the
 /// directory's.
-pub(crate) fn finish_interrupted(folder: &Path, names: &[String]) -> Result<(), FileError> {
+pub(crate) fn finish_interrupted(dir: &Path, names: &[String]) -> Result<(), FileError> {
     let swapped = names.iter().filter_map(|name| Kind::parse(name.strip_suffix(SWAP)?));
     let (logs, others): (Vec<_>, Vec<_>) = swapped.partition(|(_, kind)| *kind == Kind::Log);
     for (offset, kind) in others {
         if !logs.contains(&(offset, Kind::Log)) {
-            io::remove(&kind.path_with(folder, offset, SWAP))?;
+            io::remove(&kind.path_with(dir, offset, SWAP))?;
         }
     }
     for (base_offset, _) in logs {
-        let file = DiskFile::open(Kind::Log.path_with(folder, base_offset, SWAP))?;
+        let file = DiskFile::open(Kind::Log.path_with(dir, base_offset, SWAP))?;
         let mut end_offset = base_offset.plus(1);
-        for entry in Walk::new(&file, &Bounds::new(base_offset, None, file.size_bytes()?)) {
+        for entry in BatchIter::new(&file, &Bounds::new(base_offset, None, file.size_bytes()?)) {
             if let Entry::Batch(_, batch) = entry? {
                 end_offset = batch.header.next_offset();
             }
@@ -71,16 +71,16 @@ pub(crate) fn finish_interrupted(folder: &Path, names: &[String]) -> Result<(), 
         let replaced = names.iter().filter_map(|name| Kind::parse(name));
         for (offset, kind) in replaced.filter(|(offset, _)| (base_offset..end_offset).contains(offset)) {
             if kind != Kind::Snapshot {
-                io::remove(&kind.path(folder, offset))?;
+                io::remove(&kind.path(dir, offset))?;
             }
         }
         let segments =
             names.iter().filter_map(|name| Kind::parse(name)).filter(|(_, kind)| *kind == Kind::Log);
         let earlier = segments.map(|(offset, _)| offset).filter(|offset| *offset < base_offset);
-        if let Some(previous) = earlier.max().filter(|previous| Kind::Log.path(folder, *previous).exists()) {
-            finish_split(folder, previous, base_offset)?;
+        if let Some(previous) = earlier.max().filter(|previous| Kind::Log.path(dir, *previous).exists()) {
+            finish_split(dir, previous, base_offset)?;
         }
-        complete(folder, base_offset)?;
+        complete(dir, base_offset)?;
     }
     Ok(())
 }

@@ -85,7 +85,7 @@ impl Tail {
 }
 
 /// Whether a segment's indexes can count from its first offset to `offset`.
-pub(crate) const fn is_countable(base_offset: Offset, offset: Offset) -> bool {
+pub(crate) const fn fits_index(base_offset: Offset, offset: Offset) -> bool {
     offset.0 - base_offset.0 <= i32::MAX as i64
 }
 

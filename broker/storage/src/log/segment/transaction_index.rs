@@ -67,14 +67,14 @@ impl Known {
 }
 
 impl TransactionIndex {
-    pub(crate) const fn new(folder: Arc<Path>, base_offset: Offset, exists: bool) -> Self {
-        let file = SegmentFile::new(folder, base_offset, Kind::TransactionIndex);
+    pub(crate) const fn new(dir: Arc<Path>, base_offset: Offset, exists: bool) -> Self {
+        let file = SegmentFile::new(dir, base_offset, Kind::TransactionIndex);
         Self { file, exists: AtomicBool::new(exists), known: Mutex::new(Known::NOTHING) }
     }
 
     /// The index of a new segment.
-    pub(crate) fn empty(folder: Arc<Path>, base_offset: Offset) -> Self {
-        let index = Self::new(folder, base_offset, false);
+    pub(crate) fn empty(dir: Arc<Path>, base_offset: Offset) -> Self {
+        let index = Self::new(dir, base_offset, false);
         index.track_from(base_offset);
         index
     }

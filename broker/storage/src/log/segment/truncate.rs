@@ -10,8 +10,8 @@ use crate::FileError;
 use crate::log::io;
 
 /// Completes an interrupted split: removes the batches from `offset` on from the segment at `base_offset`.
-pub(crate) fn finish_split(folder: &Path, base_offset: Offset, offset: Offset) -> Result<(), FileError> {
-    let segment = Segment::open(&folder.into(), base_offset, true)?;
+pub(crate) fn finish_split(dir: &Path, base_offset: Offset, offset: Offset) -> Result<(), FileError> {
+    let segment = Segment::open(&dir.into(), base_offset, true)?;
     position_from(&segment, offset)?.map_or(Ok(()), |position| truncate_segment(&segment, position, offset))
 }
 
@@ -19,7 +19,7 @@ pub(crate) fn finish_split(folder: &Path, base_offset: Offset, offset: Offset) -
 fn position_from(segment: &Segment, offset: Offset) -> Result<Option<u64>, FileError> {
     let bounds = segment.bounds();
     // From the batch before, so that a hole at the offset is not passed.
-    for entry in segment.walk_from(segment.log.get()?, &bounds, offset.plus(-1))? {
+    for entry in segment.batches_from(segment.log.get()?, &bounds, offset.plus(-1))? {
         match entry? {
             Entry::Batch(position, batch) if batch.header.last_offset() >= offset => {
                 return Ok((batch.header.base_offset >= offset).then_some(position));

@@ -4,7 +4,7 @@
 use wire::batch::{Batch, NO_TIMESTAMP};
 
 use super::Segment;
-use super::headers::{Scan, Scanned};
+use super::headers::{HeaderIter, LocatedHeader};
 use crate::FileError;
 use crate::log::io::DiskFile;
 
@@ -17,7 +17,7 @@ impl Segment {
             if is_old(file.modified_ms()?) {
                 return Ok(false);
             }
-            for found in Scan::new(file, 0, self.size_bytes()) {
+            for found in HeaderIter::new(file, 0, self.size_bytes()) {
                 let found = found?;
                 let is_untimed =
                     found.header.max_timestamp_ms == NO_TIMESTAMP && found.header.record_count > 0;
@@ -31,7 +31,7 @@ impl Segment {
 }
 
 /// Unreadable records count as young: they expire with the file's modification time.
-fn is_young(file: &DiskFile, found: Scanned, is_old: impl Fn(i64) -> bool) -> Result<bool, FileError> {
+fn is_young(file: &DiskFile, found: LocatedHeader, is_old: impl Fn(i64) -> bool) -> Result<bool, FileError> {
     let batch = Batch {
         header: found.header,
         bytes: file.read_at(found.position, found.header.size_bytes())?.into(),
@@ -63,11 +63,11 @@ mod tests {
 
     #[test]
     fn retention_goes_by_the_records_of_a_batch_without_a_largest_timestamp() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let now_ms = crate::clock::now_ms();
         let config = LogConfig { retention_ms: Some(HOUR_MS), ..LogConfig::default() };
         let topic = TopicId(uuid::Uuid::max());
-        let mut log = Log::create(&folder.path().join("t-0"), topic, Offset(0), config, now_ms).unwrap();
+        let mut log = Log::create(&dir.path().join("t-0"), topic, Offset(0), config, now_ms).unwrap();
         let old_ms = now_ms - 2 * HOUR_MS;
         // A follower stores batches unchanged.
         for batch in [batch(0, old_ms, old_ms), batch(1, now_ms - HOUR_MS / 2, -1)] {

@@ -49,8 +49,8 @@ impl Damage {
     }
 
     /// The loss of the whole segment that held `offsets`.
-    pub(in crate::log) fn missing(folder: &Path, offsets: Range<Offset>) -> Self {
-        let path = Kind::Log.path(folder, offsets.start);
+    pub(in crate::log) fn missing(dir: &Path, offsets: Range<Offset>) -> Self {
+        let path = Kind::Log.path(dir, offsets.start);
         Self::new(path, &Hole { bytes: 0..0, offsets, fault: Fault::Missing })
     }
 
@@ -74,11 +74,11 @@ impl Damage {
         );
     }
 
-    fn parse(folder: &Path, line: &str) -> Option<Self> {
+    fn parse(dir: &Path, line: &str) -> Option<Self> {
         let mut fields = line.splitn(6, ' ');
         Some(Self {
             offsets: Offset(fields.next()?.parse().ok()?)..Offset(fields.next()?.parse().ok()?),
-            path: folder.join(fields.next()?),
+            path: dir.join(fields.next()?),
             position: fields.next()?.parse().ok()?,
             taints_producers: fields.next()?.parse().ok()?,
             reason: fields.next()?.to_owned(),
@@ -143,24 +143,24 @@ impl DamageList {
     }
 
     /// An unreadable list is rebuilt: readers and the scrubber find the damage again.
-    pub(crate) fn load(folder: &Path) -> Result<Self, FileError> {
-        let path = folder.join(DAMAGE);
+    pub(crate) fn load(dir: &Path) -> Result<Self, FileError> {
+        let path = dir.join(DAMAGE);
         let Some(content) = io::read(&path)? else { return Ok(Self::default()) };
-        Ok(Self::parse(folder, &String::from_utf8_lossy(&content)).unwrap_or_else(|| {
+        Ok(Self::parse(dir, &String::from_utf8_lossy(&content)).unwrap_or_else(|| {
             tracing::warn!(path = %path.display(), "the list of damaged ranges is unreadable and is rebuilt");
             Self::default()
         }))
     }
 
-    fn parse(folder: &Path, content: &str) -> Option<Self> {
+    fn parse(dir: &Path, content: &str) -> Option<Self> {
         let (_, lines) = content.split_once('\n').filter(|(first, lines)| *first == heading(lines))?;
-        lines.lines().map(|line| Damage::parse(folder, line)).collect::<Option<_>>().map(Self)
+        lines.lines().map(|line| Damage::parse(dir, line)).collect::<Option<_>>().map(Self)
     }
 
-    pub(crate) fn save(&self, folder: &Path) -> Result<(), FileError> {
-        let path = folder.join(DAMAGE);
+    pub(crate) fn save(&self, dir: &Path) -> Result<(), FileError> {
+        let path = dir.join(DAMAGE);
         if self.0.is_empty() {
-            return io::remove(&path).and_then(|()| io::sync_folder(folder));
+            return io::remove(&path).and_then(|()| io::sync_dir(dir));
         }
         let mut lines = String::new();
         for Damage { path, position, offsets: Range { start, end }, reason, taints_producers, .. } in &self.0

@@ -9,7 +9,7 @@ use wire::ids::{LeaderEpoch, Offset};
 use crate::FileError;
 use crate::log::epochs::Epochs;
 use crate::log::segment::Segment;
-use crate::log::segment::batches::{Entry, Walk};
+use crate::log::segment::batches::{BatchIter, Entry};
 
 /// Consecutive batches of one epoch.
 #[derive(Debug)]
@@ -98,7 +98,7 @@ pub(crate) fn verify(
 fn header_from(segment: &Segment, offset: Offset) -> Result<Option<BatchHeader>, FileError> {
     let bounds = segment.bounds();
     segment.log.with(|file| {
-        for entry in segment.walk_from(file, &bounds, offset)? {
+        for entry in segment.batches_from(file, &bounds, offset)? {
             if let Entry::Batch(_, batch) = entry?
                 && batch.header.last_offset() >= offset
             {
@@ -113,7 +113,7 @@ fn rebuild(epochs: &mut Epochs, segments: &[Arc<Segment>]) -> Result<(), FileErr
     let mut runs = EpochRuns::default();
     for segment in segments {
         segment.log.with(|file| {
-            for entry in Walk::new(file, &segment.bounds()) {
+            for entry in BatchIter::new(file, &segment.bounds()) {
                 if let Entry::Batch(_, batch) = entry? {
                     runs.add(&batch.header);
                 }

@@ -30,8 +30,8 @@ pub(crate) struct State {
 
 impl State {
     /// Reads the snapshot at `offset`; `None` if it is missing or damaged.
-    pub(crate) fn load(folder: &Path, offset: Offset) -> Result<Option<Self>, FileError> {
-        Ok(Producers::load(folder, offset)?.map(|producers| Self::of(producers, offset)))
+    pub(crate) fn load(dir: &Path, offset: Offset) -> Result<Option<Self>, FileError> {
+        Ok(Producers::load(dir, offset)?.map(|producers| Self::of(producers, offset)))
     }
 
     /// The state of the snapshot at `offset` that has these producers.
@@ -59,19 +59,19 @@ impl State {
 
 /// The state at `end_offset`, where `segments` end. Damage on the way is added to `damage`.
 pub(crate) fn replay(
-    folder: &Path,
+    dir: &Path,
     segments: &[Arc<Segment>],
     snapshots: &BTreeSet<Offset>,
     end_offset: Offset,
     damage: &mut DamageList,
 ) -> Result<State, FileError> {
-    let mut state = latest_snapshot(folder, snapshots, end_offset)?;
+    let mut state = latest_snapshot(dir, snapshots, end_offset)?;
     let from = state.snapshot.unwrap_or(Offset(0));
     let ends = segments.iter().skip(1).map(|segment| segment.base_offset).chain([end_offset]);
     for (segment, end) in segments.iter().zip(ends).filter(|(_, end)| *end > from) {
         let bounds = Bounds::new(segment.base_offset, Some(end), segment.size_bytes());
         segment.log.with(|file| {
-            for entry in segment.walk_from(file, &bounds, from)? {
+            for entry in segment.batches_from(file, &bounds, from)? {
                 match entry? {
                     Entry::Batch(_, batch) if batch.header.base_offset >= from => drop(state.add(&batch)),
                     Entry::Batch(..) => {}
@@ -87,12 +87,12 @@ pub(crate) fn replay(
     Ok(state)
 }
 
-fn latest_snapshot(folder: &Path, snapshots: &BTreeSet<Offset>, end: Offset) -> Result<State, FileError> {
+fn latest_snapshot(dir: &Path, snapshots: &BTreeSet<Offset>, end: Offset) -> Result<State, FileError> {
     for &offset in snapshots.range(..=end).rev() {
-        if let Some(state) = State::load(folder, offset)? {
+        if let Some(state) = State::load(dir, offset)? {
             return Ok(state);
         }
-        let path = Kind::Snapshot.path(folder, offset);
+        let path = Kind::Snapshot.path(dir, offset);
         tracing::warn!(path = %path.display(), "a producer snapshot is damaged: the state is rebuilt from the log");
         io::remove(&path)?;
     }

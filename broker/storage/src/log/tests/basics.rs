@@ -6,8 +6,8 @@ fn small_segments() -> LogConfig {
 
 #[test]
 fn records_are_read_back_across_segments_and_restarts() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut log = create(&folder, small_segments());
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = create(&dir, small_segments());
     assert_eq!(append(&mut log, &["a", "b"]).last_offset, Offset(1));
     let expected: Vec<_> = ["0=a".to_owned(), "1=b".to_owned()]
         .into_iter()
@@ -28,8 +28,8 @@ fn records_are_read_back_across_segments_and_restarts() {
 
 #[test]
 fn restarts_do_not_gather_snapshots() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut log = create(&folder, LogConfig::default());
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = create(&dir, LogConfig::default());
     for _ in 0..5 {
         append(&mut log, &["a"]);
         log = reopen(log, true);
@@ -41,8 +41,8 @@ fn restarts_do_not_gather_snapshots() {
 
 #[test]
 fn a_torn_end_is_cut_off() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut log = create(&folder, LogConfig::default());
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = create(&dir, LogConfig::default());
     append(&mut log, &["a"]);
     append(&mut log, &["b"]);
     let path = log.folder().join("00000000000000000000.log");
@@ -55,8 +55,8 @@ fn a_torn_end_is_cut_off() {
 
 #[test]
 fn truncation_ends_the_log_at_a_batch() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut log = create(&folder, small_segments());
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = create(&dir, small_segments());
     (0..20).for_each(|i| {
         append(&mut log, &[&format!("v{i}"), "x"]);
     });
@@ -68,9 +68,9 @@ fn truncation_ends_the_log_at_a_batch() {
 }
 
 #[test]
-fn what_was_found_is_not_taken_for_what_came_after_a_cut() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut log = create(&folder, LogConfig::default());
+fn a_truncation_invalidates_slices() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = create(&dir, LogConfig::default());
     let cuts: [fn(&mut Log); 2] = [
         |log| assert_eq!(log.truncate_to(Offset(1), NOW_MS).unwrap(), Offset(1)),
         // The files are used again.
@@ -96,16 +96,16 @@ fn what_was_found_is_not_taken_for_what_came_after_a_cut() {
 
 #[test]
 fn a_follower_begins_inside_of_a_batch() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut leader = create(&folder, LogConfig::default());
+    let dir = tempfile::tempdir().unwrap();
+    let mut leader = create(&dir, LogConfig::default());
     append(&mut leader, &["a", "b", "c"]);
     let reader = leader.reader();
     reader.set_high_watermark(Offset(3));
     assert_eq!(leader.set_start_offset(Offset(2)), Offset(2));
     let batches = reader.read(Offset(2), 1000, Offset(3)).unwrap().read().unwrap();
 
-    let folder = tempfile::tempdir().unwrap();
-    let mut follower = create(&folder, LogConfig::default());
+    let dir = tempfile::tempdir().unwrap();
+    let mut follower = create(&dir, LogConfig::default());
     follower.truncate_fully_and_start_at(Offset(2), NOW_MS).unwrap();
     follower.append_follower(batches, EPOCH, NOW_MS).unwrap();
     let follower = reopen(follower, false);
@@ -115,8 +115,8 @@ fn a_follower_begins_inside_of_a_batch() {
 
 #[test]
 fn recovery_keeps_where_epochs_began() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut log = create(&folder, LogConfig::default());
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = create(&dir, LogConfig::default());
     append(&mut log, &["a", "b"]);
     log.flush().unwrap();
     log.roll(NOW_MS).unwrap();
@@ -128,8 +128,8 @@ fn recovery_keeps_where_epochs_began() {
 
 #[test]
 fn truncation_forgets_an_epoch_without_records() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut log = create(&folder, LogConfig::default());
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = create(&dir, LogConfig::default());
     append(&mut log, &["a"]);
     log.begin_epoch(LeaderEpoch(7));
     assert_eq!(log.reader().latest_epoch(), Some(LeaderEpoch(7)));
@@ -139,8 +139,8 @@ fn truncation_forgets_an_epoch_without_records() {
 
 #[test]
 fn a_topic_made_again_has_none_of_the_old_records() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut log = create(&folder, LogConfig::default());
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = create(&dir, LogConfig::default());
     append(&mut log, &["old"]);
     let path = log.folder().to_owned();
     drop(log);
@@ -151,8 +151,8 @@ fn a_topic_made_again_has_none_of_the_old_records() {
 
 #[test]
 fn a_gap_that_no_index_can_count_begins_a_segment() {
-    let folder = in_memory();
-    let mut log = create(&folder, LogConfig { compact: true, ..LogConfig::default() });
+    let dir = in_memory();
+    let mut log = create(&dir, LogConfig { compact: true, ..LogConfig::default() });
     let far = i64::from(i32::MAX) * 2;
     let fetched: Vec<_> = [0, 7, far, far + 1, far * 2]
         .map(|offset| {
@@ -173,8 +173,8 @@ fn a_gap_that_no_index_can_count_begins_a_segment() {
 
 #[test]
 fn a_transaction_marker_is_found_by_its_time() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut log = create(&folder, LogConfig::default());
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = create(&dir, LogConfig::default());
     append(&mut log, &["a"]);
     let marker = wire::batch::Marker { committed: true, coordinator_epoch: 0 };
     let marker = BatchBuilder::marker(ProducerId(1), wire::ids::ProducerEpoch(0), marker, NOW_MS + 5);
@@ -187,8 +187,8 @@ fn a_transaction_marker_is_found_by_its_time() {
 
 #[test]
 fn a_clock_that_is_set_back_postpones_no_flush() {
-    let folder = in_memory();
-    let mut log = create(&folder, LogConfig { flush_ms: 1000, ..LogConfig::default() });
+    let dir = in_memory();
+    let mut log = create(&dir, LogConfig { flush_ms: 1000, ..LogConfig::default() });
     append(&mut log, &["a"]);
     assert_eq!(
         [NOW_MS + 999, NOW_MS + 1000, NOW_MS - 5000].map(|now| log.is_flush_due(now)),

@@ -118,8 +118,8 @@ proptest! {
         rounds in proptest::collection::vec(proptest::collection::vec(write(), 1..25), 1..4),
         pause_ms in 0_i64..3_000,
     ) {
-        let folder = in_memory();
-        let mut log = create(&folder, config());
+        let dir = in_memory();
+        let mut log = create(&dir, config());
         let mut sequence = 0;
         let mut now_ms = NOW_MS;
         for round in rounds {
@@ -141,8 +141,8 @@ proptest! {
     }
 }
 
-fn full_log(folder: &TempDir) -> Log {
-    let mut log = create(folder, config());
+fn full_log(dir: &TempDir) -> Log {
+    let mut log = create(dir, config());
     let mut sequence = 0;
     for round in 0..3 {
         apply(&mut log, &Write::Put { key: round % 3, codec: 0 }, &mut sequence);
@@ -155,9 +155,9 @@ fn full_log(folder: &TempDir) -> Log {
 }
 
 #[test]
-fn tombstones_and_markers_go_when_their_time_is_over() {
-    let folder = in_memory();
-    let mut log = full_log(&folder);
+fn tombstones_and_markers_expire() {
+    let dir = in_memory();
+    let mut log = full_log(&dir);
     let tombstones = |log: &Log| committed(log).iter().filter(|record| record.value.is_none()).count();
     compact(&mut log, NOW_MS).unwrap();
     assert!(tombstones(&log) > 0);
@@ -179,8 +179,8 @@ fn a_compaction_that_fails_at_any_call_changes_nothing_or_is_complete() {
     for fault in [Fault::Full, Fault::Once(Errno::NOSPC), Fault::Once(Errno::IO)] {
         let mut fail_at = 0;
         loop {
-            let folder = in_memory();
-            let mut log = full_log(&folder);
+            let dir = in_memory();
+            let mut log = full_log(&dir);
             let before = table(&log);
             fault::inject(fail_at, fault);
             let result = compact(&mut log, NOW_MS);
@@ -205,9 +205,9 @@ fn a_compaction_that_fails_at_any_call_changes_nothing_or_is_complete() {
 }
 
 #[test]
-fn what_changed_meanwhile_is_left_alone() {
-    let folder = in_memory();
-    let mut log = full_log(&folder);
+fn a_compaction_is_discarded_if_the_log_changed() {
+    let dir = in_memory();
+    let mut log = full_log(&dir);
     let plan = log.plan_compaction(NOW_MS).unwrap().unwrap();
     assert!(plan.is_due && plan.dirty_ratio == 1.0);
     let compacted = plan.run(1 << 20, &AtomicBool::new(false)).unwrap();
@@ -218,9 +218,9 @@ fn what_changed_meanwhile_is_left_alone() {
 }
 
 #[test]
-fn a_damaged_log_is_not_made_to_look_whole() {
-    let folder = in_memory();
-    let log = full_log(&folder);
+fn compaction_does_not_hide_damage() {
+    let dir = in_memory();
+    let log = full_log(&dir);
     let path = names::Kind::Log.path(log.folder(), Offset(0));
     let mut content = std::fs::read(&path).unwrap();
     *content.last_mut().unwrap() ^= 1;
@@ -233,8 +233,8 @@ fn a_damaged_log_is_not_made_to_look_whole() {
 
 #[test]
 fn a_log_still_starts_where_compaction_has_left_nothing() {
-    let folder = in_memory();
-    let mut log = create(&folder, config());
+    let dir = in_memory();
+    let mut log = create(&dir, config());
     for _ in 0..40 {
         append(&mut log, &["always the same key"]);
     }

@@ -37,10 +37,10 @@ fn read_until(reader: &LogReader, stop: &AtomicBool) -> usize {
 }
 
 #[test]
-fn readers_go_on_while_segments_come_and_go() {
-    let folder = in_memory();
+fn reads_continue_during_rolls_and_deletions() {
+    let dir = in_memory();
     let config = LogConfig { segment_bytes: 400, index_interval_bytes: 100, ..LogConfig::default() };
-    let mut log = create(&folder, LogConfig { compact: true, retention_bytes: Some(4_000), ..config });
+    let mut log = create(&dir, LogConfig { compact: true, retention_bytes: Some(4_000), ..config });
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let readers = [(); 3].map(|()| {

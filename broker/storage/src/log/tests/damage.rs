@@ -28,12 +28,8 @@ fn config() -> LogConfig {
     LogConfig { segment_bytes: 700, index_interval_bytes: 100, ..LogConfig::default() }
 }
 
-fn files(folder: &Path) -> Files {
-    io::list(folder)
-        .unwrap()
-        .into_iter()
-        .map(|name| (name.clone(), fs::read(folder.join(name)).unwrap()))
-        .collect()
+fn files(dir: &Path) -> Files {
+    io::list(dir).unwrap().into_iter().map(|name| (name.clone(), fs::read(dir.join(name)).unwrap())).collect()
 }
 
 /// A healthy log of several segments and epochs, with every kind of file.
@@ -335,11 +331,10 @@ fn a_truncation_below_the_checkpoints_is_no_loss() {
 fn opening_keeps_foreign_files_and_a_half_restored_segment() {
     let original = Original::new();
     let replica = original.copy();
-    let folder = replica.home.path();
+    let dir = replica.home.path();
     let notes = replica.home.path().join("notes.tmp");
     fs::write(&notes, "an operator's").unwrap();
-    fs::rename(Kind::Log.path(folder, Offset(0)), Kind::Log.path_with(folder, Offset(0), names::PARTIAL))
-        .unwrap();
+    fs::rename(Kind::Log.path(dir, Offset(0)), Kind::Log.path_with(dir, Offset(0), names::PARTIAL)).unwrap();
     original.assert_same(&replica.open());
     assert!(notes.exists());
 }

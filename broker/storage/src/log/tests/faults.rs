@@ -42,8 +42,11 @@ fn run(steps: &[Step], fail_at: u64, fault: Fault) -> u64 {
         let lost = model.log.as_ref().is_none_or(|log| log.poisoned.is_some());
         if fault == Fault::Full {
             assert!(!lost, "call {fail_at}: a full disk is no reason to give up, {step:?}: {taken:?}");
-            let relief = matches!(step, Step::Reclaim { delete_first: true } | Step::Truncate { .. });
-            assert!(taken.is_ok() || !relief, "call {fail_at}: relief needs no space, {step:?}: {taken:?}");
+            let reclamation = matches!(step, Step::Reclaim { delete_first: true } | Step::Truncate { .. });
+            assert!(
+                taken.is_ok() || !reclamation,
+                "call {fail_at}: relief needs no space, {step:?}: {taken:?}"
+            );
         } else if lost {
             fault::clear();
             model.recover();

@@ -7,8 +7,8 @@ mod damage;
 mod faults;
 mod model;
 mod offload;
+mod reclamation;
 mod records;
-mod relief;
 mod repair;
 mod restore;
 mod shared_reads;
@@ -45,12 +45,12 @@ fn in_memory() -> TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
 
-fn create(folder: &TempDir, config: LogConfig) -> Log {
-    Log::create(&folder.path().join("t-0"), TOPIC, Offset(0), config, NOW_MS).unwrap()
+fn create(dir: &TempDir, config: LogConfig) -> Log {
+    Log::create(&dir.path().join("t-0"), TOPIC, Offset(0), config, NOW_MS).unwrap()
 }
 
 fn reopen(log: Log, clean: bool) -> Log {
-    let folder = log.folder().to_owned();
+    let dir = log.folder().to_owned();
     let config = log.config().clone();
     let last_stop = LastStop { clean, offsets: log.reader().offsets() };
     if clean {
@@ -58,7 +58,7 @@ fn reopen(log: Log, clean: bool) -> Log {
     } else {
         drop(log);
     }
-    Log::open(&folder, config, last_stop, NOW_MS).unwrap()
+    Log::open(&dir, config, last_stop, NOW_MS).unwrap()
 }
 
 fn append(log: &mut Log, values: &[&str]) -> Appended {

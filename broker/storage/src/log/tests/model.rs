@@ -84,7 +84,7 @@ struct Writer {
 #[derive(Debug)]
 pub(super) struct Model {
     pub(super) log: Option<Log>,
-    pub(super) folder: TempDir,
+    pub(super) dir: TempDir,
     records: BTreeMap<Offset, String>,
     start: Offset,
     end: Offset,
@@ -99,10 +99,10 @@ pub(super) struct Model {
 
 impl Model {
     pub(super) fn new() -> Self {
-        let folder = in_memory();
+        let dir = in_memory();
         Self {
-            log: Some(create(&folder, config())),
-            folder,
+            log: Some(create(&dir, config())),
+            dir,
             records: BTreeMap::new(),
             start: Offset(0),
             end: Offset(0),
@@ -260,7 +260,7 @@ impl Model {
             clean,
             offsets: Offsets { recovery_point: self.recovery_point, start: self.start, ..Offsets::default() },
         };
-        let mut log = Log::open_replica(&self.folder.path().join("t-0"), config(), last_stop, NOW_MS)
+        let mut log = Log::open_replica(&self.dir.path().join("t-0"), config(), last_stop, NOW_MS)
             .map_err(file_error)?;
         log.reader().set_high_watermark(self.acknowledged);
         // The model saves no epochs that would confirm its start.

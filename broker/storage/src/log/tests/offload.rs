@@ -7,8 +7,8 @@ use crate::log::io::fault::{self, Fault};
 use crate::log::offline::{CheckReport, check_partition};
 
 /// Four segments of two records, of the epochs 1 to 4. The last one is active.
-fn written(folder: &TempDir) -> Log {
-    let mut log = create(folder, LogConfig { retention_ms: Some(1000), ..LogConfig::default() });
+fn written(dir: &TempDir) -> Log {
+    let mut log = create(dir, LogConfig { retention_ms: Some(1000), ..LogConfig::default() });
     for epoch in 1..=4 {
         log.roll(NOW_MS).unwrap();
         for value in ["a", "b"] {
@@ -26,18 +26,18 @@ fn offload(log: &mut Log, offset: i64, delete_first: bool) -> Result<(), FileErr
     log.remove_deleted(NOW_MS)
 }
 
-fn offloaded(folder: &TempDir, offset: i64) -> Log {
-    let mut log = written(folder);
+fn offloaded(dir: &TempDir, offset: i64) -> Log {
+    let mut log = written(dir);
     offload(&mut log, offset, false).unwrap();
     log
 }
 
 /// Opens the log as after a kill, with the checkpoints of an earlier time.
 fn recover(log: Log, offsets: Offsets) -> Log {
-    let folder = log.folder().to_owned();
+    let dir = log.folder().to_owned();
     let config = log.config().clone();
     drop(log);
-    Log::open_replica(&folder, config, LastStop { clean: false, offsets }, NOW_MS).unwrap()
+    Log::open_replica(&dir, config, LastStop { clean: false, offsets }, NOW_MS).unwrap()
 }
 
 fn starts(log: &Log) -> (i64, i64) {
@@ -50,8 +50,8 @@ fn the_start_and_the_epochs_stay_whichever_call_of_an_offload_fails() {
     for (offset, delete_first) in [(4, false), (5, false), (8, false), (8, true)] {
         for kind in [Fault::Full, Fault::Once(Errno::IO)] {
             for fail_at in 0.. {
-                let folder = in_memory();
-                let mut log = written(&folder);
+                let dir = in_memory();
+                let mut log = written(&dir);
                 let before = log.reader().history();
                 let offsets = log.reader().offsets();
                 fault::inject(fail_at, kind);
@@ -85,8 +85,8 @@ fn the_start_and_the_epochs_stay_whichever_call_of_an_offload_fails() {
 
 #[test]
 fn records_of_another_epoch_than_the_copied_ones_stay() {
-    let folder = in_memory();
-    let mut log = written(&folder);
+    let dir = in_memory();
+    let mut log = written(&dir);
     log.offload(Offset(4), LeaderEpoch(1)).unwrap();
     log.offload(Offset(9), LeaderEpoch(4)).unwrap();
     assert_eq!(starts(&log), (0, 0));
@@ -94,8 +94,8 @@ fn records_of_another_epoch_than_the_copied_ones_stay() {
 
 #[test]
 fn the_start_moves_through_the_remote_records_and_then_the_local_ones() {
-    let folder = in_memory();
-    let mut log = offloaded(&folder, 4);
+    let dir = in_memory();
+    let mut log = offloaded(&dir, 4);
     assert_eq!(log.reclaim(NOW_MS + 5000, false).unwrap().segments, 0, "remote records may be younger");
     for (offset, expected) in [(3, (3, 4)), (1, (3, 4)), (4, (4, 4)), (7, (7, 7))] {
         log.save_start_offset(Offset(offset)).unwrap();
@@ -109,8 +109,8 @@ fn the_start_moves_through_the_remote_records_and_then_the_local_ones() {
 #[test]
 fn a_truncation_keeps_the_remote_records_before_it_and_later_appends_are_local() {
     for (local_start, cut, expected) in [(6, 3, (0, 3)), (5, 4, (0, 4)), (4, 6, (0, 4)), (6, 0, (0, 0))] {
-        let folder = in_memory();
-        let mut log = offloaded(&folder, local_start);
+        let dir = in_memory();
+        let mut log = offloaded(&dir, local_start);
         let offsets = log.reader().offsets();
         log.truncate_to(Offset(cut), NOW_MS).unwrap();
         log.append_leader(batch(&["x", "y", "z", "z"]), LeaderEpoch(5), Origin::Client, NOW_MS).unwrap();
@@ -125,8 +125,8 @@ fn a_follower_has_all_remote_records_or_none_whichever_call_of_its_restart_fails
     let epochs = vec![(LeaderEpoch(1), Offset(0)), (LeaderEpoch(7), Offset(50))];
     let history = History { start: Offset(1), local_start: Offset(90), end: Offset(90), epochs };
     for fail_at in 0.. {
-        let folder = in_memory();
-        let mut log = offloaded(&folder, 4);
+        let dir = in_memory();
+        let mut log = offloaded(&dir, 4);
         let offsets = log.reader().offsets();
         fault::inject(fail_at, Fault::Once(Errno::IO));
         let result = log.continue_after(&history, &Producers::default(), NOW_MS);
@@ -148,8 +148,8 @@ fn a_follower_has_all_remote_records_or_none_whichever_call_of_its_restart_fails
 #[test]
 fn a_lost_file_is_damage_and_never_moves_the_start() {
     for lost in ["plimsoll.local-start.4", "00000000000000000004.log"] {
-        let folder = in_memory();
-        let log = offloaded(&folder, 4);
+        let dir = in_memory();
+        let log = offloaded(&dir, 4);
         let offsets = log.reader().offsets();
         let path = log.folder().to_owned();
         let damage_count = || {

@@ -49,8 +49,8 @@ fn labelled(codec: Compression, count: i32, content: &[u8]) -> Bytes {
 
 /// The stored batch, or the error of an append that left the log empty.
 fn stored(config: LogConfig, incoming: impl Into<Incoming>) -> Result<Batch, AppendError> {
-    let folder = in_memory();
-    let mut log = create(&folder, config);
+    let dir = in_memory();
+    let mut log = create(&dir, config);
     let appended = log.append_leader(incoming, EPOCH, Origin::Client, NOW_MS);
     let reader = log.reader();
     appended.inspect_err(|_| assert_eq!(reader.size_bytes(), 0))?;

@@ -62,7 +62,7 @@ fn a_repair_that_fails_at_any_call_loses_nothing() {
 /// Repairs as a directory does that has no room for a copy of a segment.
 fn repair_in_pieces(log: &mut Log, source: &Log) -> Result<(), CompactionError> {
     static RUN: AtomicBool = AtomicBool::new(false);
-    let budget = SplitBudget { piece_bytes: 170, ..super::relief::BUDGET };
+    let budget = SplitBudget { piece_bytes: 170, ..super::reclamation::BUDGET };
     let end = source.reader().end_offset();
     for damage in log.reader().damage() {
         let Some(mut patch) = log.begin_patch(&damage.offsets, NOW_MS)? else { continue };

@@ -39,9 +39,9 @@ fn check(mut log: Log, mut expected: Vec<String>) {
 }
 
 #[test]
-fn a_deleted_folder_comes_back_from_the_open_files() {
-    let folder = in_memory();
-    let mut log = create(&folder, config());
+fn a_deleted_directory_is_restored_from_open_files() {
+    let dir = in_memory();
+    let mut log = create(&dir, config());
     let expected = write(&mut log);
     std::fs::remove_dir_all(log.folder()).unwrap();
     assert!(log.missing().unwrap().records.len() > 3);
@@ -51,9 +51,9 @@ fn a_deleted_folder_comes_back_from_the_open_files() {
 }
 
 #[test]
-fn a_producer_that_did_not_hear_of_its_records_may_repeat_them_after_a_restoration() {
-    let folder = in_memory();
-    let mut log = create(&folder, config());
+fn a_retry_is_deduplicated_after_a_restore() {
+    let dir = in_memory();
+    let mut log = create(&dir, config());
     let send = |log: &mut Log, sequence| {
         let mut builder = BatchBuilder::new(Offset(0)).producer(ProducerId(7), ProducerEpoch(0), sequence);
         builder.append(NOW_MS, None, Some(b"value"));
@@ -78,11 +78,11 @@ fn a_producer_that_did_not_hear_of_its_records_may_repeat_them_after_a_restorati
 
 #[test]
 fn a_file_that_was_moved_away_is_linked() {
-    let folder = in_memory();
-    let mut log = create(&folder, config());
+    let dir = in_memory();
+    let mut log = create(&dir, config());
     let expected = write(&mut log);
     let first = segments(&log).remove(0);
-    let elsewhere = folder.path().join("elsewhere");
+    let elsewhere = dir.path().join("elsewhere");
     std::fs::rename(&first, &elsewhere).unwrap();
     assert_eq!(log.missing().unwrap().records, std::slice::from_ref(&first));
     log.restore(NOW_MS).unwrap();
@@ -91,9 +91,9 @@ fn a_file_that_was_moved_away_is_linked() {
 }
 
 #[test]
-fn other_files_of_the_same_names_are_kept_under_others() {
-    let folder = in_memory();
-    let mut log = create(&folder, config());
+fn foreign_files_with_segment_names_are_moved_aside() {
+    let dir = in_memory();
+    let mut log = create(&dir, config());
     let expected = write(&mut log);
     let names = segments(&log);
     let backup: Vec<_> = names.iter().map(|name| std::fs::read(name).unwrap()).collect();
@@ -116,9 +116,9 @@ fn other_files_of_the_same_names_are_kept_under_others() {
 }
 
 #[test]
-fn what_nobody_had_open_is_named_and_the_rest_is_served() {
-    let folder = in_memory();
-    let mut log = create(&folder, config());
+fn unopened_segments_are_reported_lost_and_the_rest_is_served() {
+    let dir = in_memory();
+    let mut log = create(&dir, config());
     let expected = write(&mut log);
     let end_offset = log.reader().end_offset();
     let names = segments(&log);
@@ -148,8 +148,8 @@ fn what_nobody_had_open_is_named_and_the_rest_is_served() {
 
 #[test]
 fn deleted_indexes_and_checkpoints_are_made_anew_beside_readers() {
-    let folder = in_memory();
-    let mut log = create(&folder, config());
+    let dir = in_memory();
+    let mut log = create(&dir, config());
     let expected = write(&mut log);
     log.save_epochs().unwrap();
     for name in io::list(log.folder()).unwrap().iter().filter(|name| !name.ends_with(".log")) {
@@ -162,7 +162,7 @@ fn deleted_indexes_and_checkpoints_are_made_anew_beside_readers() {
 }
 
 #[test]
-fn a_disk_without_room_for_a_second_copy_will_do() {
+fn a_restore_needs_no_space_for_a_second_copy() {
     const MIB: u64 = 1 << 20;
     let disk = QuotaDir::builder().quota(32 * MIB).build().unwrap();
     let mut log =

@@ -14,8 +14,8 @@ const READ_BYTES: usize = 350_000;
 const END: Offset = Offset(12);
 
 /// A log of twelve batches, and a time at which they are no longer fresh.
-fn backlog(folder: &TempDir) -> (Log, Instant) {
-    let mut log = create(folder, LogConfig::default());
+fn backlog(dir: &TempDir) -> (Log, Instant) {
+    let mut log = create(dir, LogConfig::default());
     (0..END.0).for_each(|_| _ = append(&mut log, &[&"a".repeat(100_000)]));
     (log, Instant::now() + TRUSTED)
 }
@@ -30,8 +30,8 @@ fn offsets(slice: &Slice) -> Vec<i64> {
 
 #[test]
 fn a_second_reader_does_not_read_the_file_until_the_verification_expires() {
-    let folder = in_memory();
-    let (log, now) = backlog(&folder);
+    let dir = in_memory();
+    let (log, now) = backlog(&dir);
     assert_eq!(offsets(&read(&log, 0, END, now)), [0, 1, 2]);
     fault::inject(u64::MAX, Fault::Once(Errno::IO));
     let second = read(&log, 0, END, now + TRUSTED / 2);
@@ -46,8 +46,8 @@ fn a_second_reader_does_not_read_the_file_until_the_verification_expires() {
 
 #[test]
 fn each_reader_keeps_its_own_limits() {
-    let folder = in_memory();
-    let (log, now) = backlog(&folder);
+    let dir = in_memory();
+    let (log, now) = backlog(&dir);
     assert_eq!(offsets(&read(&log, 0, END, now)), [0, 1, 2]);
     assert_eq!(offsets(&read(&log, 0, Offset(2), now)), [0, 1]);
     assert_eq!(offsets(&log.reader().read_as_of(Offset(0), 250_000, END, now).unwrap()), [0, 1]);
@@ -57,8 +57,8 @@ fn each_reader_keeps_its_own_limits() {
 
 #[test]
 fn a_truncation_ends_the_sharing() {
-    let folder = in_memory();
-    let (mut log, _) = backlog(&folder);
+    let dir = in_memory();
+    let (mut log, _) = backlog(&dir);
     let now = Instant::now() + 1000 * TRUSTED;
     assert_eq!(offsets(&read(&log, 0, END, now)), [0, 1, 2]);
     log.truncate_to(Offset(1), NOW_MS).unwrap();
@@ -68,8 +68,8 @@ fn a_truncation_ends_the_sharing() {
 
 #[test]
 fn only_a_consumer_that_returns_in_time_is_read_ahead_of_and_only_once() {
-    let folder = in_memory();
-    let (log, now) = backlog(&folder);
+    let dir = in_memory();
+    let (log, now) = backlog(&dir);
     assert_eq!(read(&log, 0, END, now).claim_read_ahead(), None);
     assert_eq!(read(&log, 3, END, now).claim_read_ahead(), Some((Offset(6), READ_BYTES, END)));
     assert_eq!(read(&log, 3, END, now).claim_read_ahead(), None);

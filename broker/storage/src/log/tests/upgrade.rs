@@ -27,8 +27,8 @@ fn message(offset: i64, compression: Compression, value: &[u8]) -> Bytes {
 #[test]
 fn old_messages_are_read_at_their_offsets() {
     for clean in [true, false] {
-        let folder = in_memory();
-        let mut log = create(&folder, LogConfig::default());
+        let dir = in_memory();
+        let mut log = create(&dir, LogConfig::default());
         append(&mut log, &["a", "b", "c", "d", "e"]);
         append(&mut log, &["f"]);
         let newer = log.reader().read(Offset(5), 1000, Offset(6)).unwrap().read().unwrap();

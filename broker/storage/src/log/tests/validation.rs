@@ -5,8 +5,8 @@ use wire::ids::{ProducerEpoch, ProducerId};
 use super::*;
 
 fn refusal(config: LogConfig, batches: impl Into<Bytes>) -> ResponseError {
-    let folder = in_memory();
-    let mut log = create(&folder, config);
+    let dir = in_memory();
+    let mut log = create(&dir, config);
     let error = log.append_leader(batches.into(), EPOCH, Origin::Client, NOW_MS).unwrap_err();
     assert_eq!(log.reader().end_offset(), Offset(0));
     assert_eq!(log.reader().size_bytes(), 0);
@@ -73,13 +73,13 @@ fn each_fault_has_kafka_s_error() {
 
 #[test]
 fn the_topic_s_compression_and_time_are_applied() {
-    let folder = in_memory();
+    let dir = in_memory();
     let config = LogConfig {
         compression_type: Some(Compression::Zstd),
         message_timestamp_type: TimestampType::LogAppendTime,
         ..LogConfig::default()
     };
-    let mut log = create(&folder, config);
+    let mut log = create(&dir, config);
     let appended = log.append_leader(record(5, Some(b"k")), EPOCH, Origin::Client, NOW_MS).unwrap();
     assert_eq!(appended.append_time_ms, NOW_MS);
     assert_eq!(records(&log, 0), ["0=value"]);
@@ -91,9 +91,9 @@ fn the_topic_s_compression_and_time_are_applied() {
 
 #[test]
 fn offsets_are_found_by_time_and_epoch() {
-    let folder = in_memory();
+    let dir = in_memory();
     let config = LogConfig { segment_bytes: 300, index_interval_bytes: 100, ..LogConfig::default() };
-    let mut log = create(&folder, config);
+    let mut log = create(&dir, config);
     // Times rise by 10, but every third record is late.
     let time = |i: i64| if i % 3 == 2 { 10 * i - 25 } else { 10 * i };
     for i in 0..30 {
@@ -120,8 +120,8 @@ fn offsets_are_found_by_time_and_epoch() {
 
 #[test]
 fn a_read_takes_about_what_it_may_and_stops_where_it_must() {
-    let folder = in_memory();
-    let mut log = create(&folder, LogConfig::default());
+    let dir = in_memory();
+    let mut log = create(&dir, LogConfig::default());
     let size_bytes = batch(&["v"]).len();
     (0..10).for_each(|_| assert!(append(&mut log, &["v"]).first_offset >= Offset(0)));
     let reader = log.reader();

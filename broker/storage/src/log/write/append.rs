@@ -14,7 +14,7 @@ use crate::FileError;
 use crate::log::Log;
 use crate::log::read::tail_cache::Append;
 use crate::log::segment::records::marker;
-use crate::log::segment::tail::is_countable;
+use crate::log::segment::tail::fits_index;
 use crate::log::segment::transaction_index::AbortedTransaction;
 use crate::log::state::origin::Origin;
 use crate::log::state::producers::{Changes, Ended, ProducerError};
@@ -227,7 +227,7 @@ impl Log {
             // Compaction may have left so few that a segment's indexes cannot count from the first to the
             // last.
             let base_offset = first.header.base_offset;
-            let near = rest.partition_point(|batch| is_countable(base_offset, batch.header.last_offset()));
+            let near = rest.partition_point(|batch| fits_index(base_offset, batch.header.last_offset()));
             let (together, later) = rest.split_at(near.max(1));
             self.append(together, 0, Origin::Replication, now_ms)?;
             rest = later;
@@ -256,7 +256,7 @@ impl Log {
         let staged = self.stage(batches, origin)?;
         let size_bytes: usize = batches.iter().map(|batch| batch.bytes.len()).sum();
         let active_offset = self.shared.read().active.base_offset;
-        if !is_countable(active_offset, last.header.last_offset()) {
+        if !fits_index(active_offset, last.header.last_offset()) {
             self.allow_gaps_until(first.header.base_offset)?;
             self.roll_at(first.header.base_offset, now_ms)?;
         } else if self.must_roll(size_bytes as u64, &last.header, now_ms)? {
@@ -317,7 +317,7 @@ impl Log {
         for batch in batches {
             debug_assert!(batch.header.base_offset >= segment.base_offset, "a batch precedes its segment");
             debug_assert!(
-                is_countable(segment.base_offset, batch.header.last_offset()),
+                fits_index(segment.base_offset, batch.header.last_offset()),
                 "an index entry would overflow"
             );
             let entries = tail.add(segment.base_offset, &batch.header, end, self.config.index_interval_bytes);

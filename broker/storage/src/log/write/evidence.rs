@@ -15,7 +15,7 @@ impl Log {
     pub(in crate::log) fn save_damage(&mut self) -> Result<(), FileError> {
         let damage = self.shared.read().current_damage();
         if damage != self.saved_damage {
-            match damage.save(&self.folder) {
+            match damage.save(&self.dir) {
                 Ok(()) => self.saved_damage = damage,
                 result => io::unless_full(result)?,
             }
@@ -28,7 +28,7 @@ impl Log {
     pub(in crate::log) fn save_unsynced_damage(&mut self) -> Result<(), FileError> {
         let damage = self.shared.read().current_damage();
         if damage != self.saved_damage && damage.0.iter().any(Damage::was_unsynced) {
-            damage.save(&self.folder)?;
+            damage.save(&self.dir)?;
             self.saved_damage = damage;
         }
         Ok(())
@@ -44,8 +44,8 @@ impl Log {
             return Ok(());
         }
         let reason = "the partition's directory is missing".to_owned();
-        self.shared.report(Damage { reason, ..Damage::missing(&self.folder, offsets.clone()).tainting() });
-        self.go_on_at(offsets.end, now_ms)?;
+        self.shared.report(Damage { reason, ..Damage::missing(&self.dir, offsets.clone()).tainting() });
+        self.skip_to_offset(offsets.end, now_ms)?;
         self.reader().set_high_watermark(offsets.end);
         self.flush().map(drop)
     }
@@ -60,12 +60,12 @@ impl Log {
     }
 
     pub(in crate::log) fn save_gaps_until(&self, offset: Offset) -> Result<(), FileError> {
-        io::replace(&self.folder.join(HOLES), offset.to_string().as_bytes())
+        io::replace(&self.dir.join(HOLES), offset.to_string().as_bytes())
     }
 
     /// Called before the segment at `base_offset` is created. It takes no block, and only the first call an inode.
     pub(in crate::log) fn note_roll(&mut self, base_offset: Offset) -> Result<(), FileError> {
-        let path = |offset: Offset| self.folder.join(format!("{ROLLED}{offset}"));
+        let path = |offset: Offset| self.dir.join(format!("{ROLLED}{offset}"));
         match self.rolled.map(|old| io::rename(&path(old), &path(base_offset))) {
             Some(Err(error)) if !io::is_not_found(&error) => return Err(error),
             Some(Ok(())) => {}
@@ -83,13 +83,13 @@ impl Log {
         }
         let offset = offset.min(self.recovery_point());
         self.is_truncation_noted = true;
-        io::unless_full(io::replace(&self.folder.join(TRUNCATED), offset.to_string().as_bytes()))
+        io::unless_full(io::replace(&self.dir.join(TRUNCATED), offset.to_string().as_bytes()))
     }
 
     /// Removes that note once the log is synced up to every recovery point that a checkpoint may name.
     pub(in crate::log) fn forget_truncation(&mut self) -> Result<(), FileError> {
         if self.is_truncation_noted && self.recovery_point() >= self.checkpointed {
-            io::remove(&self.folder.join(TRUNCATED))?;
+            io::remove(&self.dir.join(TRUNCATED))?;
             self.is_truncation_noted = false;
         }
         Ok(())

@@ -46,7 +46,7 @@ impl Log {
             self.save_epochs()?;
             self.save_unsynced_damage()?;
             if self.is_new {
-                partition_metadata::sync(&self.folder).inspect_err(|error| self.poison_after(error))?;
+                partition_metadata::sync(&self.dir).inspect_err(|error| self.poison_after(error))?;
                 self.is_new = false;
             }
             self.sync(&segments, recovery_point).inspect_err(|error| self.poison_after(error))?;
@@ -64,12 +64,12 @@ impl Log {
         segments.iter().skip(1).try_for_each(|segment| self.sync_snapshot(segment.base_offset))?;
         // Recovery writes the indexes of the segment again that the recovery point is in.
         active.log.get()?.sync()?;
-        if active.base_offset >= recovery_point { io::sync_folder(&self.folder) } else { Ok(()) }
+        if active.base_offset >= recovery_point { io::sync_dir(&self.dir) } else { Ok(()) }
     }
 
     /// Rolling leaves that to the next flush, so that no append waits for it.
     pub(in crate::log) fn sync_snapshot(&self, offset: Offset) -> Result<(), FileError> {
-        match DiskFile::open(Kind::Snapshot.path(&self.folder, offset)).and_then(|file| file.sync()) {
+        match DiskFile::open(Kind::Snapshot.path(&self.dir, offset)).and_then(|file| file.sync()) {
             Err(error) if io::is_not_found(&error) => Ok(()),
             result => result,
         }
@@ -96,7 +96,7 @@ impl Log {
             active.sync_indexes()?;
             self.save_producers(end_offset)?;
             self.sync_snapshot(end_offset)?;
-            io::sync_folder(&self.folder)?;
+            io::sync_dir(&self.dir)?;
         }
         Ok(end_offset)
     }
@@ -105,7 +105,7 @@ impl Log {
     pub(in crate::log) fn save_epochs(&mut self) -> Result<(), FileError> {
         if self.epochs_changed {
             let epochs = self.shared.read().epochs.clone();
-            epochs.save(&self.folder)?;
+            epochs.save(&self.dir)?;
             self.epochs_changed = false;
         }
         Ok(())
@@ -116,7 +116,7 @@ impl Log {
     pub(in crate::log) fn save_or_remove_epochs(&mut self) -> Result<(), FileError> {
         if let Err(error) = self.save_epochs() {
             io::unless_full(Err(error))?;
-            io::remove(&self.folder.join(names::EPOCHS))?;
+            io::remove(&self.dir.join(names::EPOCHS))?;
         }
         Ok(())
     }

@@ -43,7 +43,7 @@ impl Log {
 
     /// As [`roll`](Self::roll), for work that is to free space. A large producer snapshot could cost more than
     /// that frees, and recovery can start from an earlier one.
-    pub(in crate::log) fn roll_sparingly(&mut self, now_ms: i64) -> Result<(), FileError> {
+    pub(in crate::log) fn roll_to_free_space(&mut self, now_ms: i64) -> Result<(), FileError> {
         self.check_writable()?;
         let end_offset = self.shared.read().end_offset;
         self.begin_segment(end_offset, self.producers.snapshot_bytes() <= SMALL_SNAPSHOT_BYTES, now_ms)
@@ -80,7 +80,7 @@ impl Log {
             active.log.get()?.truncate(active.size_bytes())?;
         }
         self.note_roll(base_offset)?;
-        let segment = Arc::new(Segment::create(&self.folder, base_offset, &self.config)?);
+        let segment = Arc::new(Segment::create(&self.dir, base_offset, &self.config)?);
         let mut view = self.shared.write();
         view.push(segment);
         view.end_offset = base_offset;
@@ -113,7 +113,11 @@ impl Log {
     }
 
     /// Offsets are never given twice, also when the last records are gone.
-    pub(in crate::log) fn go_on_at(&mut self, end_offset: Offset, now_ms: i64) -> Result<(), FileError> {
+    pub(in crate::log) fn skip_to_offset(
+        &mut self,
+        end_offset: Offset,
+        now_ms: i64,
+    ) -> Result<(), FileError> {
         if self.shared.read().end_offset < end_offset {
             self.shared.write().end_offset = end_offset;
             self.save_damage()?;

@@ -15,7 +15,7 @@ impl Log {
     /// Writes the producers' snapshot for `offset`, the log's end, unless it is there.
     pub(in crate::log) fn save_producers(&mut self, offset: Offset) -> Result<(), FileError> {
         if self.snapshot != Some(offset) {
-            self.producers.save(&self.folder, offset)?;
+            self.producers.save(&self.dir, offset)?;
             self.snapshot = Some(offset);
         }
         Ok(())
@@ -23,13 +23,11 @@ impl Log {
 
     /// Writes the snapshot at the start of a segment if it is missing or damaged, and there is room.
     pub(in crate::log) fn ensure_snapshot(&self, base_offset: Offset) -> Result<(), FileError> {
-        if base_offset == Offset(0) || Producers::load(&self.folder, base_offset)?.is_some() {
+        if base_offset == Offset(0) || Producers::load(&self.dir, base_offset)?.is_some() {
             return Ok(());
         }
         let producers = aborted::state_at(&self.shared, base_offset)?.producers;
-        io::unless_full(
-            producers.save(&self.folder, base_offset).and_then(|()| self.sync_snapshot(base_offset)),
-        )
+        io::unless_full(producers.save(&self.dir, base_offset).and_then(|()| self.sync_snapshot(base_offset)))
     }
 
     /// Removes the snapshots after `valid_until` and recomputes the producers. Returns the open transactions.
@@ -38,13 +36,13 @@ impl Log {
         valid_until: Offset,
         end: Offset,
     ) -> Result<Transactions, FileError> {
-        let mut snapshots = Listing::read(&self.folder)?.snapshots;
+        let mut snapshots = Listing::read(&self.dir)?.snapshots;
         for snapshot in snapshots.split_off(&valid_until.plus(1)) {
-            io::remove(&Kind::Snapshot.path(&self.folder, snapshot))?;
+            io::remove(&Kind::Snapshot.path(&self.dir, snapshot))?;
         }
         let segments: Vec<_> = self.shared.read().segments().cloned().collect();
         let mut damage = self.shared.read().damage.clone();
-        let state = replay(&self.folder, &segments, &snapshots, end, &mut damage)?;
+        let state = replay(&self.dir, &segments, &snapshots, end, &mut damage)?;
         for damage in damage.0 {
             if damage.taints_producers {
                 // A transaction whose marker is in the hole looks open now, so readers must examine the hole.

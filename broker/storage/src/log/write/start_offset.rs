@@ -33,7 +33,7 @@ impl Log {
     /// Moves the local start up to `offset`, and leaves the log's start where it is.
     pub(in crate::log) fn move_local_start(&mut self, offset: Offset) -> Result<(), FileError> {
         self.may_have_local_start = true;
-        write_local_start(&self.folder, Some(offset))?;
+        write_local_start(&self.dir, Some(offset))?;
         let mut view = self.shared.write();
         let log_start = view.log_start();
         debug_assert!(offset <= view.end_offset, "the local start passes the end");
@@ -48,7 +48,7 @@ impl Log {
         let wanted = self.shared.read().offloaded_end();
         if wanted.is_some() || self.may_have_local_start {
             self.may_have_local_start = true;
-            write_local_start(&self.folder, wanted)?;
+            write_local_start(&self.dir, wanted)?;
             self.may_have_local_start = wanted.is_some();
         }
         Ok(())
@@ -58,24 +58,24 @@ impl Log {
     pub(in crate::log) fn sync_local_start(&self) -> Result<(), FileError> {
         let Some(offset) = self.shared.read().offloaded_end() else { return Ok(()) };
         self.sync_snapshot(offset)?;
-        io::sync_folder(&self.folder)
+        io::sync_dir(&self.dir)
     }
 }
 
-pub(crate) fn write_local_start(folder: &Path, offset: Option<Offset>) -> Result<(), FileError> {
+pub(crate) fn write_local_start(dir: &Path, offset: Option<Offset>) -> Result<(), FileError> {
     let wanted = offset.map(|offset| format!("{LOCAL_START}{offset}"));
-    let mut present = io::list(folder)?;
+    let mut present = io::list(dir)?;
     present.retain(|name| parse_local_start(name).is_some());
     if present == wanted.as_slice() {
         return Ok(());
     }
     if let Some(wanted) = &wanted {
         match present.pop() {
-            Some(old) => io::rename(&folder.join(old), &folder.join(wanted))?,
-            None => drop(DiskFile::create(folder.join(wanted))?),
+            Some(old) => io::rename(&dir.join(old), &dir.join(wanted))?,
+            None => drop(DiskFile::create(dir.join(wanted))?),
         }
     }
     let mut others = present.iter().filter(|name| Some(*name) != wanted.as_ref());
-    others.try_for_each(|name| io::remove(&folder.join(name)))?;
-    io::sync_folder(folder)
+    others.try_for_each(|name| io::remove(&dir.join(name)))?;
+    io::sync_dir(dir)
 }

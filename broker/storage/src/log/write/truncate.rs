@@ -55,7 +55,7 @@ impl Log {
         if !is_damaged || end_offset >= committed {
             return Ok(end_offset);
         }
-        self.shared.report(Damage::missing(&self.folder, end_offset..committed).tainting());
+        self.shared.report(Damage::missing(&self.dir, end_offset..committed).tainting());
         epochs.truncate(committed);
         {
             let mut view = self.shared.write();
@@ -64,7 +64,7 @@ impl Log {
             view.active.transactions.track_from(committed);
         }
         self.epochs_changed = true;
-        self.go_on_at(committed, now_ms)?;
+        self.skip_to_offset(committed, now_ms)?;
         self.shared.write().high_watermark = committed;
         Ok(committed)
     }
@@ -84,7 +84,7 @@ impl Log {
         }
         if !dropped.is_empty() {
             // After a crash they must not follow what is written from now on.
-            io::sync_folder(&self.folder)?;
+            io::sync_dir(&self.dir)?;
         }
         let active = self.shared.read().active.clone();
         active.withdraw(position);
@@ -126,7 +126,7 @@ impl Log {
         }
         if !keeps_remote {
             // After a crash it would say that the log began before its first segment. A missing one is rebuilt.
-            io::remove(&self.folder.join(EPOCHS))?;
+            io::remove(&self.dir.join(EPOCHS))?;
             self.epochs_changed = true;
         }
         self.drop_segments(offset, now_ms)?;
@@ -167,27 +167,27 @@ impl Log {
             self.discard(segment, now_ms)?;
         }
         active.hold_open()?;
-        for other in Listing::read(&self.folder)?.snapshots.into_iter().filter(|it| Some(*it) != snapshot) {
-            io::remove(&Kind::Snapshot.path(&self.folder, other))?;
+        for other in Listing::read(&self.dir)?.snapshots.into_iter().filter(|it| Some(*it) != snapshot) {
+            io::remove(&Kind::Snapshot.path(&self.dir, other))?;
         }
-        io::remove(&Kind::TransactionIndex.path(&self.folder, active.base_offset))?;
+        io::remove(&Kind::TransactionIndex.path(&self.dir, active.base_offset))?;
         active.withdraw(0);
         // Indexes with entries but without their segment would be evidence of a loss.
         active.offsets.truncate(0)?;
         active.times.truncate(0)?;
-        let log = Kind::Log.path(&self.folder, offset);
+        let log = Kind::Log.path(&self.dir, offset);
         if offset < active.base_offset {
-            io::truncate(&Kind::Log.path(&self.folder, active.base_offset))?;
+            io::truncate(&Kind::Log.path(&self.dir, active.base_offset))?;
         }
         // The log comes first. After a crash its name says where it continues, and recovery drops what is
         // from before.
         if offset != active.base_offset {
-            io::rename(&Kind::Log.path(&self.folder, active.base_offset), &log)?;
+            io::rename(&Kind::Log.path(&self.dir, active.base_offset), &log)?;
         }
         io::truncate(&log)?;
         for kind in [Kind::OffsetIndex, Kind::TimeIndex] {
-            let from = kind.path(&self.folder, active.base_offset);
-            let to = kind.path(&self.folder, offset);
+            let from = kind.path(&self.dir, active.base_offset);
+            let to = kind.path(&self.dir, offset);
             let moved = if from == to { Ok(()) } else { io::rename(&from, &to) };
             match moved {
                 // A full disk may have had no room for it.
@@ -195,8 +195,8 @@ impl Log {
                 result => result?,
             }
         }
-        io::sync_folder(&self.folder)?;
-        let segment = Arc::new(Segment::open(&self.folder, offset, false)?);
+        io::sync_dir(&self.dir)?;
+        let segment = Arc::new(Segment::open(&self.dir, offset, false)?);
         self.snapshot = None;
         self.tail = Tail::new(&self.config, now_ms);
         segment.transactions.track_from(offset);
@@ -226,11 +226,11 @@ impl Log {
         offset: Offset,
         now_ms: i64,
     ) -> Result<(), FileError> {
-        let deleted = kind.path_with(&self.folder, offset, DELETED);
-        match io::rename(&kind.path(&self.folder, offset), &deleted) {
+        let deleted = kind.path_with(&self.dir, offset, DELETED);
+        match io::rename(&kind.path(&self.dir, offset), &deleted) {
             Err(error) if io::is_not_found(&error) => {}
             // A copy-on-write filesystem needs space for a rename.
-            Err(error) if io::is_full(&error) => io::remove_to_free(&kind.path(&self.folder, offset))?,
+            Err(error) if io::is_full(&error) => io::remove_to_free(&kind.path(&self.dir, offset))?,
             result => {
                 result?;
                 self.deleted.push((deleted, now_ms));

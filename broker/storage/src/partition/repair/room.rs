@@ -16,7 +16,7 @@ impl LogDirectory {
     /// The size of the largest segment that a repair can copy.
     pub(super) fn copy_bytes_max(&self) -> u64 {
         match self.state() {
-            State::Online => self.look().map_or(0, |space| space.writable_bytes),
+            State::Online => self.refresh_space().map_or(0, |space| space.writable_bytes),
             _ => self.step_record_bytes(),
         }
     }

@@ -37,12 +37,12 @@ pub trait Sources {
 
 /// Sources, and those of them that have failed.
 #[derive(Debug)]
-pub(super) struct Asked<S> {
+pub(super) struct TrackedSources<S> {
     sources: S,
     pub(super) unreachable: BTreeSet<usize>,
 }
 
-impl<S: Sources> Asked<S> {
+impl<S: Sources> TrackedSources<S> {
     pub(super) const fn new(sources: S) -> Self {
         Self { sources, unreachable: BTreeSet::new() }
     }

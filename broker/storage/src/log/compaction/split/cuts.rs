@@ -86,7 +86,7 @@ impl Split {
     ) -> Result<bool, CompactionError> {
         // Behind a hole, the producers' state is unknown.
         let (from, mut state) = if self.gain_bytes.is_some() {
-            let snapshot = State::load(&self.folder, self.base_offset)?;
+            let snapshot = State::load(&self.dir, self.base_offset)?;
             (
                 self.base_offset,
                 Some(snapshot.map_or_else(|| aborted::state_at(&self.shared, self.base_offset), Ok)?),
@@ -145,7 +145,7 @@ impl Split {
 
         // The last step is followed by the deletion at once, so only the others hold their space for long.
         let held_bytes = overhead_bytes - self.cuts.first().map_or(0, cost);
-        let old_snapshot = io::size_bytes(&Kind::Snapshot.path(&self.folder, self.base_offset));
+        let old_snapshot = io::size_bytes(&Kind::Snapshot.path(&self.dir, self.base_offset));
         let replaced_bytes = files_bytes + budget.file_bytes(old_snapshot.unwrap_or(0));
         held_bytes <= budget.overhead_bytes && overhead_bytes < gain_bytes + replaced_bytes
     }

@@ -21,16 +21,16 @@ const NO_OFFSET: i64 = -1;
 impl Producers {
     /// Writes the state that the log has at `offset`. It need not survive a crash: its CRC tells, and an
     /// older one is taken.
-    pub(in crate::log) fn save(&self, folder: &Path, offset: Offset) -> Result<(), FileError> {
-        let path = Kind::Snapshot.path(folder, offset);
+    pub(in crate::log) fn save(&self, dir: &Path, offset: Offset) -> Result<(), FileError> {
+        let path = Kind::Snapshot.path(dir, offset);
         let written = DiskFile::create(path.clone())
             .and_then(|file| file.write_at(&mut [IoSlice::new(&self.encode())], 0));
         written.inspect_err(|_| drop(io::remove(&path)))
     }
 
     /// Reads a snapshot; `None` when it is damaged, so that an older one is taken.
-    pub(in crate::log) fn load(folder: &Path, offset: Offset) -> Result<Option<Self>, FileError> {
-        Ok(io::read(&Kind::Snapshot.path(folder, offset))?.and_then(|content| Self::decode(&content)))
+    pub(in crate::log) fn load(dir: &Path, offset: Offset) -> Result<Option<Self>, FileError> {
+        Ok(io::read(&Kind::Snapshot.path(dir, offset))?.and_then(|content| Self::decode(&content)))
     }
 
     pub(in crate::log) fn snapshot_bytes(&self) -> u64 {

@@ -106,7 +106,7 @@ fn a_marker_that_comes_again_does_not_end_the_next_transaction() {
 }
 
 #[test]
-fn silent_producers_are_forgotten_unless_a_transaction_is_open() {
+fn idle_producers_expire_unless_a_transaction_is_open() {
     let mut producers = Producers::default();
     add(&mut producers, &batch(0, 0, 0, 1, true), Origin::Client).unwrap();
     producers.expire(10_000, 100);
@@ -120,19 +120,19 @@ fn silent_producers_are_forgotten_unless_a_transaction_is_open() {
 
 #[test]
 fn a_snapshot_keeps_what_the_next_batch_is_checked_against() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let mut producers = Producers::default();
     add(&mut producers, &batch(0, 2, 0, 3, false), Origin::Client).unwrap();
     add(&mut producers, &batch(3, 2, 3, 3, true), Origin::Client).unwrap();
-    producers.save(folder.path(), Offset(6)).unwrap();
-    let mut loaded = Producers::load(folder.path(), Offset(6)).unwrap().unwrap();
+    producers.save(dir.path(), Offset(6)).unwrap();
+    let mut loaded = Producers::load(dir.path(), Offset(6)).unwrap().unwrap();
     assert_eq!(loaded.get(ID).unwrap().transaction_start, Some(Offset(3)));
     assert_eq!(loaded.duplicate_of(&batch(9, 2, 3, 3, true)), Some((Offset(3), Offset(5))));
     add(&mut loaded, &batch(6, 2, 6, 1, true), Origin::Client).unwrap();
 
-    let path = crate::log::names::Kind::Snapshot.path(folder.path(), Offset(6));
+    let path = crate::log::names::Kind::Snapshot.path(dir.path(), Offset(6));
     let mut damaged = std::fs::read(&path).unwrap();
     *damaged.last_mut().unwrap() ^= 1;
     std::fs::write(&path, damaged).unwrap();
-    assert_eq!(Producers::load(folder.path(), Offset(6)).unwrap(), None);
+    assert_eq!(Producers::load(dir.path(), Offset(6)).unwrap(), None);
 }

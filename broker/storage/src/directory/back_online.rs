@@ -139,7 +139,7 @@ impl LogDirectory {
             }
         }
         drop(changing);
-        self.look();
+        self.refresh_space();
         self.state() == State::Online
     }
 }

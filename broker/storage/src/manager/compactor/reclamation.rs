@@ -10,7 +10,7 @@ use super::Compactor;
 use crate::PartitionLog;
 use crate::clock::now_ms;
 use crate::directory::State;
-use crate::log::{Compaction, Relief, ReliefPolicy, Step};
+use crate::log::{Compaction, Reclamation, ReclamationPolicy, Step};
 use crate::partition::Partition;
 
 /// The shortest pause for a log whose work was interrupted.
@@ -21,21 +21,21 @@ pub(super) type Deferred = HashMap<TopicPartition, Instant>;
 
 impl Compactor {
     /// Does the work that frees space in each log, the internal topics first: commits depend on them.
-    pub(super) fn relieve(&self, deferred: &mut Deferred) {
+    pub(super) fn reclaim_space(&self, deferred: &mut Deferred) {
         deferred.retain(|_, until| *until > Instant::now());
         let mut logs = self.logs.current.within(&self.directory);
         logs.retain(|log| log.is_configured() && !deferred.contains_key(log.topic_partition()));
         let (internal, others): (Vec<_>, Vec<_>) =
             logs.into_iter().partition(|log| log.topic_partition().topic.is_internal());
-        self.relieve_until_worked(&mut internal.iter(), deferred, false);
+        self.reclaim_from(&mut internal.iter(), deferred, false);
         let mut others = others.iter();
-        while self.relieve_until_worked(&mut others, deferred, true) {
-            self.relieve_until_worked(&mut internal.iter(), deferred, false);
+        while self.reclaim_from(&mut others, deferred, true) {
+            self.reclaim_from(&mut internal.iter(), deferred, false);
         }
     }
 
     /// Relieves `logs`, or with `only_one` the first that has any work. Returns whether it stopped early.
-    fn relieve_until_worked<'a>(
+    fn reclaim_from<'a>(
         &self,
         logs: &mut impl Iterator<Item = &'a PartitionLog>,
         deferred: &mut Deferred,
@@ -46,11 +46,11 @@ impl Compactor {
             let place = log.place();
             let began = Instant::now();
             let is_internal = log.topic_partition().topic.is_internal();
-            let policy = ReliefPolicy { may_compact: self.is_enabled, is_urgent, is_internal };
-            let Some(Some(relief)) = place.change(|log| log.plan_relief(policy, now_ms())) else {
+            let policy = ReclamationPolicy { may_compact: self.is_enabled, is_urgent, is_internal };
+            let Some(Some(reclamation)) = place.change(|log| log.plan_reclamation(policy, now_ms())) else {
                 continue;
             };
-            let work = AssertUnwindSafe(|| self.carry_out(log, &place, relief));
+            let work = AssertUnwindSafe(|| self.run_reclamation(log, &place, reclamation));
             if !matches!(std::panic::catch_unwind(work), Ok(Some(()))) {
                 // Reading a large log again and again must not occupy the disk.
                 deferred
@@ -64,13 +64,13 @@ impl Compactor {
     }
 
     /// `None` if the work was interrupted or is incomplete. Its completed steps stay.
-    fn carry_out(&self, log: &PartitionLog, place: &Partition, relief: Relief) -> Option<()> {
+    fn run_reclamation(&self, log: &PartitionLog, place: &Partition, reclamation: Reclamation) -> Option<()> {
         // The records that supersede others must survive a power loss before those are removed.
         place.flush().ok()?;
         let before_bytes = log.size_bytes();
-        let done = match relief {
-            Relief::Split(split) => place.split(split).filter(|is_split| *is_split).map(drop),
-            Relief::Compact(compaction) => self.compact_in_steps(place, compaction),
+        let done = match reclamation {
+            Reclamation::Split(split) => place.split(split).filter(|is_split| *is_split).map(drop),
+            Reclamation::Compact(compaction) => self.compact_in_steps(place, compaction),
         };
         self.directory.outdate_checkpoints();
         let partition = log.topic_partition();

@@ -13,14 +13,15 @@ use super::*;
 use crate::log::io::fault::{self, Fault};
 
 const STEP_BYTES: u64 = 1200;
-const POLICY: ReliefPolicy = ReliefPolicy { may_compact: true, is_urgent: true, is_internal: false };
+const POLICY: ReclamationPolicy =
+    ReclamationPolicy { may_compact: true, is_urgent: true, is_internal: false };
 pub(super) const BUDGET: SplitBudget =
     SplitBudget { piece_bytes: STEP_BYTES, pieces_max: u64::MAX, overhead_bytes: u64::MAX, block_bytes: 0 };
 static RUN: AtomicBool = AtomicBool::new(false);
 
 /// A log with all its records in the active segment.
-fn written(folder: &TempDir, writes: &[Write], compact: bool) -> Log {
-    let mut log = create(folder, LogConfig { segment_bytes: 1 << 20, compact, ..config() });
+fn written(dir: &TempDir, writes: &[Write], compact: bool) -> Log {
+    let mut log = create(dir, LogConfig { segment_bytes: 1 << 20, compact, ..config() });
     let mut sequence = 0;
     writes.iter().for_each(|write| apply(&mut log, write, &mut sequence));
     log.reader().set_high_watermark(log.reader().end_offset());
@@ -73,11 +74,11 @@ fn compact(log: &mut Log, plan: Compaction) -> Result<(), CompactionError> {
 }
 
 /// Does what a saturated directory does, in as many rounds as that takes.
-fn relieve(log: &mut Log) -> Result<(), CompactionError> {
+fn reclaim_space(log: &mut Log) -> Result<(), CompactionError> {
     for _ in 0..3 {
-        match log.plan_relief(POLICY, NOW_MS)? {
-            Some(Relief::Split(plan)) => split(log, plan)?,
-            Some(Relief::Compact(plan)) => compact(log, plan)?,
+        match log.plan_reclamation(POLICY, NOW_MS)? {
+            Some(Reclamation::Split(plan)) => split(log, plan)?,
+            Some(Reclamation::Compact(plan)) => compact(log, plan)?,
             None => {}
         }
     }
@@ -96,15 +97,15 @@ fn stored_bytes(log: &Log) -> u64 {
     logs.map(|name| std::fs::metadata(log.folder().join(name)).unwrap().len()).sum()
 }
 
-/// Fails each system call of `relieve` once. The log is then recovered as after a crash, and checked before and
+/// Fails each system call of `reclaim_space` once. The log is then recovered as after a crash, and checked before and
 /// after the work is completed.
 fn sweep(prepare: impl Fn(&TempDir) -> Log, check: impl Fn(&Log, bool)) {
     for fail_at in 0.. {
-        let folder = in_memory();
-        let mut log = prepare(&folder);
+        let dir = in_memory();
+        let mut log = prepare(&dir);
         let size_bytes = stored_bytes(&log);
         fault::inject(fail_at, Fault::Once(Errno::IO));
-        let _ = relieve(&mut log);
+        let _ = reclaim_space(&mut log);
         let calls = fault::clear();
         let mut log = recover(log);
         check(&log, false);
@@ -114,7 +115,7 @@ fn sweep(prepare: impl Fn(&TempDir) -> Log, check: impl Fn(&Log, bool)) {
             assert!(calls > 100, "{calls}");
             return check(&log, true);
         }
-        relieve(&mut log).unwrap();
+        reclaim_space(&mut log).unwrap();
         check(&log, false);
     }
 }
@@ -122,10 +123,10 @@ fn sweep(prepare: impl Fn(&TempDir) -> Log, check: impl Fn(&Log, bool)) {
 #[test]
 fn a_segment_larger_than_a_step_is_compacted_whichever_call_fails() {
     let original = written(&in_memory(), &writes(), true).reader().size_bytes();
-    let folder = in_memory();
-    let before = table(&written(&folder, &writes(), true));
+    let dir = in_memory();
+    let before = table(&written(&dir, &writes(), true));
     sweep(
-        |folder| written(folder, &writes(), true),
+        |dir| written(dir, &writes(), true),
         |log, is_done| {
             assert_eq!(table(log), before);
             assert!(!is_done || log.reader().size_bytes() < original * 3 / 4);
@@ -144,18 +145,18 @@ fn a_power_loss_during_a_split_or_a_step_keeps_the_table() {
     let disk = QuotaDir::builder().quota(64 << 20).power_loss().build().unwrap();
     // Every call would take minutes on FUSE. A prime step reaches each kind of call in some piece.
     for fail_at in (0..).step_by(11) {
-        let folder = disk.path().join(format!("t-{fail_at}"));
-        let mut log = Log::create(&folder, TOPIC, Offset(0), config.clone(), NOW_MS).unwrap();
+        let dir = disk.path().join(format!("t-{fail_at}"));
+        let mut log = Log::create(&dir, TOPIC, Offset(0), config.clone(), NOW_MS).unwrap();
         log.append_follower(batches.clone(), EPOCH, NOW_MS).unwrap();
         log.reader().set_high_watermark(end_offset);
         log.flush().unwrap();
         let last_stop = LastStop { clean: false, offsets: log.reader().offsets() };
         fault::inject(fail_at, Fault::Once(Errno::IO));
-        let _ = relieve(&mut log);
+        let _ = reclaim_space(&mut log);
         let calls = fault::clear();
         disk.crash(if fail_at % 2 == 0 { Survives::Nothing } else { Survives::SomeBlocks(fail_at) }).unwrap();
         drop(log);
-        let log = Log::open_replica(&folder, config.clone(), last_stop, NOW_MS).unwrap();
+        let log = Log::open_replica(&dir, config.clone(), last_stop, NOW_MS).unwrap();
         assert_eq!((table(&log), log.reader().damage()), (before.clone(), Vec::new()), "call {fail_at}");
         if fail_at >= calls {
             return;
@@ -166,13 +167,13 @@ fn a_power_loss_during_a_split_or_a_step_keeps_the_table() {
 #[test]
 fn deleted_records_leave_their_segment_whichever_call_fails() {
     let writes = [writes(), writes()[..15].to_vec()].concat();
-    let prepare = |folder: &TempDir| {
-        let mut log = written(folder, &writes, false);
+    let prepare = |dir: &TempDir| {
+        let mut log = written(dir, &writes, false);
         log.save_start_offset(log.reader().end_offset().plus(-30)).unwrap();
         log
     };
-    let folder = in_memory();
-    let original = prepare(&folder);
+    let dir = in_memory();
+    let original = prepare(&dir);
     let (before, start): (Vec<Record>, _) = (committed(&original), original.reader().start_offset());
     sweep(prepare, |log, is_done| {
         assert_eq!((committed(log), log.reader().start_offset()), (before.clone(), start));
@@ -182,8 +183,8 @@ fn deleted_records_leave_their_segment_whichever_call_fails() {
 
 #[test]
 fn records_behind_the_last_stable_offset_neither_change_nor_supersede_others() {
-    let folder = in_memory();
-    let mut log = written(&folder, &writes(), true);
+    let dir = in_memory();
+    let mut log = written(&dir, &writes(), true);
     let stable = log.reader().end_offset();
     let before = table(&log);
     let size_bytes = log.reader().size_bytes();
@@ -191,7 +192,7 @@ fn records_behind_the_last_stable_offset_neither_change_nor_supersede_others() {
         apply(&mut log, &Write::Put { key, codec: 0 }, &mut 0);
     }
     let tail = records(&log, stable.0);
-    relieve(&mut log).unwrap();
+    reclaim_space(&mut log).unwrap();
     assert!(log.reader().size_bytes() < size_bytes);
     assert_eq!(records(&log, stable.0), tail);
     log.truncate_to(stable, NOW_MS).unwrap();
@@ -200,8 +201,8 @@ fn records_behind_the_last_stable_offset_neither_change_nor_supersede_others() {
 
 #[test]
 fn a_split_that_costs_more_than_it_gains_is_refused() {
-    let folder = in_memory();
-    let mut log = written(&folder, &writes(), true);
+    let dir = in_memory();
+    let mut log = written(&dir, &writes(), true);
     log.roll(NOW_MS).unwrap();
     let budget = SplitBudget { block_bytes: 4096, ..BUDGET };
     let is_accepted =
@@ -214,8 +215,8 @@ fn a_split_that_costs_more_than_it_gains_is_refused() {
 
 #[test]
 fn a_skipped_segment_keeps_the_tombstones_that_apply_to_it() {
-    let folder = in_memory();
-    let mut log = written(&folder, &writes(), true);
+    let dir = in_memory();
+    let mut log = written(&dir, &writes(), true);
     log.roll(NOW_MS).unwrap();
     apply(&mut log, &Write::Delete { key: 10 }, &mut 0);
     super::compaction::settle(&mut log);
@@ -237,23 +238,23 @@ fn a_skipped_segment_keeps_the_tombstones_that_apply_to_it() {
 
 #[test]
 fn a_split_behind_deleted_damage_keeps_the_other_records() {
-    let folder = in_memory();
-    let mut log = written(&folder, &[writes(), writes()].concat(), false);
+    let dir = in_memory();
+    let mut log = written(&dir, &[writes(), writes()].concat(), false);
     let file = DiskFile::open(Kind::Log.path(log.folder(), Offset(0))).unwrap();
     file.write_at(&mut [std::io::IoSlice::new(&[0xff; 8])], 70).unwrap();
     log.save_start_offset(log.reader().end_offset().plus(-60)).unwrap();
     let mut log = reopen(log, true);
     let before = committed(&log);
     let size_bytes = stored_bytes(&log);
-    relieve(&mut log).unwrap();
+    reclaim_space(&mut log).unwrap();
     assert!(stored_bytes(&log) < size_bytes * 2 / 3);
     assert_eq!(committed(&recover(log)), before);
 }
 
 #[test]
 fn a_marker_stays_while_recovery_would_start_from_a_snapshot_with_its_transaction_open() {
-    let folder = in_memory();
-    let mut log = with_open_transaction(&folder, &[], &[]);
+    let dir = in_memory();
+    let mut log = with_open_transaction(&dir, &[], &[]);
     log = reopen(log, true);
     let marker = wire::batch::Marker { committed: true, coordinator_epoch: 0 };
     let marker = BatchBuilder::marker(ProducerId(2), wire::ids::ProducerEpoch(0), marker, NOW_MS);
@@ -271,7 +272,7 @@ fn a_marker_stays_while_recovery_would_start_from_a_snapshot_with_its_transactio
             log.append_leader(batch.build(), EPOCH, Origin::Client, NOW_MS).unwrap();
         }
         log.reader().set_high_watermark(log.reader().end_offset());
-        log.roll_sparingly(NOW_MS).unwrap();
+        log.roll_to_free_space(NOW_MS).unwrap();
         let plan = log.plan_compaction(days_ms(round)).unwrap().unwrap();
         let compacted = plan.run(1 << 20, &RUN).unwrap();
         assert!(log.install(compacted, NOW_MS).unwrap());
@@ -283,8 +284,8 @@ fn a_marker_stays_while_recovery_would_start_from_a_snapshot_with_its_transactio
 }
 
 /// A log with a transaction of producer 2 for the key 1 that stays open, between two series of writes.
-fn with_open_transaction(folder: &TempDir, earlier: &[Write], later: &[Write]) -> Log {
-    let mut log = create(folder, LogConfig { segment_bytes: 1 << 20, ..config() });
+fn with_open_transaction(dir: &TempDir, earlier: &[Write], later: &[Write]) -> Log {
+    let mut log = create(dir, LogConfig { segment_bytes: 1 << 20, ..config() });
     let mut sequence = 0;
     earlier.iter().for_each(|write| apply(&mut log, write, &mut sequence));
     log.append_leader(super::model::transactional(2, 0, "open\u{1}"), EPOCH, Origin::Client, NOW_MS).unwrap();
@@ -301,13 +302,13 @@ proptest! {
         later in proptest::collection::vec(write(), 60..80),
         committed in any::<bool>(),
     ) {
-        let policy = ReliefPolicy { is_internal: true, ..POLICY };
-        let folders = [in_memory(), in_memory()];
-        let mut logs = folders.each_ref().map(|folder| with_open_transaction(folder, &earlier, &later));
-        let Some(Relief::Compact(plan)) = logs[0].plan_relief(policy, NOW_MS).unwrap() else { panic!("no plan") };
+        let policy = ReclamationPolicy { is_internal: true, ..POLICY };
+        let dirs = [in_memory(), in_memory()];
+        let mut logs = dirs.each_ref().map(|dir| with_open_transaction(dir, &earlier, &later));
+        let Some(Reclamation::Compact(plan)) = logs[0].plan_reclamation(policy, NOW_MS).unwrap() else { panic!("no plan") };
         compact(&mut logs[0], plan).unwrap();
         prop_assert!(logs[0].reader().size_bytes() < logs[1].reader().size_bytes());
-        prop_assert!(logs[0].plan_relief(policy, NOW_MS).unwrap().is_none(), "the same records are compacted again");
+        prop_assert!(logs[0].plan_reclamation(policy, NOW_MS).unwrap().is_none(), "the same records are compacted again");
 
         let marker = wire::batch::Marker { committed, coordinator_epoch: 0 };
         for log in &mut logs {
@@ -325,8 +326,8 @@ proptest! {
 
     #[test]
     fn a_split_changes_no_record_and_steps_keep_the_table(writes in proptest::collection::vec(write(), 20..50)) {
-        let folder = in_memory();
-        let mut log = written(&folder, &writes, true);
+        let dir = in_memory();
+        let mut log = written(&dir, &writes, true);
         let all = records(&log, 0);
         let before = table(&log);
         let visible = committed(&log);

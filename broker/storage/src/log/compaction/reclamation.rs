@@ -18,7 +18,7 @@ const COPY_RATIO_MAX: u64 = 16;
 
 /// Work that frees space.
 #[derive(Debug)]
-pub(crate) enum Relief {
+pub(crate) enum Reclamation {
     /// Separates deleted records from the rest of their segment.
     Split(Split),
     Compact(Compaction),
@@ -26,7 +26,7 @@ pub(crate) enum Relief {
 
 /// The settings and the state of a directory that decide what is worth doing.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ReliefPolicy {
+pub(crate) struct ReclamationPolicy {
     /// `log.cleaner.enable`.
     pub(crate) may_compact: bool,
     /// Whether the reserve is nearly used up.
@@ -35,7 +35,7 @@ pub(crate) struct ReliefPolicy {
     pub(crate) is_internal: bool,
 }
 
-impl ReliefPolicy {
+impl ReclamationPolicy {
     /// Unlike `min.cleanable.dirty.ratio`, this weighs only the work against the possible gain.
     const fn is_worthwhile(self, gain_bytes: u64, other_bytes: u64) -> bool {
         gain_bytes >= LARGE_BYTES
@@ -46,16 +46,16 @@ impl ReliefPolicy {
 
 impl Log {
     /// Finds work that frees space. It rolls the active segment if the records to remove are there.
-    pub(crate) fn plan_relief(
+    pub(crate) fn plan_reclamation(
         &mut self,
-        policy: ReliefPolicy,
+        policy: ReclamationPolicy,
         now_ms: i64,
-    ) -> Result<Option<Relief>, FileError> {
+    ) -> Result<Option<Reclamation>, FileError> {
         if !self.reader().damage().is_empty() {
             return Ok(None);
         }
         if let Some(split) = self.plan_trim(policy, now_ms)? {
-            return Ok(Some(Relief::Split(split)));
+            return Ok(Some(Reclamation::Split(split)));
         }
         if self.config.compact && policy.may_compact {
             self.plan_urgent_compaction(policy, now_ms)
@@ -65,7 +65,7 @@ impl Log {
     }
 
     /// Retention deletes only whole segments, which may be larger than the disk.
-    fn plan_trim(&mut self, policy: ReliefPolicy, now_ms: i64) -> Result<Option<Split>, FileError> {
+    fn plan_trim(&mut self, policy: ReclamationPolicy, now_ms: i64) -> Result<Option<Split>, FileError> {
         let (segment, start_offset) = {
             let view = self.shared.read();
             let (segment, _) = view.segment_at(view.start_offset);
@@ -80,16 +80,16 @@ impl Log {
             return Ok(None);
         }
         if Arc::ptr_eq(&segment, &self.shared.read().active) {
-            self.roll_sparingly(now_ms)?;
+            self.roll_to_free_space(now_ms)?;
         }
         Ok(Some(self.plan_split(segment.base_offset, start_offset, deleted_bytes)))
     }
 
     fn plan_urgent_compaction(
         &mut self,
-        policy: ReliefPolicy,
+        policy: ReclamationPolicy,
         now_ms: i64,
-    ) -> Result<Option<Relief>, FileError> {
+    ) -> Result<Option<Reclamation>, FileError> {
         // A withdrawn replica never learns that the last records of its segment are committed.
         let extent = if policy.is_internal { Extent::PastOpenTransactions } else { Extent::UpToStable };
         let end_offset = self.compactable_end(extent);
@@ -104,10 +104,10 @@ impl Log {
             return Ok(None);
         }
         if active_bytes == 0 {
-            return Ok(plan.map(Relief::Compact));
+            return Ok(plan.map(Reclamation::Compact));
         }
-        self.roll_sparingly(now_ms)?;
-        Ok(self.plan(extent, now_ms)?.map(Relief::Compact))
+        self.roll_to_free_space(now_ms)?;
+        Ok(self.plan(extent, now_ms)?.map(Reclamation::Compact))
     }
 
     /// The size of the records in a plan that no compaction has seen. Those behind an open transaction stay dirty.
