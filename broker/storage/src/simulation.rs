@@ -38,6 +38,12 @@ pub trait Environment: Send + Sync {
     fn step_bytes_max(&self) -> u64 {
         u64::MAX
     }
+
+    /// Limits each log directory's open segment files, apart from those that are kept for a restore. By default the
+    /// process's limit decides.
+    fn closable_files_max(&self) -> Option<usize> {
+        None
+    }
 }
 
 /// A change to a file, a directory or a remote object.

@@ -2,6 +2,7 @@
 
 mod dynamic_quorum;
 mod limits;
+mod open_files;
 mod restarts;
 
 use kafka_protocol::messages::CreateTopicsRequest;

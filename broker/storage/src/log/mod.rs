@@ -42,6 +42,7 @@ pub use read::{LogReader, ReadError};
 pub use repair::Truncated;
 pub(crate) use repair::{Patch, Remaining, Superseded};
 pub use retention::Reclaimed;
+pub(crate) use segment::descriptors::retained_per_log;
 pub use segment::transaction_index::AbortedTransaction;
 pub use state::damage::Damage;
 pub use state::origin::Origin;

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Resource, getrlimit};
 use wire::ids::TopicPartition;
 
 use super::changed_paths::{ChangedPaths, Watches};
@@ -15,8 +14,7 @@ use super::maintenance::Mailbox;
 use crate::PartitionLog;
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, State, checkpoint};
-use crate::log::Log;
-use crate::log::Missing;
+use crate::log::{Log, Missing, retained_per_log};
 use crate::partition::Condition;
 
 /// The interval at which inotify is polled.
@@ -35,8 +33,6 @@ pub(super) struct FileWatcher {
     pub(super) directory: Arc<LogDirectory>,
     pub(super) logs: Arc<Logs>,
     pub(super) mailbox: Arc<Mailbox>,
-    /// Among how many directories the files are divided that may be kept open.
-    pub(super) directories: usize,
 }
 
 /// The watcher's state between checks.
@@ -47,8 +43,10 @@ struct WatchState {
     given_up: HashMap<TopicPartition, Vec<PathBuf>>,
     has_checkpoints: bool,
     detached: Vec<TopicPartition>,
-    /// The remaining budget of open segment files.
-    files_left: usize,
+    /// The number of segments that each log keeps open.
+    segments_max: usize,
+    /// The number of segments that each log had at its last check.
+    segment_counts: HashMap<TopicPartition, usize>,
 }
 
 impl FileWatcher {
@@ -97,10 +95,13 @@ impl FileWatcher {
         if changed_paths.all || changed_paths.own_files {
             self.check_metadata_files(state);
         }
-        if changed_paths.all {
-            state.files_left = self.files_max();
-        }
         let current = self.logs.current.within(&self.directory);
+        if changed_paths.all {
+            // A new log may have any number of segments.
+            let counts = std::mem::take(&mut state.segment_counts);
+            let count = |log: &PartitionLog| counts.get(log.topic_partition()).copied().unwrap_or(usize::MAX);
+            state.segments_max = retained_per_log(current.iter().map(count).collect());
+        }
         let mut lost = Vec::new();
         for log in current
             .iter()
@@ -125,12 +126,6 @@ impl FileWatcher {
         state.detached =
             current.iter().filter(is_detached).map(|log| log.topic_partition().clone()).collect();
         self.directory.note_detached(state.detached.len());
-    }
-
-    /// Half of the files that the process may open are for connections and indexes.
-    fn files_max(&self) -> usize {
-        let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-        usize::try_from(limit / 2).unwrap_or(usize::MAX) / self.directories.max(1)
     }
 
     fn check_metadata_files(&self, state: &mut WatchState) {
@@ -181,7 +176,10 @@ impl FileWatcher {
                 state.given_up.insert(log.topic_partition().clone(), missing.others);
             }
         }
-        self.hold(writer, state);
+        // The next check reports a file that cannot be opened.
+        if let Ok(count) = self.directory.stall.activity.track(|| writer.hold_records(state.segments_max)) {
+            state.segment_counts.insert(log.topic_partition().clone(), count);
+        }
         None
     }
 
@@ -202,13 +200,5 @@ impl FileWatcher {
             tracing::info!(%partition, segments, bytes, "retention deleted segments of a detached log");
             self.directory.outdate_checkpoints();
         }
-    }
-
-    /// Keeps the files with records open, as far as the limit of open files goes.
-    fn hold(&self, log: &Log, state: &mut WatchState) {
-        // One that cannot be opened is missed at the next look.
-        let held =
-            self.directory.stall.activity.track(|| log.hold_records(state.files_left)).unwrap_or_default();
-        state.files_left = state.files_left.saturating_sub(held);
     }
 }

@@ -88,7 +88,6 @@ impl MaintenanceWorker {
             directory: Arc::clone(&directory),
             logs: Arc::clone(&logs),
             mailbox: Arc::clone(&mailbox),
-            directories: config.log_dirs.len(),
         };
         let work = Work { directory: Arc::clone(&directory), logs, config, mailbox: Arc::clone(&mailbox) };
         if crate::simulation::is_active() {

@@ -52,7 +52,7 @@ impl SegmentFile {
 
     /// Whether the file that is open here has any name in the directory.
     fn has_name(&self, names: &Names) -> Result<bool, FileError> {
-        let Some(open) = self.opened() else { return Ok(false) };
+        let Some(open) = self.opened() else { return Ok(self.is_removed()) };
         let open = Identity::of(open, &self.path())?;
         Ok(names.values().any(|inode| *inode == open.inode))
     }
@@ -143,16 +143,13 @@ impl Log {
         Ok(())
     }
 
-    /// Opens the files of records that are not open yet, up to `files_max` in all: as long as they are open,
-    /// a deleted one can be restored. Says how many are.
-    pub(crate) fn hold_records(&self, files_max: usize) -> Result<usize, FileError> {
+    /// Keeps the newest `segments_max` segments open, so that they can be restored after a deletion. Other replicas
+    /// may not have those yet. Returns the number of all segments.
+    pub(crate) fn hold_records(&self, segments_max: usize) -> Result<usize, FileError> {
         let segments: Vec<_> = self.shared.read().segments().cloned().collect();
-        let mut held = 0;
-        // The newest are the ones that other replicas may not have yet.
-        for segment in segments.iter().rev().take(files_max) {
-            segment.log.get()?;
-            held += 1;
-        }
-        Ok(held)
+        let (older, newest) = segments.split_at(segments.len().saturating_sub(segments_max));
+        older.iter().for_each(|segment| segment.log.stop_retaining());
+        newest.iter().rev().try_for_each(|segment| segment.log.retain())?;
+        Ok(segments.len())
     }
 }

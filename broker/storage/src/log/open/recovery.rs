@@ -117,7 +117,7 @@ impl Recovery<'_> {
         found: &mut Found,
         runs: &mut EpochRuns,
     ) -> Result<bool, OpenError> {
-        let file = segment.log.get()?;
+        let file = &*segment.log.get()?;
         let base_offset = segment.base_offset;
         let bounds =
             Bounds::new(base_offset, later.first().map(|next| next.base_offset), segment.size_bytes());
@@ -161,7 +161,7 @@ impl Recovery<'_> {
         later: &[Arc<Segment>],
         mut hole: Hole,
     ) -> Result<bool, OpenError> {
-        let file = segment.log.get()?;
+        let file = &*segment.log.get()?;
         refuse_legacy(file, &hole)?;
         match self.diagnose(segment, later, &hole)? {
             Diagnosis::Harmless => Ok(false),
@@ -212,7 +212,7 @@ impl Recovery<'_> {
         if ends_file && later.is_empty() {
             let end = match self.purpose {
                 Purpose::Replica | Purpose::Reopened => {
-                    self.evidence.damaged_end(segment.log.get()?, hole)?
+                    self.evidence.damaged_end(&*segment.log.get()?, hole)?
                 }
                 Purpose::Copy => self.evidence.lost_end(hole.offsets.start, !hole.bytes.is_empty()),
             };

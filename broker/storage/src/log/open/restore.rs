@@ -163,7 +163,7 @@ impl Log {
 fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result<SegmentOutcome, FileError> {
     let path = segment.log.path();
     let named = Identity::named(&path)?;
-    let Some(open) = segment.log.opened() else {
+    let Some(open) = &segment.log.opened() else {
         return Ok(if named.is_some() { SegmentOutcome::InPlace } else { SegmentOutcome::Gone });
     };
     if named == Some(Identity::of(open, &path)?) {

@@ -319,7 +319,7 @@ impl LogReader {
         max_bytes: usize,
         upto: Offset,
     ) -> Result<Slice, ReadError> {
-        // The file stays open for sending.
+        // Sending will need the file too.
         view.segment.log.get()?;
         let mut slice = Slice { segment: Some(view.segment.clone()), cuts: view.cuts, ..Slice::default() };
         view.visit(&self.0, from, |verified| {

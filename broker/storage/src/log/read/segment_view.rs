@@ -120,7 +120,8 @@ pub(crate) fn first_hole(
     offsets: &Range<Offset>,
 ) -> Result<Option<(SegmentView, Hole)>, FileError> {
     for view in shared.views_from(offsets.start).take_while(|view| view.segment.base_offset < offsets.end) {
-        for entry in view.segment.batches_from(view.segment.log.get()?, &view.bounds, offsets.start)? {
+        let file = view.segment.log.get()?;
+        for entry in view.segment.batches_from(&file, &view.bounds, offsets.start)? {
             match entry? {
                 Entry::Hole(hole) if overlap(&hole.offsets, offsets) => {
                     return Ok(Some((view.clone(), hole)));

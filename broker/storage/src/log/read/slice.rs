@@ -65,7 +65,7 @@ impl Slice {
     pub fn send(&self, socket: impl AsFd, sent: usize) -> Result<Result<usize, SendError>, FileError> {
         let Some(segment) = &self.segment else { return Ok(Ok(0)) };
         let file = segment.log.get()?;
-        let sent = segment.unless_cut(self.cuts, || self.send_from(file, socket, sent));
+        let sent = segment.unless_cut(self.cuts, || self.send_from(&file, socket, sent));
         sent.unwrap_or(Ok(Err(SendError::Truncated)))
     }
 

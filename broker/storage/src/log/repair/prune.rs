@@ -133,7 +133,8 @@ impl Patch {
     /// Copies the segment without the records that are not `remaining`. Its holes are copied as they are.
     pub(crate) fn prune(&mut self, remaining: &Remaining) -> Result<(), FileError> {
         let old = self.old.clone();
-        for entry in BatchIter::new(old.segment.log.get()?, &old.bounds) {
+        let records = old.segment.log.get()?;
+        for entry in BatchIter::new(&records, &old.bounds) {
             match entry? {
                 Entry::Batch(_, batch) => self.write_instead(&batch, remaining.apply(&batch))?,
                 Entry::Hole(hole) => {

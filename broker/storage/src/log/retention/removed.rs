@@ -189,7 +189,7 @@ impl Segment {
     /// The space that only the open descriptor keeps allocated.
     pub(super) fn unlinked_bytes(&self) -> Result<u64, FileError> {
         let Some(file) = self.log.opened() else { return Ok(0) };
-        let stat = rustix::fs::fstat(file).map_err(|errno| file.error("stat", errno))?;
+        let stat = rustix::fs::fstat(&file).map_err(|errno| file.error("stat", errno))?;
         Ok(if stat.st_nlink == 0 { stat.st_blocks as u64 * 512 } else { 0 })
     }
 

@@ -1,10 +1,12 @@
-//! One file of a segment, opened when it is first needed: most partitions of a broker sleep.
+//! One file of a segment. It is opened when it is needed, and may be closed again by its [pool](super::descriptors).
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use rustix::io::Errno;
 use wire::ids::Offset;
 
+use super::descriptors::{Name, Slot};
 use crate::FileError;
 use crate::log::io::{self, DiskFile, is_not_found};
 use crate::log::names::{Kind, SWAP};
@@ -14,13 +16,14 @@ pub(crate) struct SegmentFile {
     dir: Arc<Path>,
     offset: Offset,
     kind: Kind,
-    file: OnceLock<DiskFile>,
+    /// Created at the first open, because most files are never opened.
+    slot: OnceLock<Arc<Slot>>,
 }
 
 impl SegmentFile {
     /// A file that is there, or will be.
     pub(crate) const fn new(dir: Arc<Path>, offset: Offset, kind: Kind) -> Self {
-        Self { dir, offset, kind, file: OnceLock::new() }
+        Self { dir, offset, kind, slot: OnceLock::new() }
     }
 
     /// Makes it empty, also when it is there already. It is closed again: thousands of partitions may be made
@@ -34,7 +37,7 @@ impl SegmentFile {
     /// Opens the file under the name that it has until a swap is complete.
     pub(crate) fn open_swapped(&self) -> Result<(), FileError> {
         let file = DiskFile::open(self.kind.path_with(&self.dir, self.offset, SWAP))?;
-        let _ = self.file.set(file.named(self.path()));
+        self.slot().insert(Arc::new(file.named(self.path())));
         Ok(())
     }
 
@@ -46,39 +49,35 @@ impl SegmentFile {
         self.kind.path(&self.dir, self.offset)
     }
 
-    /// The file, if it is open.
-    pub(crate) fn opened(&self) -> Option<&DiskFile> {
-        self.file.get()
+    fn slot(&self) -> &Arc<Slot> {
+        self.slot.get_or_init(|| Slot::new(self.dir.parent().unwrap_or(&self.dir)))
     }
 
-    /// Uses the file that `other` has open, if it has.
+    /// The file, if it is open.
+    pub(crate) fn opened(&self) -> Option<Arc<DiskFile>> {
+        self.slot.get()?.peek()
+    }
+
+    /// Uses the file that `other` has open, if any.
     pub(crate) fn share(&self, other: &Self) -> Result<(), FileError> {
         if let Some(file) = other.opened() {
-            let _ = self.file.set(file.duplicate()?);
+            self.slot().insert(Arc::new(file.duplicate()?));
         }
         Ok(())
     }
 
-    /// The open file. Before the writer renames a file it opens it here: who comes late finds it open, and
-    /// never another one that has its name by then.
-    pub(crate) fn get(&self) -> Result<&DiskFile, FileError> {
-        if let Some(file) = self.file.get() {
-            return Ok(file);
-        }
-        let opened = DiskFile::open(self.path());
-        match self.file.get() {
+    /// The open file. It is not closed while the caller has it.
+    pub(crate) fn get(&self) -> Result<Arc<DiskFile>, FileError> {
+        match self.slot().get() {
             Some(file) => Ok(file),
-            None => opened.map(|opened| self.file.get_or_init(|| opened)),
+            None => Ok(self.slot().insert(self.open()?)),
         }
     }
 
-    /// The open file, made if it is not there.
-    pub(crate) fn get_or_create(&self) -> Result<&DiskFile, FileError> {
+    /// The open file, which is created if it does not exist.
+    pub(crate) fn get_or_create(&self) -> Result<Arc<DiskFile>, FileError> {
         match self.get() {
-            Err(error) if is_not_found(&error) => {
-                let created = DiskFile::create(self.path())?;
-                Ok(self.file.get_or_init(|| created))
-            }
+            Err(error) if is_not_found(&error) => Ok(self.slot().insert(Arc::new(DiskFile::create(self.path())?))),
             result => result,
         }
     }
@@ -88,22 +87,75 @@ impl SegmentFile {
         &self,
         work: impl FnOnce(&DiskFile) -> Result<T, FileError>,
     ) -> Result<T, FileError> {
-        if let Some(file) = self.file.get() {
-            return work(file);
-        }
-        let opened = DiskFile::open(self.path());
-        match self.file.get() {
-            Some(file) => work(file),
-            None => work(&opened?),
-        }
+        let file = self.slot.get().and_then(|slot| slot.get()).map_or_else(|| self.open(), Ok)?;
+        work(&file)
     }
 
     /// The size, without opening the file.
     pub(crate) fn size_bytes(&self) -> Result<u64, FileError> {
-        if let Some(file) = self.file.get() {
+        if let Some(file) = self.opened() {
             return file.size_bytes();
         }
         let size_bytes = io::size_bytes(&self.path());
-        self.file.get().map_or(size_bytes, DiskFile::size_bytes)
+        self.after_rename()?.map_or(size_bytes, |file| file.size_bytes())
+    }
+
+    fn open(&self) -> Result<Arc<DiskFile>, FileError> {
+        let opened = DiskFile::open(self.path());
+        if let Some(file) = self.after_rename()? {
+            return Ok(file);
+        }
+        let opened = opened?;
+        if let Some(slot) = self.slot.get() {
+            slot.compare(&opened);
+        }
+        Ok(Arc::new(opened))
+    }
+
+    /// To be called after a use of the path, which the writer may have given to another file meanwhile. Returns the
+    /// descriptor to use instead. Fails if that had to be closed.
+    fn after_rename(&self) -> Result<Option<Arc<DiskFile>>, FileError> {
+        let file = self.opened();
+        if file.is_none() && self.is_removed() {
+            return Err(FileError::of("open", &self.path())(Errno::MFILE.into()));
+        }
+        Ok(file)
+    }
+
+    /// Opens the file for good, before the writer renames or replaces it. A late reader then gets this file, and
+    /// never another that has its name by then.
+    pub(crate) fn hold_open(&self) -> Result<(), FileError> {
+        self.slot().advance_name(Name::Changing);
+        self.get().map(drop)
+    }
+
+    /// Lets the pool close a held file that has left the log. A late reader then fails, and its client retries.
+    pub(crate) fn set_removed(&self) {
+        if let Some(slot) = self.slot.get().filter(|slot| slot.peek().is_some()) {
+            slot.advance_name(Name::Removed);
+        }
+    }
+
+    pub(crate) fn is_removed(&self) -> bool {
+        self.slot.get().is_some_and(|slot| slot.name() == Name::Removed)
+    }
+
+    /// How often the file was another one when it was opened again.
+    pub(super) fn replacements(&self) -> u64 {
+        self.slot.get().map_or(0, |slot| slot.replacements())
+    }
+
+    /// Keeps the file open so that it can be restored after a deletion, if the budget allows.
+    pub(crate) fn retain(&self) -> Result<(), FileError> {
+        let slot = self.slot();
+        let file = slot.may_retain().then(|| self.get()).transpose()?;
+        slot.set_retained(file.is_some());
+        Ok(())
+    }
+
+    pub(crate) fn stop_retaining(&self) {
+        if let Some(slot) = self.slot.get() {
+            slot.set_retained(false);
+        }
     }
 }

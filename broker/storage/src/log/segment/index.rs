@@ -295,7 +295,7 @@ impl<E: Entry> Index<E> {
 
     pub(crate) fn hold_open(&self) -> Result<(), FileError> {
         self.count()?;
-        match self.file.get() {
+        match self.file.hold_open() {
             Err(error) if !is_not_found(&error) => Err(error),
             _ => Ok(()),
         }

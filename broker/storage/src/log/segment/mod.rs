@@ -1,6 +1,7 @@
 //! A segment: the batches from one base offset on, and what finds them.
 
 pub(super) mod batches;
+pub(super) mod descriptors;
 pub(super) mod file;
 pub(super) mod headers;
 pub(super) mod index;
@@ -152,7 +153,7 @@ impl Segment {
 
     /// To be asked before [`size_bytes`](Self::size_bytes), for [`unless_cut`](Self::unless_cut).
     pub(super) fn cuts(&self) -> u64 {
-        self.cuts.load(Ordering::Acquire)
+        self.cuts.load(Ordering::Acquire) + self.log.replacements()
     }
 
     /// Reads what was found when there were so many `cuts`; `None` if there are more now.
@@ -166,25 +167,22 @@ impl Segment {
         (offset.0 - self.base_offset.0) as u32
     }
 
-    /// The headers from `position` on.
-    pub(super) fn scan(&self, position: u64) -> Result<HeaderIter<'_>, FileError> {
-        Ok(HeaderIter::new(self.log.get()?, position, self.size_bytes()))
-    }
-
     /// The first batch that ends at `offset` or after it.
     pub(super) fn find(&self, offset: Offset) -> Result<Option<LocatedHeader>, FileError> {
         if self.size_bytes() == 0 {
             return Ok(None);
         }
         let entry = self.entry_up_to(offset)?;
-        let mut scan = self.scan(entry.map_or(0, |entry| entry.position.into()))?;
+        let file = self.log.get()?;
+        let position = entry.map_or(0, |entry| entry.position.into());
+        let mut scan = HeaderIter::new(&file, position, self.size_bytes());
         let mut first = scan.next().transpose()?;
         if let Some(entry) = entry
             && first.as_ref().is_none_or(|found| !self.is_entry_of(entry, &found.header))
         {
             // The index is not this log's: without it the way is longer, but right.
             tracing::warn!(path = %self.log.path().display(), position = entry.position, "the offset index has a corrupt entry");
-            scan = self.scan(0)?;
+            scan = HeaderIter::new(&file, 0, self.size_bytes());
             first = scan.next().transpose()?;
         }
         if first.as_ref().is_some_and(|found| found.header.last_offset() >= offset) {
@@ -261,7 +259,7 @@ impl Segment {
 
     /// Opens every file, before any of them gets another name: readers continue with them.
     pub(super) fn hold_open(&self) -> Result<(), FileError> {
-        self.log.get()?;
+        self.log.hold_open()?;
         self.offsets.hold_open()?;
         self.times.hold_open()?;
         self.transactions.hold_open()

@@ -155,7 +155,7 @@ impl TransactionIndex {
     }
 
     /// The file, if it is there.
-    fn get(&self) -> Result<Option<&DiskFile>, FileError> {
+    fn get(&self) -> Result<Option<Arc<DiskFile>>, FileError> {
         if self.exists.load(Ordering::Acquire) { self.file.get().map(Some) } else { Ok(None) }
     }
 
@@ -239,11 +239,11 @@ impl TransactionIndex {
     }
 
     pub(crate) fn hold_open(&self) -> Result<(), FileError> {
-        self.get().map(drop)
+        self.file().map_or(Ok(()), SegmentFile::hold_open)
     }
 
     pub(crate) fn sync(&self) -> Result<(), FileError> {
-        self.get()?.map_or(Ok(()), DiskFile::sync)
+        self.get()?.map_or(Ok(()), |file| file.sync())
     }
 }
 

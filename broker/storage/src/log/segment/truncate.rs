@@ -19,7 +19,8 @@ pub(crate) fn finish_split(dir: &Path, base_offset: Offset, offset: Offset) -> R
 fn position_from(segment: &Segment, offset: Offset) -> Result<Option<u64>, FileError> {
     let bounds = segment.bounds();
     // From the batch before, so that a hole at the offset is not passed.
-    for entry in segment.batches_from(segment.log.get()?, &bounds, offset.plus(-1))? {
+    let records = segment.log.get()?;
+    for entry in segment.batches_from(&records, &bounds, offset.plus(-1))? {
         match entry? {
             Entry::Batch(position, batch) if batch.header.last_offset() >= offset => {
                 return Ok((batch.header.base_offset >= offset).then_some(position));

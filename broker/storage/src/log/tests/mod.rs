@@ -4,6 +4,7 @@ mod basics;
 mod compaction;
 mod concurrency;
 mod damage;
+mod descriptors;
 mod faults;
 mod model;
 mod offload;

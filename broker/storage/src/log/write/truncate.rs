@@ -9,6 +9,7 @@ use crate::log::epochs::Epochs;
 use crate::log::names::{DELETED, EPOCHS, Kind};
 use crate::log::read::segment_view::first_hole;
 use crate::log::segment::Segment;
+use crate::log::segment::file::SegmentFile;
 use crate::log::segment::listing::Listing;
 use crate::log::segment::tail::{Tail, read_tail};
 use crate::log::state::damage::Damage;
@@ -217,7 +218,9 @@ impl Log {
         now_ms: i64,
     ) -> Result<(), FileError> {
         segment.hold_open()?;
-        Kind::SEGMENT.into_iter().try_for_each(|kind| self.discard_file(kind, segment.base_offset, now_ms))
+        Kind::SEGMENT.into_iter().try_for_each(|kind| self.discard_file(kind, segment.base_offset, now_ms))?;
+        segment.indexes().chain([&segment.log]).for_each(SegmentFile::set_removed);
+        Ok(())
     }
 
     pub(in crate::log) fn discard_file(

@@ -135,6 +135,11 @@ impl Environment for Machine {
         job::pause();
     }
 
+    fn closable_files_max(&self) -> Option<usize> {
+        // Files are then closed between the steps of all long work.
+        (self.step_bytes_max < u64::MAX).then_some(1)
+    }
+
     fn step_bytes_max(&self) -> u64 {
         self.step_bytes_max
     }

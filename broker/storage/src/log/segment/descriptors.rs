@@ -1,0 +1,307 @@
+//! Keeps the open segment files within half of the process's limit, by closing those that were not used recently.
+//!
+//! Each log directory has a pool of its own, so that no thread waits for another directory's disk.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::os::fd::{AsFd as _, AsRawFd as _};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use rustix::fs::Stat;
+use rustix::process::{Resource, getrlimit};
+
+use crate::log::io::DiskFile;
+use crate::simulation;
+
+/// The files that one open may look at for one to close.
+const CANDIDATES_MAX: usize = 32;
+
+static POOLS: Mutex<BTreeMap<PathBuf, Weak<Pool>>> = Mutex::new(BTreeMap::new());
+static POOL_COUNT: AtomicUsize = AtomicUsize::new(0);
+
+/// The open segment files of one log directory.
+#[derive(Debug, Default)]
+struct Pool {
+    /// The files that may be closed, in the order in which they are considered. Some are gone or retained by now.
+    queue: Mutex<VecDeque<Weak<Slot>>>,
+    open: AtomicUsize,
+    retained: AtomicUsize,
+}
+
+/// The descriptor of one file.
+#[derive(Debug)]
+pub(super) struct Slot {
+    pool: Arc<Pool>,
+    state: Mutex<State>,
+    replacements: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    file: Option<Arc<DiskFile>>,
+    name: Name,
+    /// It stays open so that it can be restored if someone deletes it.
+    is_retained: bool,
+    is_queued: bool,
+    was_used: bool,
+    closed_as: Option<Stamp>,
+}
+
+/// Whether a file can be opened again by its path.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Name {
+    #[default]
+    Valid,
+    /// The writer is renaming or replacing the file, so it must stay open.
+    Changing,
+    /// The file has left the log. It may be closed, and is then never opened again.
+    Removed,
+}
+
+/// Tells a file from a later one with its name, which may have the same inode number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Stamp {
+    inode: (u64, u64),
+    size: i64,
+    modified: (i64, u64),
+}
+
+impl From<Stat> for Stamp {
+    #[allow(clippy::useless_conversion, reason = "the field's type depends on the architecture")]
+    fn from(stat: Stat) -> Self {
+        let modified = (stat.st_mtime, stat.st_mtime_nsec.into());
+        Self { inode: (stat.st_dev, stat.st_ino), size: stat.st_size, modified }
+    }
+}
+
+impl Stamp {
+    fn of(file: &DiskFile) -> Option<Self> {
+        rustix::fs::fstat(file).ok().map(Self::from)
+    }
+}
+
+fn process_limit() -> usize {
+    getrlimit(Resource::Nofile).current.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
+}
+
+/// The kernel hands out the lowest free descriptor, so a high one shows that connections have taken the others.
+fn is_among_the_last(file: &DiskFile) -> bool {
+    let limit = process_limit();
+    file.as_fd().as_raw_fd().unsigned_abs() as usize >= limit - limit / 8
+}
+
+fn open_max() -> usize {
+    process_limit() / 2 / POOL_COUNT.load(Ordering::Relaxed).max(1)
+}
+
+/// The files that each log directory may retain. The rest of its budget is for those that are read and written.
+fn retained_max() -> usize {
+    open_max() / 4 * 3
+}
+
+/// The number of its newest segments that each log may retain, so that logs of these lengths fit together.
+pub(crate) fn retained_per_log(segment_counts: Vec<usize>) -> usize {
+    fair_share(segment_counts, retained_max())
+}
+
+fn fair_share(mut demands: Vec<usize>, mut left: usize) -> usize {
+    demands.sort_unstable();
+    for (satisfied, demand) in demands.iter().enumerate() {
+        let share = left / (demands.len() - satisfied);
+        if *demand > share {
+            return share.max(1);
+        }
+        left -= demand;
+    }
+    usize::MAX
+}
+
+impl Pool {
+    fn of(directory: &Path) -> Arc<Self> {
+        let mut pools = POOLS.lock();
+        if let Some(pool) = pools.get(directory).and_then(Weak::upgrade) {
+            return pool;
+        }
+        pools.retain(|_, pool| pool.strong_count() > 0);
+        let pool = Arc::default();
+        pools.insert(directory.to_owned(), Arc::downgrade(&pool));
+        POOL_COUNT.fetch_add(1, Ordering::Relaxed);
+        pool
+    }
+
+    fn enqueue(&self, slot: Weak<Slot>) {
+        let mut queue = self.queue.lock();
+        if queue.len() >= 2 * self.open.load(Ordering::Relaxed).max(CANDIDATES_MAX) {
+            queue.retain(|slot| slot.strong_count() > 0);
+        }
+        queue.push_back(slot);
+    }
+
+    fn excess(&self) -> usize {
+        let retained = self.retained.load(Ordering::Relaxed);
+        let simulated = simulation::current().and_then(|environment| environment.closable_files_max());
+        let allowed = simulated.map_or_else(open_max, |closable| retained + closable);
+        self.open.load(Ordering::Relaxed).saturating_sub(allowed)
+    }
+
+    fn close_some(&self, mut wanted: usize) {
+        for _ in 0..CANDIDATES_MAX {
+            if wanted == 0 {
+                return;
+            }
+            let Some(candidate) = self.queue.lock().pop_front() else { return };
+            if candidate.upgrade().is_some_and(|slot| slot.try_close()) {
+                wanted -= 1;
+            }
+        }
+    }
+}
+
+impl Drop for Pool {
+    fn drop(&mut self) {
+        POOL_COUNT.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Slot {
+    pub(super) fn new(log_directory: &Path) -> Arc<Self> {
+        Arc::new(Self { pool: Pool::of(log_directory), state: Mutex::default(), replacements: AtomicU64::new(0) })
+    }
+
+    /// The file, if it is open. It stays open while the caller has it.
+    pub(super) fn peek(&self) -> Option<Arc<DiskFile>> {
+        self.state.lock().file.clone()
+    }
+
+    /// As [`Self::peek`], and counts as a use.
+    pub(super) fn get(&self) -> Option<Arc<DiskFile>> {
+        let mut state = self.state.lock();
+        state.was_used = true;
+        state.file.clone()
+    }
+
+    pub(super) fn name(&self) -> Name {
+        self.state.lock().name
+    }
+
+    pub(super) fn advance_name(&self, name: Name) {
+        let mut state = self.state.lock();
+        state.name = state.name.max(name);
+    }
+
+    /// How often the file had changed or was another one when it was opened again.
+    pub(super) fn replacements(&self) -> u64 {
+        self.replacements.load(Ordering::Acquire)
+    }
+
+    /// Checks a file that was opened by its path against the one that was closed.
+    pub(super) fn compare(&self, opened: &DiskFile) {
+        let Some(closed_as) = self.state.lock().closed_as else { return };
+        let stamp = Stamp::of(opened);
+        let mut state = self.state.lock();
+        if stamp != Some(closed_as) && state.closed_as == Some(closed_as) {
+            state.closed_as = stamp;
+            self.replacements.fetch_add(1, Ordering::AcqRel);
+        }
+    }
+
+    /// Keeps `opened`, unless another thread was faster. Returns the file that is kept.
+    pub(super) fn insert(self: &Arc<Self>, opened: Arc<DiskFile>) -> Arc<DiskFile> {
+        let mut state = self.state.lock();
+        if let Some(file) = &state.file {
+            return file.clone();
+        }
+        state.file = Some(opened.clone());
+        state.closed_as = None;
+        state.was_used = false;
+        self.pool.open.fetch_add(1, Ordering::Relaxed);
+        self.enqueue(&mut state);
+        drop(state);
+
+        self.pool.close_some(self.pool.excess().max(is_among_the_last(&opened).into()));
+        opened
+    }
+
+    pub(super) fn may_retain(&self) -> bool {
+        let added = usize::from(!self.state.lock().is_retained);
+        self.pool.retained.load(Ordering::Relaxed) + added <= retained_max()
+    }
+
+    /// Sets whether the open file is exempt from being closed.
+    pub(super) fn set_retained(self: &Arc<Self>, is_wanted: bool) {
+        let mut state = self.state.lock();
+        let is_retained = is_wanted && state.file.as_deref().is_some_and(|file| !is_among_the_last(file));
+        match (std::mem::replace(&mut state.is_retained, is_retained), is_retained) {
+            (false, true) => drop(self.pool.retained.fetch_add(1, Ordering::Relaxed)),
+            (true, false) => {
+                self.pool.retained.fetch_sub(1, Ordering::Relaxed);
+                self.enqueue(&mut state);
+            }
+            _ => {}
+        }
+    }
+
+    fn enqueue(self: &Arc<Self>, state: &mut State) {
+        if !std::mem::replace(&mut state.is_queued, true) {
+            self.pool.enqueue(Arc::downgrade(self));
+        }
+    }
+
+    /// Closes the file of a slot that was taken from the queue, or puts the slot back.
+    fn try_close(self: &Arc<Self>) -> bool {
+        let mut state = self.state.lock();
+        state.is_queued = false;
+        let Some(file) = state.file.clone().filter(|_| !state.is_retained) else { return false };
+        let is_removed = state.name == Name::Removed;
+        if (std::mem::take(&mut state.was_used) && !is_removed) || !state.is_closable(&file) {
+            self.enqueue(&mut state);
+            return false;
+        }
+        drop(state);
+
+        // A file that someone has deleted or replaced can only be restored from its descriptor.
+        let stamp = Stamp::of(&file);
+        let named = rustix::fs::stat(file.path()).ok().map(Stamp::from);
+        let is_in_place = stamp.zip(named).is_some_and(|(open, named)| open.inode == named.inode);
+
+        let mut state = self.state.lock();
+        if !(is_in_place || is_removed) || state.was_used || !state.is_closable(&file) {
+            self.enqueue(&mut state);
+            return false;
+        }
+        state.file = None;
+        state.closed_as = stamp;
+        self.pool.open.fetch_sub(1, Ordering::Relaxed);
+        drop(state);
+        true
+    }
+}
+
+impl State {
+    /// `file` is the caller's clone of the open file. Any further clone is in use.
+    fn is_closable(&self, file: &Arc<DiskFile>) -> bool {
+        self.name != Name::Changing && !self.is_retained && Arc::strong_count(file) == 2
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        let state = self.state.get_mut();
+        self.pool.open.fetch_sub(state.file.is_some().into(), Ordering::Relaxed);
+        self.pool.retained.fetch_sub(state.is_retained.into(), Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::fair_share;
+
+    #[test]
+    fn long_logs_share_what_short_ones_leave() {
+        assert_eq!(fair_share(vec![500, 2, 1, 90], 100), 48);
+        assert_eq!(fair_share(vec![50, 50], 100), usize::MAX);
+        assert_eq!(fair_share(vec![1; 200], 100), 1);
+    }
+}

@@ -1,0 +1,116 @@
+//! A log whose files are closed as soon as another one is opened.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use super::*;
+use crate::simulation::{self, Change, Entered, Environment};
+
+struct OneFile;
+
+impl Environment for OneFile {
+    fn now_ms(&self) -> i64 {
+        NOW_MS
+    }
+
+    fn free_space(&self, _: &Path) -> (u64, u64) {
+        (u64::MAX, u64::MAX)
+    }
+
+    fn admit(&self, _: &Path, _: Change<'_>) -> std::io::Result<()> {
+        Ok(())
+    }
+
+    fn spawn(&self, _: Box<dyn FnOnce() + Send>) {
+        unreachable!("a log alone has no background work");
+    }
+
+    fn pause(&self) {}
+
+    fn closable_files_max(&self) -> Option<usize> {
+        Some(1)
+    }
+}
+
+fn one_file() -> Entered {
+    simulation::enter(Arc::new(OneFile))
+}
+
+/// A log with one segment for each value.
+fn write(dir: &TempDir, values: &[&str]) -> Log {
+    let mut log = create(dir, LogConfig::default());
+    for value in values {
+        append(&mut log, &[value]);
+        log.roll(NOW_MS).unwrap();
+    }
+    log
+}
+
+fn open_segments(log: &Log) -> Vec<i64> {
+    let view = log.shared.read();
+    view.segments().filter(|segment| segment.log.opened().is_some()).map(|it| it.base_offset.0).collect()
+}
+
+fn first_slice(log: &Log) -> Slice {
+    log.reader().read(Offset(0), 1 << 20, Offset(1)).unwrap()
+}
+
+#[test]
+fn closed_files_are_opened_again_and_retained_ones_stay_open() {
+    let _entered = one_file();
+    let dir = in_memory();
+    let log = write(&dir, &["a", "b", "c", "d"]);
+    assert_eq!(records(&log, 0), ["0=a", "1=b", "2=c", "3=d"]);
+    assert_eq!(open_segments(&log), [3]);
+
+    log.hold_records(2).unwrap();
+    let slice = first_slice(&log);
+    assert_eq!(open_segments(&log), [0, 3, 4]);
+
+    log.hold_records(0).unwrap();
+    assert_eq!(records(&log, 2), ["2=c", "3=d"]);
+    assert!(!open_segments(&log).contains(&0));
+    assert_eq!(slice.read().unwrap().len(), slice.size_bytes());
+}
+
+#[test]
+fn a_deleted_file_is_not_closed() {
+    let _entered = one_file();
+    let dir = in_memory();
+    let mut log = write(&dir, &["a", "b", "c"]);
+    first_slice(&log);
+    std::fs::remove_file(Kind::Log.path(log.folder(), Offset(0))).unwrap();
+    assert_eq!(records(&log, 1), ["1=b", "2=c"]);
+
+    assert_eq!(log.restore(NOW_MS).unwrap().lost, []);
+    assert_eq!(records(&reopen(log, false), 0), ["0=a", "1=b", "2=c"]);
+}
+
+#[test]
+fn a_slice_is_not_read_from_a_later_log_of_the_same_name() {
+    let _entered = one_file();
+    let dir = in_memory();
+    let old = write(&dir, &["a", "b"]);
+    let slice = first_slice(&old);
+    records(&old, 1);
+    assert_eq!(open_segments(&old), [1]);
+
+    std::fs::rename(old.folder(), dir.path().join("deleted")).unwrap();
+    let _new = write(&dir, &["x"]);
+    assert_eq!(slice.read().unwrap(), Bytes::new());
+}
+
+#[test]
+fn a_slice_is_not_read_from_the_segment_that_took_its_name() {
+    let _entered = one_file();
+    let dir = in_memory();
+    let mut log = write(&dir, &["a", "b", "c"]);
+    let slice = first_slice(&log);
+    let first = log.shared.read().older[0].clone();
+    log.discard(&first, NOW_MS).unwrap();
+    std::fs::write(first.log.path(), batch(&["x"])).unwrap();
+    assert_eq!(slice.read().unwrap().len(), slice.size_bytes(), "it is still open");
+
+    records(&log, 1);
+    assert_eq!(slice.read().unwrap_err().source.raw_os_error(), Some(rustix::io::Errno::MFILE.raw_os_error()));
+}
