@@ -83,7 +83,7 @@ def test_a_trace(disk: Disk) -> None:
 def test_a_refused_request_changes_nothing(disk: Disk) -> None:
     disk.request("replace_faults", rules=[{"name": "slow", "effect": {"delay_ms": "1ms"}}])
     with pytest.raises(ValueError, match="can never fire"):
-        disk.request("replace_faults", rules=[{"name": "never", "effect": "hang", "only": {"probability": 0}}])
+        disk.request("replace_faults", rules=[{"name": "never", "effect": "hang", "only": {"for_ms": 0}}])
     assert [status["rule"]["name"] for status in disk.request("list_faults")] == ["slow"]
     disk.request("clear_faults")
     assert disk.request("list_faults") == []
