@@ -3,6 +3,7 @@
 //! Tests make any call fail: see [`fault`].
 
 use std::io::IoSlice;
+use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -14,6 +15,11 @@ use wire::ids::Offset;
 
 use crate::FileError;
 use crate::simulation::{self, Change};
+use cached_appends::CachedAppends;
+
+mod cached_appends;
+mod open_watch;
+pub(super) mod page_cache;
 
 #[cfg(test)]
 pub(crate) mod fault;
@@ -65,6 +71,8 @@ const PIECES_MAX: usize = 1024;
 /// An open file that knows its path.
 #[derive(Debug)]
 pub(crate) struct DiskFile {
+    /// Dropped before the descriptor, as its inotify watch requires.
+    appends: CachedAppends,
     descriptor: OwnedFd,
     path: PathBuf,
 }
@@ -96,7 +104,7 @@ impl DiskFile {
         let opened = fault::check(operation)
             .and_then(|()| rustix::fs::open(&path, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o644)));
         match opened {
-            Ok(descriptor) => Ok(Self { descriptor, path }),
+            Ok(descriptor) => Ok(Self { appends: CachedAppends::default(), descriptor, path }),
             Err(errno) => Err(FileError { needed_bytes, ..error(operation, &path, errno) }),
         }
     }
@@ -105,7 +113,10 @@ impl DiskFile {
     pub(super) fn duplicate(&self) -> Result<Self, FileError> {
         let descriptor = rustix::io::fcntl_dupfd_cloexec(&self.descriptor, 0);
         let descriptor = descriptor.map_err(|errno| self.error("open", errno))?;
-        Ok(Self { descriptor, path: self.path.clone() })
+        let duplicate = Self { appends: CachedAppends::default(), descriptor, path: self.path.clone() };
+        self.appends.stop();
+        duplicate.appends.stop();
+        Ok(duplicate)
     }
 
     /// The same file, which is about to be renamed to `path`.
@@ -134,6 +145,7 @@ impl DiskFile {
 
     /// Reads `max_bytes` at `position`; fewer only at the end of the file.
     pub(crate) fn read_at(&self, position: u64, max_bytes: usize) -> Result<Vec<u8>, FileError> {
+        self.before_read(position..position.saturating_add(max_bytes as u64));
         let mut content = Vec::with_capacity(max_bytes);
         while content.len() < max_bytes {
             let at = position + content.len() as u64;
@@ -153,7 +165,42 @@ impl DiskFile {
     }
 
     /// Writes all `pieces` one after the other at `position`. After an error any part of them may be there.
-    pub(crate) fn write_at(&self, mut pieces: &mut [IoSlice<'_>], position: u64) -> Result<(), FileError> {
+    pub(crate) fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> Result<(), FileError> {
+        self.appends.clear();
+        self.write_all(pieces, position)
+    }
+
+    /// As [`Self::write_at`], for verified batches that become the file's last `bytes`.
+    pub(crate) fn append(&self, pieces: &mut [IoSlice<'_>], bytes: Range<u64>) -> Result<(), FileError> {
+        self.appends.before_append(self.as_fd(), bytes.clone());
+        self.write_all(pieces, bytes.start)?;
+        self.appends.after_append(bytes);
+        Ok(())
+    }
+
+    /// Whether `bytes` are in the page cache as [`Self::append`] wrote them.
+    pub(crate) fn has_cached_appends(&self, bytes: Range<u64>) -> bool {
+        self.appends.covers(self.as_fd(), bytes)
+    }
+
+    /// The first position for which that can be true.
+    pub(crate) fn cached_appends_start(&self) -> Option<u64> {
+        self.appends.start()
+    }
+
+    /// Must precede any system call that reads `bytes` through the bare descriptor.
+    pub(crate) fn before_read(&self, bytes: Range<u64>) {
+        self.appends.before_read(self.as_fd(), bytes);
+    }
+
+    /// Frees `bytes`, if the filesystem can. They read as zeros afterwards.
+    pub(crate) fn punch_hole(&self, bytes: Range<u64>) {
+        self.appends.clear();
+        let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        let _ = rustix::fs::fallocate(self, hole, bytes.start, bytes.end - bytes.start);
+    }
+
+    fn write_all(&self, mut pieces: &mut [IoSlice<'_>], position: u64) -> Result<(), FileError> {
         let mut left_bytes: usize = pieces.iter().map(|piece| piece.len()).sum();
         let end = position + left_bytes as u64;
         while left_bytes > 0 {
@@ -186,6 +233,7 @@ impl DiskFile {
 
     /// Truncates the file.
     pub(crate) fn truncate(&self, size_bytes: u64) -> Result<(), FileError> {
+        self.appends.clear();
         let cut = check_change("truncate", &self.path, Change::Metadata)
             .and_then(|()| rustix::fs::ftruncate(&self.descriptor, size_bytes));
         cut.map_err(|errno| self.error("truncate", errno))

@@ -36,6 +36,7 @@ pub(crate) use open::restore::put_aside;
 pub use open::{LastStop, OpenError};
 pub use read::history::{History, LocalSegment};
 pub use read::slice::{SendError, Slice};
+pub use read::tail_cache::limit_tail_caches;
 pub use read::time_search::TimedOffset;
 pub use read::view::Offsets;
 pub use read::{LogReader, ReadError};

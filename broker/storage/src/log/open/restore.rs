@@ -11,7 +11,7 @@ use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustix::fs::{AtFlags, CWD, FallocateFlags};
+use rustix::fs::{AtFlags, CWD};
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::OpenError;
@@ -281,8 +281,7 @@ fn move_pieces(
         }
         segment.note_moved(position + piece.len() as u64);
         // Where holes cannot be made, the space is back when the file is closed.
-        let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-        let _ = rustix::fs::fallocate(file, hole, position, piece.len() as u64);
+        file.punch_hole(position..segment.moved_bytes());
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
-//! Reading, beside the writer.
+//! Reads of a log, which run concurrently with its writer.
 
 pub(super) mod aborted;
+pub(super) mod cached;
 pub(super) mod history;
 pub(super) mod outcome;
 pub(super) mod recent_appends;
@@ -29,10 +30,10 @@ use slice::Slice;
 use verified_reads::{Found, Read};
 use view::{Offsets, Shared};
 
-/// Why nothing was read.
+/// The reason why a read failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The disk: the directory decides what follows.
+    /// An I/O error, which may change the state of the log directory.
     #[error(transparent)]
     File(#[from] FileError),
     /// The log has no such offset (any more, or yet).
@@ -94,7 +95,7 @@ impl LogReader {
         self.0.read().high_watermark
     }
 
-    /// Moves the high watermark, within the log's start and end; returns where it is now.
+    /// Moves the high watermark, clamped to the log's start and end, and returns its new value.
     pub fn set_high_watermark(&self, offset: Offset) -> Offset {
         let mut view = self.0.write();
         view.high_watermark = offset.max(view.start_offset).min(view.end_offset);
@@ -182,8 +183,7 @@ impl LogReader {
         self.0.read().offsets()
     }
 
-    /// The offset up to which both logs have the same records, as far as both have any: the leaders of their
-    /// epochs wrote them.
+    /// The offset up to which the leader epochs of both logs agree, within the range that both have.
     #[must_use]
     pub fn common_end(&self, other: &Self) -> Offset {
         let known = |reader: &Self| {
@@ -219,9 +219,8 @@ impl LogReader {
         Ok(unsynced.iter().try_for_each(|segment| segment.log.get()?.sync())?)
     }
 
-    /// The batches from the one that holds `from` up to `upto`, which must be the offset after a batch. Of
-    /// more than `max_bytes` only the first batch, which may be larger alone: the caller knows whether it
-    /// wants it anyway. The batches are verified, and end before any damage.
+    /// The batches from the one that holds `from` up to `upto`, which must be the offset after a batch. They
+    /// exceed `max_bytes` only if the first batch alone does. The batches are verified, and end before any damage.
     ///
     /// # Errors
     /// When `from` is not in the log, or it cannot be read.
@@ -238,7 +237,7 @@ impl LogReader {
     ) -> Result<Slice, ReadError> {
         let mut at = from;
         loop {
-            let (segment, is_fresh, shared) = {
+            let (segment, is_fresh, is_intact) = {
                 let view = self.0.read();
                 let start_offset = view.start_offset;
                 let end_offset = view.end_offset;
@@ -255,18 +254,22 @@ impl LogReader {
                     return Err(damage.clone().into());
                 }
                 let is_fresh = at >= view.active.base_offset && view.fresh.covers(at, now);
-                let segment = view.view_at(at);
-                let is_intact = view.damage.0.is_empty();
-                let is_shared = is_intact && !is_fresh && max_bytes > ALWAYS_VERIFIED_BYTES;
-                let shared = is_shared.then(|| view.fresh.reads.join(&segment, at, max_bytes, now));
-                (segment, is_fresh && is_intact, shared)
+                (view.view_at(at), is_fresh, view.damage.0.is_empty())
             };
-            if is_fresh && let Some(slice) = find_unverified(&segment, at, max_bytes, upto)? {
-                return Ok(slice);
+
+            let may_skip_verification = is_intact && max_bytes > ALWAYS_VERIFIED_BYTES;
+            if may_skip_verification {
+                let find = if is_fresh { find_unverified } else { cached::find };
+                if let Some(slice) = find(&segment, at, max_bytes, upto)? {
+                    return Ok(slice);
+                }
             }
-            let slice = match shared {
-                Some(read) => self.find_shared(&segment, read, at, upto)?,
-                None => self.find_verified(&segment, at, max_bytes, upto)?,
+
+            let slice = if may_skip_verification && !is_fresh {
+                let read = self.0.read().fresh.reads.join(&segment, at, max_bytes, now);
+                self.find_shared(&segment, read, at, upto)?
+            } else {
+                self.find_verified(&segment, at, max_bytes, upto)?
             };
             if slice.size_bytes > 0 || segment.is_truncated(&self.0.read()) {
                 return Ok(slice);

@@ -13,7 +13,7 @@ use crate::FileError;
 use crate::log::io::DiskFile;
 use crate::log::segment::Segment;
 
-/// Batches in a file, found but not read yet.
+/// The location of consecutive batches in a segment file.
 #[derive(Clone, Debug, Default)]
 pub struct Slice {
     pub(in crate::log) segment: Option<Arc<Segment>>,
@@ -29,10 +29,10 @@ pub struct Slice {
     pub(in crate::log) shared: Option<(Arc<Read>, Offset)>,
 }
 
-/// Why a slice was not sent whole. The connection has to be closed: its reader waits for the rest.
+/// The reason why a slice was not sent completely. The connection must be closed, as the peer expects the rest.
 #[derive(Debug, thiserror::Error)]
 pub enum SendError {
-    /// The reader is gone.
+    /// The socket failed.
     #[error("cannot send: {0}")]
     Socket(std::io::Error),
     /// The records were truncated before they were sent.
@@ -41,7 +41,7 @@ pub enum SendError {
 }
 
 impl Slice {
-    /// The size; the last batch may be cut off in it, which clients know.
+    /// The size. The last batch may be incomplete, as the Fetch protocol allows.
     #[must_use]
     pub const fn size_bytes(&self) -> usize {
         self.size_bytes
@@ -58,10 +58,10 @@ impl Slice {
         self.segment.as_ref().is_some_and(|segment| segment.sending.begin())
     }
 
-    /// Sends from `sent` bytes on until the socket takes no more for now. Says how much it took.
+    /// Sends the bytes after the first `sent` until the socket would block, and returns their number.
     ///
     /// # Errors
-    /// When the file cannot be read; inside, when the socket is gone or the log was cut.
+    /// When the file cannot be read; the inner error, when the socket failed or the log was truncated.
     pub fn send(&self, socket: impl AsFd, sent: usize) -> Result<Result<usize, SendError>, FileError> {
         let Some(segment) = &self.segment else { return Ok(Ok(0)) };
         let file = segment.log.get()?;
@@ -95,6 +95,7 @@ impl Slice {
     ) -> Result<Result<usize, SendError>, FileError> {
         let mut at = self.position + sent as u64;
         let end = self.position + self.size_bytes as u64;
+        file.before_read(at..end);
         while at < end {
             let left_bytes = (end - at) as usize;
             match rustix::fs::sendfile(&socket, file, Some(&mut at), left_bytes) {
@@ -112,7 +113,7 @@ impl Slice {
         Ok(Ok((at - self.position) as usize - sent))
     }
 
-    /// Reads the batches into memory, whole ones only; none when the log was cut meanwhile.
+    /// Reads the whole batches into memory. The result is empty if the log was truncated meanwhile.
     ///
     /// # Errors
     /// When the file cannot be read.

@@ -8,8 +8,8 @@ use bytes::{Bytes, BytesMut};
 use wire::batch::{Batch, HEADER_BYTES};
 use wire::ids::Offset;
 
-/// The total size of all logs' tail caches.
-const KEPT_BYTES_MAX: usize = 64 << 20;
+/// The limit on the total size of all logs' tail caches.
+static KEPT_BYTES_MAX: AtomicUsize = AtomicUsize::new(64 << 20);
 /// A larger batch is not copied, because reading it from the file costs the same.
 const COPY_BYTES_MAX: usize = 256 << 10;
 /// A smaller batch is always copied, because short requests share their buffer (`wire::frame`).
@@ -20,6 +20,11 @@ const COMMITTED_BYTES_MAX: usize = COPY_BYTES_MIN;
 const KEPT_FOR_CONSUMERS_BYTES_MAX: usize = 4 << 20;
 
 static KEPT_BYTES: AtomicUsize = AtomicUsize::new(0);
+
+/// Lowers the limit on the memory in which all logs of the process keep their last records, which is 64 MiB at first.
+pub fn limit_tail_caches(bytes: usize) {
+    KEPT_BYTES_MAX.fetch_min(bytes, Ordering::Relaxed);
+}
 
 /// The appends that a reader may ask for next.
 #[derive(Debug, Default)]
@@ -55,17 +60,18 @@ impl Drop for Append {
 }
 
 impl Append {
-    /// Keeps what was appended of a request that takes `held_bytes`; `None` where that is too much.
+    /// Keeps the batches of a request whose buffer has `held_bytes`; `None` if that exceeds a limit.
     pub(crate) fn new(batches: &[Batch], held_bytes: usize) -> Option<Self> {
         let size_bytes: usize = batches.iter().map(|batch| batch.bytes.len()).sum();
         let first = batches.first()?;
         let last = batches.last()?;
-        // One batch that is most of its request stays as it came. Others would keep too much else, and are
-        // copied.
+        // A batch that fills most of its request shares the request's buffer. Others are copied, so that they
+        // do not keep a large buffer allocated.
         let stays = batches.len() == 1 && size_bytes >= COPY_BYTES_MIN.max(held_bytes / 2);
         let held_bytes = if stays { held_bytes } else { size_bytes };
         if !stays && size_bytes > COPY_BYTES_MAX
-            || KEPT_BYTES.load(Ordering::Relaxed).saturating_add(held_bytes) > KEPT_BYTES_MAX
+            || KEPT_BYTES.load(Ordering::Relaxed).saturating_add(held_bytes)
+                > KEPT_BYTES_MAX.load(Ordering::Relaxed)
         {
             return None;
         }
@@ -98,7 +104,7 @@ fn copy(batches: &[Batch], size_bytes: usize) -> Option<Bytes> {
 }
 
 impl TailCache {
-    /// Whether somebody will ask for the next append, which has `size_bytes`.
+    /// Whether a reader is expected for the next append, which has `size_bytes`.
     pub(crate) fn wants(&self, size_bytes: usize) -> bool {
         self.is_followed.load(Ordering::Relaxed) || self.keeps_committed(size_bytes)
     }
@@ -117,7 +123,7 @@ impl TailCache {
         }
     }
 
-    /// Somebody reads what not all replicas have.
+    /// Notes that a follower reads above the high watermark.
     pub(crate) fn follow(&self) {
         self.is_followed.store(true, Ordering::Relaxed);
     }
@@ -126,7 +132,7 @@ impl TailCache {
         self.appends.push_back(append);
     }
 
-    /// All replicas in sync have the records before `offset`.
+    /// Notes that the high watermark has reached `offset`.
     pub(crate) fn release(&mut self, offset: Offset) {
         while let Some(append) = self.appends.get(self.committed).filter(|it| it.next_offset <= offset) {
             if !append.was_read.load(Ordering::Relaxed) {

@@ -20,13 +20,13 @@ pub struct Offsets {
     pub recovery_point: Offset,
     /// The first record that can be read: `log-start-offset-checkpoint`.
     pub start: Offset,
-    /// Up to where every in-sync replica has the log: `replication-offset-checkpoint`.
+    /// The end of what every in-sync replica has: `replication-offset-checkpoint`.
     pub high_watermark: Offset,
     /// Before it every key is unique: `cleaner-offset-checkpoint`.
     pub first_dirty: Offset,
 }
 
-/// The view behind its lock, which nobody holds while a disk works.
+/// The view and its lock, which is never held during I/O.
 #[derive(Debug)]
 pub(crate) struct Shared {
     view: RwLock<View>,
@@ -102,7 +102,7 @@ impl Shared {
         self.view.read()
     }
 
-    /// Shows what `other` does.
+    /// Takes over the view of `other`.
     pub(crate) fn replace(&self, other: &Self) {
         let mut view = self.write();
         let mut other = other.write();
@@ -173,7 +173,7 @@ impl View {
         self.segments().skip(before.saturating_sub(1)).cloned().collect()
     }
 
-    /// The segment that `offset` is in, and the first offset that it cannot have.
+    /// The segment that `offset` is in, and its end offset.
     pub(crate) fn segment_at(&self, offset: Offset) -> (Arc<Segment>, Offset) {
         let after = self.older.partition_point(|segment| segment.base_offset <= offset);
         let next = self.older.get(after).unwrap_or(&self.active);
@@ -183,7 +183,7 @@ impl View {
         }
     }
 
-    /// Starts at `offset`, if that is within the log and after its local start. Remote records go too.
+    /// Advances the log start offset, if `offset` is after the local start. That also drops the remote records.
     pub(crate) fn start_at(&mut self, offset: Offset) {
         if offset.min(self.end_offset) > self.start_offset {
             (self.start_offset, self.remote_start) = (offset.min(self.end_offset), None);
@@ -191,7 +191,7 @@ impl View {
         self.high_watermark = self.high_watermark.max(self.start_offset);
     }
 
-    /// Has `new` take the place of `old`, which has the same records.
+    /// Replaces `old` with `new`, which has the same records.
     pub(crate) fn exchange(&mut self, old: &Arc<Segment>, new: Arc<Segment>) {
         if Arc::ptr_eq(&self.active, old) {
             self.active = new;
@@ -200,7 +200,7 @@ impl View {
         }
     }
 
-    /// Begins to write to `segment`.
+    /// Makes `segment` the active one.
     pub(crate) fn push(&mut self, segment: Arc<Segment>) {
         // Compaction and retention may change the closed segment.
         self.tail_cache.release_committed();
@@ -222,7 +222,7 @@ impl View {
         dropped
     }
 
-    /// Ends at `end_offset`. True when epochs went with the records.
+    /// Lowers the log end offset. True if that removed leader epochs.
     pub(crate) fn end_at(&mut self, end_offset: Offset) -> bool {
         debug_assert!(self.is_truncating, "the log shrinks without warning its readers");
         self.end_offset = end_offset;
@@ -237,7 +237,7 @@ impl View {
         self.epochs.truncate(end_offset)
     }
 
-    /// Has nothing but an empty segment.
+    /// Replaces all segments with an empty one.
     pub(crate) fn restart(&mut self, segment: Arc<Segment>) {
         debug_assert!(self.is_truncating, "the log is emptied without warning its readers");
         let offset = segment.base_offset;

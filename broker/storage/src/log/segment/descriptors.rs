@@ -167,7 +167,11 @@ impl Drop for Pool {
 
 impl Slot {
     pub(super) fn new(log_directory: &Path) -> Arc<Self> {
-        Arc::new(Self { pool: Pool::of(log_directory), state: Mutex::default(), replacements: AtomicU64::new(0) })
+        Arc::new(Self {
+            pool: Pool::of(log_directory),
+            state: Mutex::default(),
+            replacements: AtomicU64::new(0),
+        })
     }
 
     /// The file, if it is open. It stays open while the caller has it.

@@ -21,12 +21,12 @@ pub(crate) struct SegmentFile {
 }
 
 impl SegmentFile {
-    /// A file that is there, or will be.
+    /// Names a file without opening or creating it.
     pub(crate) const fn new(dir: Arc<Path>, offset: Offset, kind: Kind) -> Self {
         Self { dir, offset, kind, slot: OnceLock::new() }
     }
 
-    /// Makes it empty, also when it is there already. It is closed again: thousands of partitions may be made
+    /// Creates or empties the file. It is closed again, because thousands of partitions may be created
     /// at once.
     pub(crate) fn create(dir: Arc<Path>, offset: Offset, kind: Kind) -> Result<Self, FileError> {
         let this = Self::new(dir, offset, kind);
@@ -77,7 +77,9 @@ impl SegmentFile {
     /// The open file, which is created if it does not exist.
     pub(crate) fn get_or_create(&self) -> Result<Arc<DiskFile>, FileError> {
         match self.get() {
-            Err(error) if is_not_found(&error) => Ok(self.slot().insert(Arc::new(DiskFile::create(self.path())?))),
+            Err(error) if is_not_found(&error) => {
+                Ok(self.slot().insert(Arc::new(DiskFile::create(self.path())?)))
+            }
             result => result,
         }
     }

@@ -21,7 +21,7 @@ mod untimed;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use wire::batch::{BatchHeader, NO_TIMESTAMP};
@@ -55,6 +55,7 @@ pub(super) struct Segment {
     latest: Mutex<Option<Option<TimeEntry>>>,
     /// The bytes that a restore has already moved to the new file.
     moved_bytes: AtomicU64,
+    has_transactional_appends: AtomicBool,
 }
 
 impl Segment {
@@ -95,6 +96,7 @@ impl Segment {
             reading: RwLock::new(()),
             latest: Mutex::new(None),
             moved_bytes: AtomicU64::new(0),
+            has_transactional_appends: AtomicBool::new(false),
         })
     }
 
@@ -124,6 +126,7 @@ impl Segment {
                 reading: RwLock::new(()),
                 latest: Mutex::new(None),
                 moved_bytes: AtomicU64::new(0),
+                has_transactional_appends: AtomicBool::new(false),
             })
         };
         create().inspect_err(|_| {
@@ -212,7 +215,7 @@ impl Segment {
         }
     }
 
-    fn is_entry_of(&self, entry: OffsetEntry, header: &BatchHeader) -> bool {
+    pub(super) fn is_entry_of(&self, entry: OffsetEntry, header: &BatchHeader) -> bool {
         self.relative(header.last_offset()) == entry.relative_offset
     }
 
@@ -242,6 +245,15 @@ impl Segment {
 
     pub(super) fn set_latest_time(&self, time: Option<TimeEntry>) {
         *self.latest.lock() = Some(time);
+    }
+
+    /// Whether a transactional batch was appended since the segment was opened.
+    pub(super) fn has_transactional_appends(&self) -> bool {
+        self.has_transactional_appends.load(Ordering::Acquire)
+    }
+
+    pub(super) fn note_transactional_append(&self) {
+        self.has_transactional_appends.store(true, Ordering::Release);
     }
 
     pub(super) fn moved_bytes(&self) -> u64 {

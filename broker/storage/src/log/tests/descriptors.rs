@@ -112,5 +112,8 @@ fn a_slice_is_not_read_from_the_segment_that_took_its_name() {
     assert_eq!(slice.read().unwrap().len(), slice.size_bytes(), "it is still open");
 
     records(&log, 1);
-    assert_eq!(slice.read().unwrap_err().source.raw_os_error(), Some(rustix::io::Errno::MFILE.raw_os_error()));
+    assert_eq!(
+        slice.read().unwrap_err().source.raw_os_error(),
+        Some(rustix::io::Errno::MFILE.raw_os_error())
+    );
 }

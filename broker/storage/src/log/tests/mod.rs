@@ -1,6 +1,7 @@
 //! Tests of a whole log. [`faults`] fails each system call.
 
 mod basics;
+mod cached_reads;
 mod compaction;
 mod concurrency;
 mod damage;

@@ -17,6 +17,8 @@ const END: Offset = Offset(12);
 fn backlog(dir: &TempDir) -> (Log, Instant) {
     let mut log = create(dir, LogConfig::default());
     (0..END.0).for_each(|_| _ = append(&mut log, &[&"a".repeat(100_000)]));
+    // Otherwise they would need no verification while they are cached.
+    std::fs::File::open(Kind::Log.path(log.folder(), Offset(0))).unwrap();
     (log, Instant::now() + TRUSTED)
 }
 

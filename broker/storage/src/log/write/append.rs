@@ -324,6 +324,9 @@ impl Log {
             offsets.extend(entries.0);
             times.extend(entries.1);
             end += batch.bytes.len() as u64;
+            if batch.header.attributes.is_transactional() {
+                segment.note_transactional_append();
+            }
         }
         let marks = (segment.offsets.len()?, segment.times.len()?);
         let write = || {
@@ -331,7 +334,7 @@ impl Log {
             let bodies = batches.iter().map(|batch| batch.bytes.get(HEADER_BYTES..).unwrap_or_default());
             let mut pieces: Vec<_> =
                 headers.iter().zip(bodies).flat_map(|(h, b)| [IoSlice::new(h), IoSlice::new(b)]).collect();
-            segment.log.get()?.write_at(&mut pieces, position)?;
+            segment.log.get()?.append(&mut pieces, position..end)?;
             segment.offsets.append(&offsets)?;
             segment.times.append(&times)?;
             segment.transactions.append(aborted)

@@ -218,7 +218,9 @@ impl Log {
         now_ms: i64,
     ) -> Result<(), FileError> {
         segment.hold_open()?;
-        Kind::SEGMENT.into_iter().try_for_each(|kind| self.discard_file(kind, segment.base_offset, now_ms))?;
+        Kind::SEGMENT
+            .into_iter()
+            .try_for_each(|kind| self.discard_file(kind, segment.base_offset, now_ms))?;
         segment.indexes().chain([&segment.log]).for_each(SegmentFile::set_removed);
         Ok(())
     }

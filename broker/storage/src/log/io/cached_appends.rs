@@ -1,0 +1,126 @@
+//! The bytes that were appended through one descriptor and have stayed in the page cache since. They never came
+//! from the disk, so their CRCs need no second check.
+//!
+//! A page that was evicted and read again looks like one that stayed. Every read through this descriptor therefore
+//! first checks the pages that it could load, and any other `open` of the file ends the tracking.
+
+use std::ops::Range;
+use std::os::fd::BorrowedFd;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::open_watch::OpenWatch;
+use super::page_cache::{is_cached, is_observable};
+
+/// A smaller file is not worth an inotify watch.
+const FILE_BYTES_MIN: u64 = 32 << 10;
+/// The distance up to which the kernel is assumed to read ahead. Appended pages themselves start no readahead.
+const READAHEAD_BYTES_MAX: u64 = 32 << 20;
+/// A page is assumed to stay cached for this long after a write, which spares busy logs a system call.
+const DIRTY_FOR: Duration = Duration::from_millis(200);
+
+#[derive(Debug, Default)]
+pub(super) struct CachedAppends(Mutex<State>);
+
+#[derive(Debug, Default)]
+enum State {
+    #[default]
+    Unwritten,
+    Tracked(Box<Tracked>),
+    Untracked,
+}
+
+#[derive(Debug)]
+struct Tracked {
+    watch: OpenWatch,
+    /// None of these bytes has been loaded from the disk. Some may have been evicted.
+    bytes: Range<u64>,
+    appended_at: Instant,
+}
+
+impl Tracked {
+    /// Forgets all bytes if any of them within `window` has been evicted.
+    fn check(&mut self, file: BorrowedFd<'_>, window: Range<u64>) {
+        if !is_cached(file, window.start.max(self.bytes.start)..window.end.min(self.bytes.end)) {
+            self.bytes.start = self.bytes.end;
+        }
+    }
+}
+
+impl CachedAppends {
+    /// To be called by the file's only writer before it appends `bytes`.
+    pub(super) fn before_append(&self, file: BorrowedFd<'_>, bytes: Range<u64>) {
+        let now = Instant::now();
+        let mut state = self.0.lock();
+        match &mut *state {
+            State::Tracked(tracked) => {
+                if tracked.bytes.end != bytes.start {
+                    tracked.bytes = bytes.start..bytes.start;
+                }
+                // The write loads the rest of its first page.
+                if now > std::mem::replace(&mut tracked.appended_at, now) + DIRTY_FOR {
+                    tracked.check(file, bytes.start.saturating_sub(1)..bytes.start);
+                }
+            }
+            State::Unwritten if bytes.end >= FILE_BYTES_MIN => {
+                *state = State::Untracked;
+                // `statfs` may block.
+                drop(state);
+                if is_observable(file)
+                    && let Some(watch) = OpenWatch::new(file)
+                {
+                    let tracked = Tracked { watch, bytes: bytes.start..bytes.start, appended_at: now };
+                    *self.0.lock() = State::Tracked(Box::new(tracked));
+                }
+            }
+            State::Unwritten | State::Untracked => {}
+        }
+    }
+
+    pub(super) fn after_append(&self, bytes: Range<u64>) {
+        if let State::Tracked(tracked) = &mut *self.0.lock() {
+            debug_assert_eq!(tracked.bytes.end, bytes.start, "a file has one writer");
+            tracked.bytes.end = bytes.end;
+        }
+    }
+
+    pub(super) fn before_read(&self, file: BorrowedFd<'_>, bytes: Range<u64>) {
+        if let State::Tracked(tracked) = &mut *self.0.lock() {
+            let readahead_bytes = if bytes.start < tracked.bytes.start { READAHEAD_BYTES_MAX } else { 0 };
+            tracked.check(file, bytes.start..bytes.end.saturating_add(readahead_bytes));
+        }
+    }
+
+    /// Whether `bytes` are in the page cache as they were appended.
+    pub(super) fn covers(&self, file: BorrowedFd<'_>, bytes: Range<u64>) -> bool {
+        let mut state = self.0.lock();
+        let State::Tracked(tracked) = &mut *state else { return false };
+        tracked.check(file, bytes.clone());
+        if !tracked.watch.is_unopened() {
+            *state = State::Untracked;
+            return false;
+        }
+        tracked.bytes.start <= bytes.start && bytes.end <= tracked.bytes.end
+    }
+
+    /// The position before which nothing is covered; `None` if nothing is at all. It makes no system call.
+    pub(super) fn start(&self) -> Option<u64> {
+        match &*self.0.lock() {
+            State::Tracked(tracked) if !tracked.bytes.is_empty() => Some(tracked.bytes.start),
+            _ => None,
+        }
+    }
+
+    /// Forgets the appends so far, before any other change to the file.
+    pub(super) fn clear(&self) {
+        if let State::Tracked(tracked) = &mut *self.0.lock() {
+            tracked.bytes.start = tracked.bytes.end;
+        }
+    }
+
+    /// Ends the tracking, because a duplicate of the descriptor can use the file unnoticed.
+    pub(super) fn stop(&self) {
+        *self.0.lock() = State::Untracked;
+    }
+}

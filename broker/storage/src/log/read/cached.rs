@@ -1,0 +1,75 @@
+//! Finds batches by their index and headers alone, where they are still in the page cache as they were appended.
+
+use wire::ids::Offset;
+
+use super::ALWAYS_VERIFIED_BYTES;
+use super::segment_view::SegmentView;
+use super::slice::Slice;
+use crate::FileError;
+use crate::log::io::DiskFile;
+use crate::log::segment::headers::{HeaderIter, LocatedHeader};
+
+/// The whole batches of a read; `None` if they must be verified, or are so few that this costs less.
+pub(in crate::log) fn find(
+    view: &SegmentView,
+    from: Offset,
+    max_bytes: usize,
+    upto: Offset,
+) -> Result<Option<Slice>, FileError> {
+    let segment = &view.segment;
+    let Some(file) = segment.log.opened() else { return Ok(None) };
+    let Some(cached_start) = file.cached_appends_start() else { return Ok(None) };
+    let search_start = segment.entry_up_to(from)?.map_or(0, |entry| entry.position.into());
+    let available_bytes = view.bounds.size_bytes.saturating_sub(search_start);
+    if search_start < cached_start || available_bytes.min(max_bytes as u64) <= ALWAYS_VERIFIED_BYTES as u64 {
+        return Ok(None);
+    }
+
+    let first = segment.find(from)?.filter(|first| first.header.base_offset <= from);
+    let Some(first) = first else { return Ok(None) };
+    let end = first.position.saturating_add(max_bytes as u64).max(first.end()).min(view.bounds.size_bytes);
+    let Some(last) = last_batch(view, &file, first, end, upto)? else { return Ok(None) };
+
+    // This comes last, because reading the headers may have loaded pages.
+    if !file.has_cached_appends(first.position..last.end()) {
+        return Ok(None);
+    }
+    let next_offset = last.header.next_offset();
+    Ok(Some(Slice {
+        segment: Some(segment.clone()),
+        cuts: view.cuts,
+        position: first.position,
+        size_bytes: (last.end() - first.position) as usize,
+        transactional_end: segment.has_transactional_appends().then_some(next_offset),
+        next_offset: Some(next_offset),
+        shared: None,
+    }))
+}
+
+/// The last batch from `first` on that ends by the position `end` and the offset `upto`; `None` if there is none, or
+/// the index is wrong.
+fn last_batch(
+    view: &SegmentView,
+    file: &DiskFile,
+    first: LocatedHeader,
+    end: u64,
+    upto: Offset,
+) -> Result<Option<LocatedHeader>, FileError> {
+    let segment = &view.segment;
+    // The last entry before `end` may be of a batch that ends after it, so the search starts one entry earlier.
+    let entry = segment.offsets.last_but_one(|entry| {
+        u64::from(entry.position) < end && segment.base_offset.plus(entry.relative_offset.into()) < upto
+    })?;
+    let mut entry = entry.filter(|entry| u64::from(entry.position) > first.position);
+
+    let mut last = None;
+    for found in HeaderIter::new(file, entry.map_or(first.position, |entry| entry.position.into()), end) {
+        let found = found?;
+        let is_misplaced = entry.take().is_some_and(|entry| !segment.is_entry_of(entry, &found.header));
+        if is_misplaced || found.header.last_offset() >= upto {
+            break;
+        }
+        last = Some(found);
+    }
+    Ok(last)
+}

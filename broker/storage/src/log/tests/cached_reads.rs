@@ -1,0 +1,129 @@
+//! Appended batches are not verified again while they are cached, and always once they may have changed.
+
+use std::fs::File;
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::FileExt as _;
+use std::time::Instant;
+
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use rustix::fs::{FallocateFlags, fallocate};
+
+use super::*;
+use crate::log::io::page_cache::is_observable;
+use crate::log::read::cached;
+use crate::log::read::recent_appends::TRUSTED;
+
+const READ_BYTES: usize = 350_000;
+
+fn backlog(dir: &TempDir) -> Log {
+    let mut log = create(dir, LogConfig::default());
+    extend(&mut log);
+    log
+}
+
+fn extend(log: &mut Log) {
+    (0..12).for_each(|_| _ = append(log, &[&"a".repeat(100_000)]));
+}
+
+/// False before Linux 6.5, where every read is verified.
+fn has_cachestat(log: &Log) -> bool {
+    is_observable(log.shared.read().active.log.get().unwrap().as_fd())
+}
+
+fn find_cached(log: &Log, from: i64, max_bytes: usize, upto: i64) -> Option<Slice> {
+    let view = log.shared.read().view_at(Offset(from));
+    cached::find(&view, Offset(from), max_bytes, Offset(upto)).unwrap()
+}
+
+fn is_cached(log: &Log, from: i64) -> bool {
+    find_cached(log, from, READ_BYTES, log.reader().end_offset().0).is_some()
+}
+
+fn assert_second_batch_is_damaged(log: &Log) {
+    let slice = log.reader().read_as_of(Offset(0), READ_BYTES, Offset(12), Instant::now() + TRUSTED).unwrap();
+    assert_eq!(slice.next_offset, Some(Offset(1)));
+    assert_eq!(log.reader().damage()[0].offsets, Offset(1)..Offset(2));
+}
+
+#[test]
+fn a_cached_read_has_the_whole_batches_that_fit() {
+    let dir = in_memory();
+    let mut log = create(&dir, LogConfig::default());
+    let mut random = StdRng::seed_from_u64(0);
+    let mut positions = vec![0];
+    for number in 0..300 {
+        let value_bytes = if number % 50 == 0 { 200_000 } else { 1 << random.random_range(0..15) };
+        append(&mut log, &[&"a".repeat(value_bytes)]);
+        positions.push(log.reader().size_bytes() as usize);
+    }
+
+    for _ in 0..500 {
+        let from = random.random_range(0..250);
+        let upto = random.random_range(from + 1..=300);
+        let max_bytes = random.random_range(70_000..400_000);
+        let fits = |next: &usize| positions[*next] - positions[from] <= max_bytes;
+        let next = (from + 1..=upto).rev().find(fits).unwrap_or(from + 1);
+        let expected = (positions[from] as u64, positions[next] - positions[from], Some(Offset(next as i64)));
+
+        let found = find_cached(&log, from as i64, max_bytes, upto as i64);
+        let found = found.map(|slice| (slice.position, slice.size_bytes, slice.next_offset));
+        assert_eq!(found, has_cachestat(&log).then_some(expected), "{from}..{upto} in {max_bytes} bytes");
+    }
+}
+
+#[test]
+fn another_programs_write_is_found_despite_later_appends() {
+    let dir = in_memory();
+    let mut log = backlog(&dir);
+    assert_eq!(is_cached(&log, 0), has_cachestat(&log));
+
+    let other = File::options().write(true).open(Kind::Log.path(log.folder(), Offset(0))).unwrap();
+    other.write_all_at(b"b", 150_000).unwrap();
+    extend(&mut log);
+    assert!(!is_cached(&log, 15), "the other program can still write");
+    assert_second_batch_is_damaged(&log);
+}
+
+#[test]
+fn another_programs_read_may_have_loaded_pages() {
+    let dir = in_memory();
+    let log = backlog(&dir);
+    File::open(Kind::Log.path(log.folder(), Offset(0))).unwrap();
+    assert!(!is_cached(&log, 0));
+}
+
+#[test]
+fn a_page_that_an_own_read_has_loaded_again_is_verified() {
+    const PAGE: u64 = 64 << 10;
+    let reloads: [fn(&Log, Slice); 3] = [
+        |log, _| assert!(!is_cached(log, 0)),
+        |_, slice| drop(slice.read_part(2 * PAGE as usize, 1).unwrap()),
+        |_, slice| drop(slice.send(File::create("/dev/null").unwrap(), 0).unwrap()),
+    ];
+    for reload in reloads {
+        let dir = in_memory();
+        let mut log = backlog(&dir);
+        let slice = log.reader().read(Offset(0), READ_BYTES, Offset(12)).unwrap();
+        // On tmpfs, a hole stands for the eviction and a write for the damaged page that the disk returns.
+        let file = log.shared.read().active.log.get().unwrap();
+        fallocate(&file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, 2 * PAGE, PAGE).unwrap();
+        reload(&log, slice);
+        rustix::io::pwrite(&file, &[b'b'; PAGE as usize], 2 * PAGE).unwrap();
+
+        extend(&mut log);
+        assert_eq!(is_cached(&log, 15), has_cachestat(&log));
+        assert_second_batch_is_damaged(&log);
+    }
+}
+
+#[test]
+fn only_the_appends_since_a_truncation_or_a_restart_count() {
+    let dir = in_memory();
+    let mut log = backlog(&dir);
+    log.truncate_to(Offset(6), NOW_MS).unwrap();
+    extend(&mut log);
+    log.roll(NOW_MS).unwrap();
+    assert_eq!([0, 5, 7].map(|from| is_cached(&log, from)), [false, false, has_cachestat(&log)]);
+    assert!(!is_cached(&reopen(log, true), 7));
+}
