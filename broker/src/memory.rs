@@ -31,6 +31,11 @@ pub(crate) static BUDGET: LazyLock<Budget> = LazyLock::new(|| {
 });
 
 impl Budget {
+    /// The part for each of the tail caches, the cache of remote reads, and uploads.
+    pub(crate) fn cache_bytes(self) -> usize {
+        self.limit(usize::MAX) / 2
+    }
+
     /// A configured size, or its part of the budget if that is less.
     pub(crate) fn limit(self, configured_bytes: usize) -> usize {
         configured_bytes.min(usize::try_from(self.bytes / SHARE_DIVISOR).unwrap_or(usize::MAX))

@@ -19,7 +19,11 @@ use crate::config::{
     BrokerConfig, ConfigError, Properties, TieringConfig, metadata_dir, store_config, store_error,
 };
 use crate::lifecycle::Metadata;
+use crate::memory::BUDGET;
 use crate::replica::{RemoteStorage, ReplicaManager, Throttle};
+
+/// The memory of one upload: a part, and its download for verification.
+const UPLOAD_BYTES: usize = 8 << 20;
 
 /// The longest pause before failed work is repeated.
 const RETRY: Duration = Duration::from_secs(5);
@@ -53,6 +57,7 @@ impl Tiering {
         let Some(store) = store_config(config, file)? else { return Ok(None) };
         let reads_max = config.tiering.pending_reads_max.unsigned_abs() as usize;
         let tier = Tier::open(&store, cluster_id, reads_max).map_err(|error| store_error(&store, &error))?;
+        tier.limit_caches(BUDGET.cache_bytes() as u64);
         tier.save_identity_in(metadata_dir(config));
         let tiering = Self {
             storage: Arc::new(RemoteStorage::new(tier)),
@@ -82,7 +87,8 @@ impl Tiering {
     /// Applies the dynamic settings.
     pub(crate) fn configure(&self, config: &TieringConfig) {
         self.storage.configure(config);
-        self.tier().limit_uploads(config.parallel_uploads.unsigned_abs() as usize);
+        let affordable_uploads = (BUDGET.cache_bytes() / UPLOAD_BYTES).max(1);
+        self.tier().limit_uploads(affordable_uploads.min(config.parallel_uploads.unsigned_abs() as usize));
         let rate = config.copy_bytes_per_second;
         self.copy_quota.set_rate((rate < i64::MAX).then_some(rate.unsigned_abs()));
     }

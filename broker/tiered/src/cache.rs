@@ -1,6 +1,7 @@
 //! The remote blocks in memory, and those on their way there. It bounds the memory of all remote reads.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -12,8 +13,6 @@ use crate::RemoteError;
 use crate::layout::UploadId;
 
 const BYTES_MAX: u64 = 48 << 20;
-/// Reads are larger than needed, or run ahead, only while less than this waits for its readers.
-const AHEAD_BYTES_MAX: u64 = BYTES_MAX / 2;
 /// Small downloads count as this much, which bounds their number.
 const WEIGHT_BYTES_MIN: u64 = 256 << 10;
 /// Blocks whose reader has not come back for this long make room for others.
@@ -58,11 +57,24 @@ pub(crate) enum Need {
     Ahead,
 }
 
-/// The least recently used entry first.
-#[derive(Debug, Default)]
-pub(crate) struct BlockCache(Mutex<Vec<Entry>>);
+#[derive(Debug)]
+pub(crate) struct BlockCache {
+    /// The least recently used first.
+    entries: Mutex<Vec<Entry>>,
+    bytes_max: AtomicU64,
+}
+
+impl Default for BlockCache {
+    fn default() -> Self {
+        Self { entries: Mutex::default(), bytes_max: BYTES_MAX.into() }
+    }
+}
 
 impl BlockCache {
+    pub(crate) fn limit(&self, bytes: u64) {
+        self.bytes_max.fetch_min(bytes, Ordering::Relaxed);
+    }
+
     /// The run with a block. If there is none and it fits, `download` starts one of `blocks`, of `bytes`.
     pub(crate) fn get_or_download(
         &self,
@@ -71,7 +83,7 @@ impl BlockCache {
         need: Need,
         download: impl FnOnce() -> BoxFuture<'static, Result<Bytes, RemoteError>>,
     ) -> Option<Run> {
-        let mut entries = self.0.lock();
+        let mut entries = self.entries.lock();
         entries.retain(|entry| !matches!(entry.run.download.peek(), Some(Err(_))));
         if let Some(index) = entries.iter().position(|entry| entry.has(segment, blocks.start)) {
             let entry = Entry { used_at: Instant::now(), ..entries.remove(index) };
@@ -81,14 +93,16 @@ impl BlockCache {
         }
         let weight_bytes = bytes.max(WEIGHT_BYTES_MIN);
         let needed_bytes: u64 = entries.iter().filter(|it| it.is_needed()).map(|it| it.weight_bytes).sum();
-        let limit = if need == Need::Now { BYTES_MAX } else { AHEAD_BYTES_MAX };
+        let bytes_max = self.bytes_max.load(Ordering::Relaxed);
+        // Reading ahead leaves half of the cache to readers that wait.
+        let limit = if need == Need::Now { bytes_max } else { bytes_max / 2 };
         // A block that is larger than the cache is read alone.
         if needed_bytes + weight_bytes > limit && (need == Need::Ahead || needed_bytes > 0) {
             return None;
         }
         let mut total_bytes = weight_bytes + entries.iter().map(|entry| entry.weight_bytes).sum::<u64>();
         entries.retain(|entry| {
-            let is_kept = total_bytes <= BYTES_MAX || entry.is_needed();
+            let is_kept = total_bytes <= bytes_max || entry.is_needed();
             total_bytes -= if is_kept { 0 } else { entry.weight_bytes };
             is_kept
         });
@@ -106,7 +120,7 @@ impl BlockCache {
 
     /// Notes that a reader has reached the end of the run with this block.
     pub(crate) fn mark_read(&self, segment: UploadId, block: usize) {
-        self.0
+        self.entries
             .lock()
             .iter_mut()
             .filter(|entry| entry.has(segment, block))
@@ -115,7 +129,7 @@ impl BlockCache {
 
     /// Frees the blocks that nobody has used for a while.
     pub(crate) fn trim(&self) {
-        self.0.lock().retain(|entry| entry.is_needed() || entry.used_at.elapsed() < KEPT_FOR);
+        self.entries.lock().retain(|entry| entry.is_needed() || entry.used_at.elapsed() < KEPT_FOR);
     }
 }
 
@@ -138,6 +152,14 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_cache_smaller_than_a_block_downloads_one_at_a_time() {
+        let cache = BlockCache::default();
+        cache.limit(1 << 20);
+        assert!(start(&cache, 0, Need::Ahead).is_none());
+        assert_eq!((0..20).filter_map(|block| start(&cache, block, Need::Now)).count(), 1);
+    }
+
+    #[tokio::test]
     async fn blocks_that_were_read_make_room() {
         let cache = BlockCache::default();
         let id = UploadId::default();
@@ -147,6 +169,6 @@ mod tests {
             run.download.await.unwrap();
             cache.mark_read(id, block);
         }
-        assert_eq!(cache.0.lock().len(), 12);
+        assert_eq!(cache.entries.lock().len(), 12);
     }
 }

@@ -82,6 +82,13 @@ impl Tier {
         *permits -= self.uploads.forget_permits(*permits - count);
     }
 
+    /// Lowers the limit on the memory of downloaded records and manifests, which is 64 MiB at first.
+    pub fn limit_caches(&self, bytes: u64) {
+        let manifest_bytes = (bytes / 4).min(MANIFEST_BYTES_MAX);
+        self.manifests.set_capacity(manifest_bytes);
+        self.blocks.limit(bytes - manifest_bytes);
+    }
+
     /// The remote part of a replica's log.
     #[must_use]
     pub fn log(self: &Arc<Self>, log: PartitionLog) -> Arc<RemoteLog> {
