@@ -12,6 +12,7 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
+use tracing::Instrument as _;
 use uuid::Uuid;
 use wire::ids::LeaderEpoch;
 
@@ -150,7 +151,8 @@ impl<M: CoordinatorShard> Shards<M> {
                 .collect::<Vec<_>>()
             {
                 let (epoch_sender, epoch) = watch::channel(None);
-                tasks.spawn(Arc::clone(&self).run_shard(partition, epoch, stop.clone()));
+                let span = tracing::error_span!("coordinator", partition = %format_args!("{}-{partition}", self.topic));
+                tasks.spawn(Arc::clone(&self).run_shard(partition, epoch, stop.clone()).instrument(span));
                 epoch_senders.insert(partition, epoch_sender);
             }
             for (partition, epoch_sender) in &epoch_senders {

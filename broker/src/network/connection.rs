@@ -13,6 +13,7 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use tracing::{Instrument as _, Span};
 use wire::frame::{FrameError, FrameReader};
 use wire::request::{CodecError, RequestHeader, count_elements, encode_response};
 
@@ -24,6 +25,7 @@ use super::request_errors::shortened;
 use super::sender::{SendError, Sender};
 use super::service::{Api, Frame, Principal, Reply, RequestContext, Service};
 use super::session::{Outcome, SASL_APIS, Session};
+use super::spans::RequestSpans;
 use super::throttle::{Throttle, timed};
 use super::transport::Transport;
 
@@ -51,7 +53,7 @@ enum ConnectionError {
     #[error("{principal} may not use API {api_key}")]
     Forbidden { principal: Principal, api_key: i16 },
     #[error("{0}")]
-    InFlightPermit(String),
+    Refused(String),
     #[error("timed out reading a request of {length} bytes")]
     Stalled { length: usize },
     #[error("timed out writing a response")]
@@ -65,6 +67,7 @@ enum ConnectionError {
 /// A request that is being handled, with the resources that are released after its response.
 struct InFlightRequest<'a> {
     reply: Reply,
+    span: Span,
     api_key: i16,
     request_bytes: usize,
     since: Instant,
@@ -78,6 +81,7 @@ impl InFlightRequest<'_> {
     fn own(reply: Reply, admission: &Arc<Admission>) -> Self {
         Self {
             reply,
+            span: Span::none(),
             api_key: -1,
             request_bytes: 0,
             since: Instant::now(),
@@ -149,6 +153,7 @@ async fn read_requests<'a, S: Service>(
     stop: &CancellationToken,
 ) -> Result<(), ConnectionError> {
     let throttle = Throttle::default();
+    let mut spans = RequestSpans::new(peer.address, S::APIS);
     let respond = |outcome| send_outcome(outcome, peer, &server.admission, &in_flight);
     loop {
         let length = tokio::select! {
@@ -194,6 +199,7 @@ async fn read_requests<'a, S: Service>(
             memory.holds(length + decoded_bytes);
         }
 
+        let span = spans.of(&header);
         let context = RequestContext {
             listener: Arc::clone(&peer.listener),
             principal: session.principal.clone(),
@@ -206,8 +212,8 @@ async fn read_requests<'a, S: Service>(
             throttle: throttle.with_meter(server.service.meter()),
         };
         let account = context.admit(length);
-        let reply = match (timed(account.clone(), dispatch(&server.service, context, frame)).await?, account)
-        {
+        let handler = timed(account.clone(), dispatch(&server.service, context, frame));
+        let reply = match (handler.instrument(span.clone()).await?, account) {
             (Reply::Later(frame), account @ Some(_)) => Reply::Later(Box::pin(timed(account, frame))),
             (reply, _) => reply,
         };
@@ -218,6 +224,7 @@ async fn read_requests<'a, S: Service>(
 
         let request = InFlightRequest {
             reply,
+            span,
             api_key: header.api_key,
             request_bytes: length,
             since,
@@ -326,7 +333,7 @@ async fn write_responses<'a, S>(
     while let Some(request) = pending.recv().await {
         let sent_bytes = tokio::select! {
             biased;
-            sent = write_response(sender, backlog, request.reply, idle_max) => sent?,
+            sent = write_response(sender, backlog, request.reply, idle_max).instrument(request.span) => sent?,
             () = backlog.overdue() => return Err(ConnectionError::Overdue),
         };
         server.metrics.answered(request.api_key, request.request_bytes, sent_bytes, request.since.elapsed());
@@ -347,7 +354,7 @@ async fn write_response<'a>(
             frame.await.inspect(|frame| _memory = Some(backlog.hold(frame.memory_bytes())))?
         }
         Reply::None => Frame::Whole(Bytes::new()),
-        Reply::Disconnect(reason) => return Err(ConnectionError::InFlightPermit(reason)),
+        Reply::Disconnect(reason) => return Err(ConnectionError::Refused(reason)),
     };
     // Apply the idle timeout to clients that stop reading.
     let max_wait = idle_max.saturating_add(Duration::from_secs(frame.size_bytes() as u64 / PACE_BYTES_PER_S));

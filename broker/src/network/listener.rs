@@ -177,7 +177,8 @@ impl Listener {
                 security: Arc::clone(&self.security),
                 client_id: Default::default(),
             };
-            let served = connection::serve(stream, peer, Arc::clone(&server), stop.clone());
+            // Each request locks its token several times, so connections do not share one.
+            let served = connection::serve(stream, peer, Arc::clone(&server), stop.child_token());
             connections.spawn(async move {
                 if !delay.is_zero() {
                     tokio::time::sleep(delay).await;

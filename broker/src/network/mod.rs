@@ -19,6 +19,7 @@ mod secure;
 mod sender;
 mod service;
 mod session;
+mod spans;
 #[cfg(test)]
 mod tests;
 mod throttle;

@@ -63,6 +63,8 @@ impl RequestErrors {
         macro_rules! log {
             ($level:ident) => {
                 tracing::$level!(
+                    // The line has the fields of the request's span itself.
+                    parent: None,
                     api = self.api(context.api_key),
                     error = error_name(code),
                     client = context.client_id.as_deref().map(shortened),

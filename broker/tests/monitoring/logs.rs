@@ -1,7 +1,11 @@
 //! The content and the volume of a node's log.
 
 use kafka_protocol::ResponseError::MessageTooLarge;
+use kafka_protocol::messages::MetadataRequest;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::protocol::StrBytes;
 use rustix::process::Signal;
+use wire::client::Client;
 
 use super::process::{cluster, started};
 use super::requests::{create, produce, produce_request, produce_until};
@@ -50,4 +54,14 @@ async fn a_failed_request_is_logged_with_client_and_partition_and_its_repeats_ar
         |line: &&str| line.split_once("suppressed=").map_or(1, |(_, count)| count.parse().unwrap());
     assert_eq!(lines.iter().map(suppressed).sum::<usize>(), 50, "{log}");
     assert!(lines.len() < 25, "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_handlers_line_names_its_request_and_client() {
+    let [node] = started(["broker,controller"], &[("KAFKA_DEFAULT_REPLICATION_FACTOR", "3")]).await;
+    let client = Client::connect(node.address(), "two\nlines").await.unwrap();
+    let topic = MetadataRequestTopic::default().with_name(Some(StrBytes::from("orders").into()));
+    client.call(MetadataRequest::default().with_topics(Some(vec![topic]))).await.unwrap();
+    node.until_logged(&[r#"request{api="Metadata" client="two\nlines" peer="#, "a topic was not created"])
+        .await;
 }

@@ -167,6 +167,7 @@ impl Subject {
             ($level:ident, $message:literal) => {
                 tracing::$level!(
                     target: "security::audit",
+                    parent: None,
                     principal = self.context.principal.to_string(),
                     host = %self.requester().host,
                     ?operation,
