@@ -32,7 +32,8 @@ async fn produce(client: &Client, partition: i32, number: i32) -> i16 {
     let mut batch = BatchBuilder::new(Offset(0));
     batch.append(hour_ago_ms + 2000 * i64::from(number), Some(b"key"), Some(number.to_string().as_bytes()));
     let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch.build()));
-    let data = TopicProduceData::default().with_name(StrBytes::from("t").into()).with_partition_data(vec![data]);
+    let data =
+        TopicProduceData::default().with_name(StrBytes::from("t").into()).with_partition_data(vec![data]);
     let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(30_000).with_topic_data(vec![data]);
     client.call_at(request, 11).await.unwrap().responses[0].partition_responses[0].error_code
 }
@@ -51,7 +52,7 @@ async fn write(node: &Process, partition_of: impl Fn(i32) -> i32) {
 }
 
 async fn consume(shell: &Shell) -> Vec<i32> {
-    let printed = shell.ok("plimsoll topic consume t --from-beginning --until-end").await;
+    let printed = shell.ok("plimsoll topic consume t").await;
     let mut numbers: Vec<_> = printed.lines().map(|line| line.parse().unwrap()).collect();
     numbers.sort_unstable();
     numbers
@@ -73,7 +74,7 @@ async fn one_partition_is_written_read_and_deleted() {
     assert_eq!(segments(&node), RECORDS as usize);
     assert_eq!(consume(&shell).await, Vec::from_iter(0..RECORDS));
 
-    shell.ok(&format!("plimsoll topic trim t --to-offset {} --yes", RECORDS - 1)).await;
+    shell.ok(&format!("plimsoll topic trim t --before {} --yes", RECORDS - 1)).await;
     until("the segments are deleted", async || segments(&node) == 1).await;
     assert_eq!(consume(&shell).await, [RECORDS - 1]);
     assert_never_short(&node);
@@ -83,7 +84,7 @@ async fn one_partition_is_written_read_and_deleted() {
 async fn one_compaction_merges_all_segments() {
     let (node, shell) = start("").await;
     write(&node, |_| 0).await;
-    shell.ok("plimsoll config set topic t cleanup.policy=compact --yes").await;
+    shell.ok("plimsoll config set topic/t cleanup.policy=compact --yes").await;
     until("the segments are merged", async || segments(&node) == 2).await;
     assert_eq!(consume(&shell).await, [RECORDS - 2, RECORDS - 1]);
     assert_never_short(&node);
