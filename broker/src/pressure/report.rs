@@ -70,6 +70,9 @@ pub(crate) struct DirectoryPressure {
     /// Whether it is saturated, but has the bytes and the inodes to come back online.
     #[serde(default)]
     pub(crate) has_room_to_return: bool,
+    /// Whether it would stay saturated if the broker had no logs, because other files take the space.
+    #[serde(default)]
+    pub(crate) is_full_without_logs: bool,
     pub(crate) forecast: Forecast,
     /// Whether its time to full, in bytes or in inodes, is below `log.dir.fill.warning.ms`.
     pub(crate) is_full_soon: bool,

@@ -3,6 +3,7 @@
 mod access;
 mod brokers;
 mod groups;
+mod mistakes;
 mod records;
 pub(crate) mod shell;
 mod topics;

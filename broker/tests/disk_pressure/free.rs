@@ -85,3 +85,24 @@ async fn an_option_is_picked_and_confirmed_on_a_terminal() {
     );
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_small_topic_is_offered_if_it_is_consumed_or_named() {
+    let cluster = start(1).await;
+    for topic in ["a", "b", "c", "d", "e"] {
+        write(&cluster, topic, &[1], 3).await;
+    }
+    write(&cluster, "read", &[1], 2).await;
+    write(&cluster, "named", &[1], 1).await;
+    commit(&cluster, "reader", "read", 8).await;
+    saturate(&cluster, 1, "a").await;
+
+    let shell = Shell::new(cluster.address(1));
+    crate::cluster::until("the consumed records are the first option", async || {
+        let first = &shell.json("plimsoll free --dry-run").await["options"][0];
+        first["risk"] == "consumed_records" && first["topic"] == "read"
+    })
+    .await;
+    assert_eq!(shell.json("plimsoll free --dry-run --topic named").await["options"][0]["topic"], "named");
+    cluster.stop().await;
+}

@@ -43,6 +43,11 @@ pub(crate) struct Group {
 }
 
 impl Group {
+    pub(crate) fn is_rebalancing(&self) -> bool {
+        ["preparingrebalance", "completingrebalance", "assigning"]
+            .contains(&self.state.to_lowercase().as_str())
+    }
+
     pub(crate) fn has_members(&self) -> bool {
         !["empty", "dead"].contains(&self.state.to_lowercase().as_str())
     }

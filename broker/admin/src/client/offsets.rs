@@ -21,6 +21,8 @@ pub(crate) enum Isolation {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Lookup {
     Start,
+    /// The first offset on the leader's disk. Earlier records are in remote storage.
+    LocalStart,
     End(Isolation),
     /// The first record from this time on, in milliseconds. Without one, the offset is -1.
     Time(i64),
@@ -34,6 +36,7 @@ impl Admin {
     ) -> Results<TopicPartition, i64> {
         let (timestamp, isolation) = match lookup {
             Lookup::Start => (-2, Isolation::ReadUncommitted),
+            Lookup::LocalStart => (-4, Isolation::ReadUncommitted),
             Lookup::End(isolation) => (-1, isolation),
             // Negative timestamps have meanings of their own.
             Lookup::Time(time_ms) => (time_ms.max(0), Isolation::ReadUncommitted),

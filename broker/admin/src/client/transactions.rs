@@ -5,8 +5,10 @@ use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::describe_producers_response::ProducerState;
 use kafka_protocol::messages::describe_transactions_response::TransactionState;
 use kafka_protocol::messages::{
-    DescribeProducersRequest, DescribeTransactionsRequest, InitProducerIdRequest, ListTransactionsRequest,
+    DescribeAclsRequest, DescribeProducersRequest, DescribeTransactionsRequest, InitProducerIdRequest,
+    ListTransactionsRequest,
 };
+use security::acl::AclFilter;
 use wire::ids::{LeaderEpoch, ProducerEpoch, ProducerId, TopicPartition};
 use wire::messages::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 
@@ -51,6 +53,18 @@ pub(crate) struct OpenTransaction {
 }
 
 impl Admin {
+    /// Whether an authorizer may leave transactional ids out of a listing. No response says that it has done so.
+    pub(crate) async fn may_hide_transactions(&self) -> bool {
+        // The empty name matches no ACL.
+        let request = DescribeAclsRequest::default()
+            .with_resource_type_filter(AclFilter::ANY)
+            .with_pattern_type_filter(AclFilter::ANY)
+            .with_operation(AclFilter::ANY)
+            .with_permission_type(AclFilter::ANY);
+        let code = self.call(Route::Any, request, |response| Ok(response.error_code)).await;
+        code.ok() != Some(ResponseError::SecurityDisabled.code())
+    }
+
     /// The unfinished transactions or, with `is_all`, every transactional id.
     pub(crate) async fn all_transactions(&self, is_all: bool) -> Result<Listing<Transaction>, Error> {
         let states = if is_all { Vec::new() } else { UNFINISHED.map(text).into() };

@@ -48,9 +48,11 @@ impl Position {
             return Some(Self::Time(now_ms.saturating_sub(age.as_millis().try_into().ok()?)));
         }
 
+        let (text, zone_ms) = split_zone(text)?;
         let time = humantime::parse_rfc3339_weak(text);
         let time = time.or_else(|_| humantime::parse_rfc3339_weak(&format!("{text}T00:00:00Z"))).ok()?;
-        Some(Self::Time(time.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok()?))
+        let local_ms = i64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()?;
+        Some(Self::Time(local_ms - zone_ms))
     }
 
     /// The offset in each partition. One that was given as a number may be out of bounds.
@@ -74,6 +76,19 @@ impl Position {
             }
         }
     }
+}
+
+/// Splits off an offset from UTC such as +09:00 or -0500, in milliseconds. humantime would ignore or refuse it.
+fn split_zone(text: &str) -> Option<(&str, i64)> {
+    const DATE: &str = "2030-01-31";
+    let sign = text.match_indices(['+', '-']).find(|(at, _)| *at >= DATE.len());
+    let Some((at, sign)) = sign else { return Some((text, 0)) };
+
+    let digits = text.get(at + 1..)?.replacen(':', "", 1);
+    let is_number = digits.len() == 4 && digits.bytes().all(|digit| digit.is_ascii_digit());
+    let zone = digits.parse::<i64>().ok().filter(|zone| is_number && *zone < 2400 && zone % 100 < 60)?;
+    let zone_ms = (zone / 100 * 60 + zone % 100) * 60_000;
+    Some((text.get(..at)?, if sign == "-" { -zone_ms } else { zone_ms }))
 }
 
 pub(super) fn clamp(offset: i64, range: &Range<i64>) -> i64 {
@@ -108,7 +123,9 @@ mod tests {
         assert_eq!(parse("2h"), Some(Position::Time(2_800_000)));
         assert_eq!(parse("1970-01-02"), Some(Position::Time(86_400_000)));
         assert_eq!(parse("1970-01-01T00:00:01.5Z"), Some(Position::Time(1500)));
-        for text in ["-1", "", "yesterday", "1970-01-01T00:00:00+02:00"] {
+        assert_eq!(parse("1970-01-01T09:00:01.500000+09:00"), Some(Position::Time(1500)));
+        assert_eq!(parse("1970-01-01 00:00:00-0130"), Some(Position::Time(5_400_000)));
+        for text in ["-1", "", "yesterday", "1970-01-01T00:00:00.5+2", "1970-01-01T00:00:00.5 CET"] {
             assert_eq!(parse(text), None, "{text}");
         }
     }

@@ -1,10 +1,11 @@
 //! The groups that read each topic, and how far they have come.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use kafka_protocol::ResponseError;
 use wire::ids::{TopicName, TopicPartition};
 
+use super::position::Bounds;
 use crate::client::{Admin, Error, Results};
 use crate::terminal::Failures;
 
@@ -36,7 +37,28 @@ impl Readers {
                 readers.insert(&group, partition, None);
             }
         }
+
+        // The members of a rebalancing group are described without their partitions.
+        let known: HashSet<_> = readers.iter().map(|(_, group, _)| group).collect();
+        for group in groups.iter().filter(|group| group.is_rebalancing() && !known.contains(&*group.name)) {
+            unknown.add(
+                format_args!("group {}", group.name),
+                "it is rebalancing, and has committed nothing yet",
+            );
+        }
         readers
+    }
+
+    /// Drops the offsets beyond the ends of `bounds`, which must have been listed after them. Such an offset is from
+    /// before a truncation, and says nothing about the present records.
+    pub(super) fn discard_past(&mut self, bounds: &Bounds) {
+        for (name, range) in bounds {
+            for offsets in self.0.get_mut(&name.topic).into_iter().flat_map(BTreeMap::values_mut) {
+                if offsets.get(&name.partition).is_some_and(|offset| *offset > range.end) {
+                    offsets.remove(&name.partition);
+                }
+            }
+        }
     }
 
     pub(super) fn insert(&mut self, group: &str, partition: &TopicPartition, offset: Option<i64>) {

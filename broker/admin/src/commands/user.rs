@@ -101,6 +101,7 @@ impl Verbs for UserCommand {
 
 impl Add {
     async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
+        ensure!(!self.user.starts_with("User:"), "give the user's name without User:, which only ACLs have");
         let password = tokio::task::spawn_blocking(read_password).await??;
         let mechanisms =
             if self.mechanism.is_empty() { Mechanism::value_variants() } else { &self.mechanism };

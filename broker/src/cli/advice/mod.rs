@@ -22,7 +22,7 @@ const SCARCE: u64 = 10;
 
 /// The advice as text or JSON.
 pub(super) async fn advise(client: &Connection, json: bool) -> anyhow::Result<String> {
-    let advice = gather(client, is_for_script(json)).await?;
+    let advice = gather(client, is_for_script(json), &[]).await?;
     Ok(if json { serde_json::to_string_pretty(&advice)? + "\n" } else { advice.to_string() })
 }
 
@@ -31,8 +31,13 @@ pub(super) fn is_for_script(json: bool) -> bool {
     json || !is_interactive()
 }
 
-/// The advice for every directory of the broker that is short of space or will be soon.
-pub(super) async fn gather(client: &Connection, is_for_script: bool) -> anyhow::Result<BrokerAdvice> {
+/// The advice for every directory of the broker that is short of space or will be soon. It covers `topics`
+/// whatever their size.
+pub(super) async fn gather(
+    client: &Connection,
+    is_for_script: bool,
+    topics: &[String],
+) -> anyhow::Result<BrokerAdvice> {
     let style = Style { connection: &client.options, is_for_script };
     let report = client.call(LogDirsReportRequest::default()).await?.read()?;
     let pressure = PressureReport::request(client).await?.unwrap_or_default();
@@ -40,7 +45,7 @@ pub(super) async fn gather(client: &Connection, is_for_script: bool) -> anyhow::
         report.directories.iter().filter(|directory| is_short(directory, &pressure)).collect();
     let mut advice = BrokerAdvice { broker: report.broker, directories: Vec::new() };
     if !short.is_empty() {
-        let snapshot = snapshot::take(client, &report, &pressure, &short).await?;
+        let snapshot = snapshot::take(client, &report, &pressure, &short, topics).await?;
         for directory in short {
             let ranked = snapshot.advise(&directory.path, directory.state == "saturated");
             let measured = pressure.directories.iter().find(|measured| measured.path == directory.path);

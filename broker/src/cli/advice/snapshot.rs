@@ -18,18 +18,22 @@ use crate::api::broker::log_dirs::{Directory, Report, UsageQuery};
 use crate::cli::connection::Connection;
 use crate::cli::hold;
 use crate::coordinators::internal_topics::is_internal;
+use crate::pressure::advice::groups::GroupOffsets;
 use crate::pressure::advice::usage::ReplicaUsage;
 use crate::pressure::advice::{Snapshot, TOPICS_MAX, Target};
 use crate::pressure::report::PressureReport;
 
 /// The timeout of each step with another broker. The advice does without a broker that does not respond.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// The most topics of a directory that are measured for their consumed records.
+const CONSUMED_CANDIDATES_MAX: usize = 200;
 
 pub(super) async fn take(
     client: &Connection,
     report: &Report,
     pressure: &PressureReport,
     short: &[&Directory],
+    named_topics: &[String],
 ) -> anyhow::Result<Snapshot> {
     let me = report.broker;
     let metadata = client.call(MetadataRequest::default().with_topics(None)).await?;
@@ -45,14 +49,19 @@ pub(super) async fn take(
             .topics
             .extend(most_files.send(client).await?.into_iter().flatten().map(|replica| replica.topic));
     }
-    let mut snapshot = Snapshot { holders, ..from_metadata(&metadata, BrokerId(me), &query.topics) };
+    let groups = groups::fetch(client).await?;
+    query.topics.extend(named_topics.iter().filter(|topic| !is_internal(topic)).cloned());
+    for directory in &described {
+        let most_consumed = most_consumed(client, directory, &groups, &query.topics).await?;
+        query.topics.extend(most_consumed);
+    }
+    let mut snapshot = Snapshot { holders, groups, ..from_metadata(&metadata, BrokerId(me), &query.topics) };
 
     let others = metadata.brokers.iter().filter(|broker| broker.node_id.0 != me).map(async |broker| {
         let client = client.connect_to(&broker.host, broker.port).await;
         Some((broker.node_id.0, client.ok()?))
     });
     let others = join_all(others).await;
-    snapshot.groups = groups::fetch(client).await?;
     for (broker, other) in others.iter().flatten() {
         add_targets(&mut snapshot, *broker, other).await;
         snapshot.replicas.extend(within_timeout(query.send(other)).await.flatten().unwrap_or_default());
@@ -96,6 +105,37 @@ fn topics(described: &[DescribeLogDirsResult], report: &Report, short: &[&Direct
         topics.extend(largest.iter().take(TOPICS_MAX).map(|topic| topic.name.to_string()));
     }
     topics
+}
+
+/// The further topics of a directory that have the most bytes which every group has read.
+async fn most_consumed(
+    client: &Client,
+    directory: &DescribeLogDirsResult,
+    groups: &GroupOffsets,
+    covered: &HashSet<String>,
+) -> anyhow::Result<Vec<String>> {
+    let mut candidates = Vec::from_iter(directory.topics.iter().filter(|topic| {
+        let name = topic.name.as_str();
+        let is_read = topic.partitions.iter().any(|it| groups.consumed(name, it.partition_index) > Some(0));
+        is_read && !is_internal(name) && !covered.contains(name)
+    }));
+    candidates.sort_by_cached_key(|topic| {
+        Reverse(topic.partitions.iter().map(|it| it.partition_size).sum::<i64>())
+    });
+    let topics =
+        candidates.iter().take(CONSUMED_CANDIDATES_MAX).map(|topic| topic.name.to_string()).collect();
+    let replicas = UsageQuery { topics, ..UsageQuery::default() }.send(client).await?.unwrap_or_default();
+
+    let mut consumed_bytes = HashMap::<_, u64>::new();
+    for replica in replicas.iter().filter(|it| it.deletes && it.directory == Path::new(&directory.log_dir)) {
+        let offset = groups.consumed(&replica.topic, replica.partition).unwrap_or(0);
+        let records = (replica.high_watermark - replica.start_offset).max(1);
+        let share = offset.saturating_sub(replica.start_offset).clamp(0, records) as f64 / records as f64;
+        *consumed_bytes.entry(&replica.topic).or_default() += (share * replica.size_bytes() as f64) as u64;
+    }
+    let mut ranked = Vec::from_iter(consumed_bytes.into_iter().filter(|(_, bytes)| *bytes > 0));
+    ranked.sort_by_key(|(topic, bytes)| (Reverse(*bytes), *topic));
+    Ok(ranked.into_iter().take(TOPICS_MAX).map(|(topic, _)| topic.clone()).collect())
 }
 
 fn from_metadata(metadata: &MetadataResponse, me: BrokerId, topics: &HashSet<String>) -> Snapshot {

@@ -34,6 +34,8 @@ pub(super) struct Disk {
     pub(super) excess_bytes: u64,
     pub(super) excess_inodes: u64,
     pub(super) has_room_to_return: bool,
+    /// Whether other files keep it full even if all records are deleted.
+    pub(super) is_full_without_logs: bool,
     /// Whether `plimsoll hold` keeps it from coming back online.
     pub(super) is_return_held: bool,
 }
@@ -78,6 +80,7 @@ pub(super) async fn measure(admin: &Admin, failures: &mut Failures) -> anyhow::R
                 // Take the free space from the same measurement as `has_room_to_return`.
                 usable_bytes: measured.map_or(directory.usable_bytes, |it| it.usable_bytes),
                 has_room_to_return: measured.is_some_and(|it| it.has_room_to_return),
+                is_full_without_logs: measured.is_some_and(|it| it.is_full_without_logs),
                 excess_bytes: measured.map_or(0, |it| it.excess_bytes),
                 excess_inodes: measured.and_then(|it| it.inodes).map_or(0, |inodes| inodes.excess),
                 is_return_held: pressure.is_return_held,

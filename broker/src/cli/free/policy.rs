@@ -56,8 +56,13 @@ impl Policy {
 
     fn helps(&self, risk: Risk, gain: &Gain, survey: &Survey) -> bool {
         let is_worthwhile = |disk: &Disk| {
-            risk < Risk::OldestRecords
-                || gain.freed_bytes >= GAIN_BYTES_MIN
+            if risk < Risk::OldestRecords {
+                return true;
+            }
+            if disk.is_full_without_logs {
+                return false;
+            }
+            gain.freed_bytes >= GAIN_BYTES_MIN
                 || (1..=gain.freed_bytes).contains(&disk.excess_bytes)
                 || (disk.excess_inodes > 0 && gain.freed_inodes > 0)
         };
@@ -138,6 +143,13 @@ mod tests {
         let mut survey = survey(["saturated", "online"]);
         survey.directories[0].has_room_to_return = true;
         assert_eq!(picks(Risk::WholeTopic, &survey), [""; 0]);
+    }
+
+    #[test]
+    fn no_unread_record_is_deleted_if_all_would_not_be_enough() {
+        let mut survey = survey(["saturated", "online"]);
+        survey.directories[0].is_full_without_logs = true;
+        assert_eq!(picks(Risk::WholeTopic, &survey), ["ConsumedRecords a"]);
     }
 
     #[test]

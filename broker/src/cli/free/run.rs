@@ -29,8 +29,9 @@ pub(super) struct Run<'a> {
 
 impl Run<'_> {
     pub(super) async fn look(&mut self) -> anyhow::Result<()> {
-        self.survey = Survey::take(self.admin, advice::is_for_script(self.free.output.is_json())).await?;
         let topics = &self.free.topic;
+        self.survey =
+            Survey::take(self.admin, advice::is_for_script(self.free.output.is_json()), topics).await?;
         let is_wanted = |choice: &Choice| topics.is_empty() || topics.contains(&choice.suggestion.topic);
         self.survey.options.retain(|choice| choice.suggestion.releases_hold || is_wanted(choice));
         Ok(())
@@ -82,6 +83,9 @@ impl Run<'_> {
 
         if self.survey.directories.iter().any(|disk| policy.needs_space(disk)) {
             self.show(true);
+        }
+        if risk_max >= Risk::OldestRecords {
+            self.ensure_none(|disk| disk.is_full_without_logs, "deleting every record would not be enough")?;
         }
         self.ensure_none(|disk| policy.needs_space(disk), "no permitted option is left")?;
         let is_held = |disk: &Disk| disk.is_full() && disk.is_return_held;

@@ -50,7 +50,7 @@ pub(super) struct Note {
 }
 
 impl Survey {
-    pub(super) async fn take(admin: &Admin, is_for_script: bool) -> anyhow::Result<Self> {
+    pub(super) async fn take(admin: &Admin, is_for_script: bool, topics: &[String]) -> anyhow::Result<Self> {
         let mut survey = Self::default();
         survey.directories = disks::measure(admin, &mut survey.failures).await?;
 
@@ -59,7 +59,12 @@ impl Survey {
         let config = CommandConfig::from(admin.options());
         let gathered = brokers.iter().map(async |broker| {
             let gather = async {
-                advice::gather(&config.connect(&broker.address, "plimsoll-free").await?, is_for_script).await
+                advice::gather(
+                    &config.connect(&broker.address, "plimsoll-free").await?,
+                    is_for_script,
+                    topics,
+                )
+                .await
             };
             tokio::time::timeout(admin.options().timeout() * STEPS, gather)
                 .await

@@ -125,7 +125,7 @@ impl SegmentUsage {
 }
 
 impl ReplicaUsage {
-    pub(super) fn size_bytes(&self) -> u64 {
+    pub(crate) fn size_bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.size_bytes).sum()
     }
 

@@ -76,6 +76,10 @@ impl Selection {
 
         let mut acls = BTreeSet::new();
         for (kind, name) in self.resources() {
+            ensure!(
+                self.pattern(kind) != PatternType::Prefixed || !name.ends_with(WILDCARD),
+                "a prefix has no wildcard: leave out the * or --prefixed"
+            );
             let operations = self.operations(kind);
             ensure!(!operations.is_empty(), "no operation applies to {name}: name one with --operation");
             for (principal, host) in

@@ -7,6 +7,7 @@ use clap::Args;
 use serde::Serialize;
 
 use super::preview::Preview;
+use super::retention::{POLICY, changed_list, topic_key};
 use super::{RESOURCE_HELP, resource};
 use crate::client::{Admin, Config, ConfigChange, ConfigSource, Peer, Resource, describe_configs, only};
 use crate::commands::arguments;
@@ -72,8 +73,9 @@ async fn alter(
     resource: Resource,
     listed: Vec<(String, ConfigChange)>,
 ) -> anyhow::Result<()> {
-    let changes: BTreeMap<_, _> = listed.iter().cloned().collect();
+    let mut changes: BTreeMap<_, _> = listed.iter().cloned().collect();
     ensure!(changes.len() == listed.len(), "a key is named twice");
+    resolve(admin, &resource, &mut changes).await.with_context(|| resource.to_string())?;
     let request = BTreeMap::from([(resource.clone(), changes.clone())]);
     only(admin.alter_configs(&request, true).await).with_context(|| resource.to_string())?;
 
@@ -94,6 +96,34 @@ async fn alter(
         text = format!("Changed {} of {resource}.", printable(&keys.join(", ")));
     }
     output.result(&Report { dry_run: consent.is_dry_run(), keys, deletion }, text)
+}
+
+/// Checks the changes that depend on the present configs, and turns one of the cleanup policy into its whole value.
+/// Apache Kafka would apply that to its built-in default, `delete`, instead of the inherited policy.
+async fn resolve(
+    admin: &Admin,
+    resource: &Resource,
+    changes: &mut BTreeMap<String, ConfigChange>,
+) -> anyhow::Result<()> {
+    let describe =
+        async |key: &str| anyhow::Ok(only(admin.configs([resource.clone()], &[key]).await)?.remove(key));
+    for (key, change) in changes {
+        match change {
+            ConfigChange::Unset if matches!(resource, Resource::Topic(_)) => {
+                ensure!(describe(key).await?.is_some(), "a topic has no key {}", printable(key));
+            }
+            ConfigChange::Append(_) | ConfigChange::Subtract(_)
+                if topic_key(resource, key) == Some(POLICY) =>
+            {
+                let list = describe(key).await?.and_then(|config| changed_list(&config.value?, change));
+                *change = ConfigChange::Set(
+                    list.with_context(|| format!("{key} has no value yet, so set its whole list"))?,
+                );
+            }
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 async fn until_applied(admin: &Admin, resource: &Resource, changes: &BTreeMap<String, ConfigChange>) {

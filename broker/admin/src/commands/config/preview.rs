@@ -8,7 +8,7 @@ use serde::Serialize;
 use wire::ids::TopicPartition;
 
 use super::retention::{Retention, TOPIC_KEYS, Tightening, topic_key};
-use crate::client::{Admin, ConfigChange, Error, Isolation, Resource, Topic, only};
+use crate::client::{Admin, ConfigChange, Error, Isolation, Lookup, Resource, Topic, only};
 use crate::commands::loss::Loss;
 use crate::commands::now_ms;
 use crate::commands::position::{Bounds, Position};
@@ -43,8 +43,11 @@ impl Preview {
             return None;
         }
 
-        let expired = expired(admin, &affected, &mut unknown).await;
-        let readers = Readers::gather(admin, &mut unknown).await;
+        let mut readers = Readers::gather(admin, &mut unknown).await;
+        let partitions = affected.iter().flat_map(|(topic, _)| topic.partition_names());
+        let bounds = unknown.keep("", admin.bounds(partitions, Isolation::ReadUncommitted).await);
+        readers.discard_past(&bounds);
+        let expired = expired(admin, &affected, &bounds, &mut unknown).await;
         Some(Self {
             topics: affected.iter().map(|(topic, _)| topic.name.to_string()).collect(),
             warnings: affected.iter().flat_map(|(_, tightening)| tightening.warnings.clone()).collect(),
@@ -101,10 +104,14 @@ async fn affected(
 }
 
 /// The offsets that are past the new limits.
-async fn expired(admin: &Admin, affected: &[(Topic, Tightening)], unknown: &mut Failures) -> Bounds {
+async fn expired(
+    admin: &Admin,
+    affected: &[(Topic, Tightening)],
+    bounds: &Bounds,
+    unknown: &mut Failures,
+) -> Bounds {
     let topics: Vec<_> = affected.iter().map(|(topic, _)| topic.clone()).collect();
-    let partitions = topics.iter().flat_map(Topic::partition_names);
-    let bounds = unknown.keep("", admin.bounds(partitions, Isolation::ReadUncommitted).await);
+    let local_starts = unknown.keep("", admin.list_offsets(bounds.keys().cloned(), Lookup::LocalStart).await);
     let sizes = Sizes::gather(admin, &topics, unknown).await;
 
     let mut expired = Bounds::new();
@@ -112,7 +119,9 @@ async fn expired(admin: &Admin, affected: &[(Topic, Tightening)], unknown: &mut 
     for (topic, tightening) in affected {
         for (name, range) in topic.partitions.iter().filter_map(|it| bounds.get_key_value(&it.name)) {
             let size_bytes = sizes.partition(name).map_or(0, |size| size.replica_bytes);
-            let end = tightening.size_bytes.map_or(range.start, |limit| first_kept(range, size_bytes, limit));
+            let local_start = local_starts.get(name).copied().unwrap_or(range.start);
+            let first_kept = |limit| first_kept(range, local_start, size_bytes, limit);
+            let end = tightening.size_bytes.map_or(range.start, first_kept);
             expired.insert(name.clone(), range.start..end);
             if let Some(time_ms) = tightening.time_ms {
                 by_time.entry(time_ms).or_default().insert(name.clone(), range.clone());
@@ -131,10 +140,12 @@ async fn expired(admin: &Admin, affected: &[(Topic, Tightening)], unknown: &mut 
     expired
 }
 
-/// The first offset within the last `limit_bytes` of a log, if its records are of one size.
-fn first_kept(range: &Range<i64>, size_bytes: u64, limit_bytes: i64) -> i64 {
-    let kept_share = (limit_bytes as f64 / size_bytes.max(1) as f64).min(1.0);
-    range.end - ((range.end - range.start) as f64 * kept_share) as i64
+/// The first offset within the last `limit_bytes` of a log, if its records are of one size. Only the size of the local
+/// ones is known, so without any of those all records count as lost.
+fn first_kept(range: &Range<i64>, local_start: i64, local_bytes: u64, limit_bytes: i64) -> i64 {
+    let local_records = (range.end - local_start).max(0);
+    let kept_records = local_records as f64 * limit_bytes as f64 / local_bytes.max(1) as f64;
+    range.end.saturating_sub(kept_records as i64).max(range.start)
 }
 
 impl fmt::Display for Preview {
@@ -154,5 +165,17 @@ impl fmt::Display for Preview {
             )?;
         }
         write!(f, "{}", self.loss)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::first_kept;
+
+    #[test]
+    fn a_size_limit_also_covers_the_records_in_remote_storage() {
+        assert_eq!(first_kept(&(0..50), 0, 4000, 6000), 0);
+        assert_eq!(first_kept(&(0..50), 42, 4000, 6000), 38);
+        assert_eq!(first_kept(&(0..50), 50, 0, 6000), 50);
     }
 }

@@ -1,12 +1,12 @@
 //! Decides whether a change of configs lets brokers delete more of a topic.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use crate::client::{Config, ConfigChange, ConfigSource, Resource};
 
 const TIME: &str = "retention.ms";
 const SIZE: &str = "retention.bytes";
-const POLICY: &str = "cleanup.policy";
+pub(super) const POLICY: &str = "cleanup.policy";
 const PRESSURE_TIME: &str = "disk.pressure.retention.ms";
 const UNCLEAN: &str = "unclean.leader.election.enable";
 const REMOTE: &str = "remote.storage.enable";
@@ -95,13 +95,7 @@ impl Retention {
         let present = self.0.remove(key).unwrap_or_default();
         let value = match change {
             ConfigChange::Set(value) => Some(value.clone()),
-            ConfigChange::Append(items) => Some(format!("{present},{items}")),
-            ConfigChange::Subtract(items) => {
-                let kept = present
-                    .split(',')
-                    .filter(|item| !items.split(',').any(|gone| gone.trim() == item.trim()));
-                Some(kept.collect::<Vec<_>>().join(","))
-            }
+            ConfigChange::Append(_) | ConfigChange::Subtract(_) => changed_list(&present, change),
             ConfigChange::Unset => inherited(key, changed),
         };
         self.0.extend(value.map(|value| (key, value)));
@@ -140,6 +134,18 @@ impl Retention {
     fn limit(&self, key: &str) -> Option<i64> {
         self.0.get(key)?.trim().parse().ok().filter(|limit| *limit >= 0 && self.has(POLICY, "delete"))
     }
+}
+
+/// The list after items are appended or subtracted; `None` for another change.
+pub(super) fn changed_list(present: &str, change: &ConfigChange) -> Option<String> {
+    let (added, removed) = match change {
+        ConfigChange::Append(items) => (items.as_str(), ""),
+        ConfigChange::Subtract(items) => ("", items.as_str()),
+        ConfigChange::Set(_) | ConfigChange::Unset => return None,
+    };
+    let mut excluded: HashSet<_> = removed.split(',').map(str::trim).chain([""]).collect();
+    let items = present.split(',').chain(added.split(',')).map(str::trim);
+    Some(Vec::from_iter(items.filter(|item| excluded.insert(item))).join(","))
 }
 
 fn inherited(key: &str, config: Option<&Config>) -> Option<String> {

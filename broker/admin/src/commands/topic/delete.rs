@@ -49,9 +49,11 @@ impl Delete {
 
         let mut unknown = Failures::default();
         let sizes = Sizes::gather(admin, &topics, &mut unknown).await;
+        let mut readers = Readers::gather(admin, &mut unknown).await;
         let partitions = topics.iter().flat_map(Topic::partition_names);
         let bounds = unknown.keep("", admin.bounds(partitions, Isolation::ReadUncommitted).await);
-        report.loss = Loss::new(&bounds, &Readers::gather(admin, &mut unknown).await, &unknown);
+        readers.discard_past(&bounds);
+        report.loss = Loss::new(&bounds, &readers, &unknown);
         report.disk_bytes =
             topics.iter().filter_map(|topic| sizes.topic(topic)).map(|size| size.total_bytes).sum();
 

@@ -8,10 +8,10 @@ use serde::Serialize;
 use wire::ids::TopicPartition;
 
 use crate::client::{Admin, Isolation, Resource, only};
-use crate::commands::arguments;
 use crate::commands::loss::Loss;
 use crate::commands::position::{self, Bounds, Position};
 use crate::commands::readers::Readers;
+use crate::commands::{arguments, now_ms};
 use crate::terminal::{Consent, Failures, Output, count, printable};
 
 const POLICY: &str = "cleanup.policy";
@@ -57,6 +57,14 @@ struct Trimmed {
 
 impl Trim {
     pub(super) async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
+        ensure!(
+            BTreeMap::from_iter(self.offsets.clone()).len() == self.offsets.len(),
+            "--offsets names a partition twice"
+        );
+        ensure!(
+            !matches!(self.before, Some(Position::Time(time_ms)) if time_ms > now_ms()),
+            "the time of --before is in the future; to delete every record, use --before end"
+        );
         let topic = super::find(admin, &self.topic).await?;
         super::refuse_internal(&topic)?;
         self.check_policy(admin).await?;
@@ -66,8 +74,9 @@ impl Trim {
 
         let mut failures = Failures::default();
         let mut unknown = Failures::default();
-        let readers = Readers::gather(admin, &mut unknown).await;
+        let mut readers = Readers::gather(admin, &mut unknown).await;
         let bounds = failures.keep("", admin.bounds(partitions, Isolation::ReadUncommitted).await);
+        readers.discard_past(&bounds);
         let named = self.offsets.iter().map(|(index, at)| (TopicPartition::new(&self.topic, *index), *at));
         let mut limits = match self.before {
             Some(position) => failures.keep("", position.offsets(admin, &bounds).await),
@@ -132,7 +141,7 @@ impl Trim {
         );
 
         let mut limits = BTreeMap::new();
-        for (name, range) in bounds {
+        for name in bounds.keys() {
             let mut offsets: BTreeMap<_, _> = readers.offsets(name).collect();
             if let Some(group) = self.group.iter().find(|group| !offsets.contains_key(group.as_str())) {
                 anyhow::bail!("group {} has no known offsets in topic {}", printable(group), self.topic);
@@ -142,7 +151,7 @@ impl Trim {
                 .into_values()
                 .min()
                 .with_context(|| format!("no group reads topic {}", self.topic))?;
-            limits.insert(name.clone(), least.min(range.end));
+            limits.insert(name.clone(), least);
         }
         Ok(limits)
     }

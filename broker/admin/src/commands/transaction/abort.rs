@@ -23,7 +23,7 @@ pub struct Abort {
     /// Its first offset in that partition.
     #[arg(long, conflicts_with = "id", value_name = "OFFSET")]
     start_offset: Option<i64>,
-    /// Abort it in that partition although a coordinator does not respond. It may then commit in the others.
+    /// Abort it in that partition although a coordinator may know it. It may then commit in the others.
     #[arg(long, conflicts_with = "id")]
     force: bool,
     #[command(flatten)]
@@ -80,11 +80,10 @@ impl Abort {
         if let Some(owner) = survey.owner(open) {
             return Ok(Subject::Known(owner.clone()));
         }
-        ensure!(
-            survey.is_complete || self.force,
-            "a coordinator may still commit the transaction, so this needs --force:\n  {}",
-            failures.lines().join("\n  ")
-        );
+        if let Some(doubt) = survey.doubt(open).filter(|_| !self.force) {
+            let causes = String::from_iter(failures.lines().iter().map(|line| format!("\n  {line}")));
+            bail!("a coordinator may still commit the transaction, so this needs --force: {doubt}{causes}");
+        }
         Ok(Subject::Hanging(open.clone()))
     }
 }

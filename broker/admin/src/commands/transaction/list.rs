@@ -29,7 +29,7 @@ pub struct List {
 struct Row {
     transactional_id: Option<String>,
     producer_id: i64,
-    /// The coordinator's state, `Hanging`, or `Unknown` if a coordinator that may know it did not respond.
+    /// The coordinator's state, `Hanging`, or `Unknown` if a coordinator may know it without listing it.
     state: String,
     /// The time since it began or, if no coordinator knows it, since its last record.
     age_ms: Option<u64>,
@@ -54,15 +54,16 @@ impl List {
             !self.hanging && self.topic.as_ref().is_none_or(has_topic)
         };
         let orphans: Vec<_> = survey.open.iter().filter(|open| survey.owner(open).is_none()).collect();
-        let state = if survey.is_complete { HANGING } else { "Unknown" };
-        let orphan_rows = orphans.iter().map(|open| Row::orphan(open, state));
+        let state = |open| if survey.doubt(open).is_none() { HANGING } else { "Unknown" };
+        let orphan_rows = orphans.iter().map(|open| Row::orphan(open, state(open)));
         let rows: Vec<_> = orphan_rows.chain(survey.known.iter().filter(is_wanted).map(Row::known)).collect();
 
         let headings = ["TRANSACTIONAL ID", "PRODUCER", "STATE", "AGE", "TIMEOUT", "PARTITIONS"];
         let mut text = Table::new(headings, rows.iter().map(Row::cells)).to_string();
-        if survey.is_complete && !orphans.is_empty() {
+        let hanging = Vec::from_iter(orphans.iter().filter(|open| state(open) == HANGING));
+        if !hanging.is_empty() {
             text += "\nA hanging transaction stops read_committed consumers and compaction. To abort it:\n";
-            text.extend(orphans.iter().map(|open| {
+            text.extend(hanging.iter().map(|open| {
                 let partition = quote(&format!("--partition={}", open.partition));
                 let connection = admin.options().arguments();
                 format!(

@@ -3,12 +3,18 @@
 use wire::ids::TopicPartition;
 
 use crate::client::{Admin, Error, OpenTransaction, Transaction};
+use crate::commands::now_ms;
 use crate::terminal::Failures;
+
+/// The default of `transaction.max.timeout.ms`, after which a coordinator has ended any transaction that it knows.
+const TIMEOUT_MAX_MS: i64 = 15 * 60 * 1000;
 
 pub(super) struct Survey {
     pub(super) known: Vec<Transaction>,
     /// Whether every coordinator has listed its transactions.
-    pub(super) is_complete: bool,
+    is_complete: bool,
+    /// Whether ACLs may have kept some from this user.
+    may_be_filtered: bool,
     /// Those that were open both before and after the coordinators responded. So a coordinator had to know each.
     pub(super) open: Vec<OpenTransaction>,
 }
@@ -32,7 +38,18 @@ impl Survey {
         let open = after.into_values().flatten().filter(was_open).collect();
         let is_complete = listing.gaps.is_empty();
         failures.extend(listing.gaps);
-        Ok(Self { known: listing.found, is_complete, open })
+        let may_be_filtered = admin.may_hide_transactions().await;
+        Ok(Self { known: listing.found, is_complete, may_be_filtered, open })
+    }
+
+    /// The reason why a transaction without an [owner](Self::owner) may not be hanging.
+    pub(super) fn doubt(&self, open: &OpenTransaction) -> Option<&'static str> {
+        if !self.is_complete {
+            return Some("not every coordinator has responded");
+        }
+        let is_recent = open.last_time_ms.is_none_or(|time_ms| time_ms > now_ms() - TIMEOUT_MAX_MS);
+        (self.may_be_filtered && is_recent)
+            .then_some("ACLs may hide its id, and it has written in the last 15 minutes")
     }
 
     /// The transaction whose coordinator will write the marker.
@@ -63,11 +80,22 @@ mod tests {
             let partitions = vec![TopicPartition::new("t", partition)];
             let known =
                 Transaction { producer_id, state: state.to_owned(), partitions, ..Transaction::default() };
-            Survey { known: vec![known], is_complete: true, open: Vec::new() }.owner(&open).is_some()
+            Survey { known: vec![known], is_complete: true, may_be_filtered: false, open: Vec::new() }
+                .owner(&open)
+                .is_some()
         };
         assert!(has_owner(7, "Ongoing", 0) && has_owner(7, "PrepareCommit", 0));
         assert!(
             !has_owner(8, "Ongoing", 0) && !has_owner(7, "CompleteCommit", 0) && !has_owner(7, "Ongoing", 1)
         );
+
+        let filtered =
+            Survey { known: Vec::new(), is_complete: true, may_be_filtered: true, open: Vec::new() };
+        let is_hanging = |age_ms| {
+            filtered
+                .doubt(&OpenTransaction { last_time_ms: Some(now_ms() - age_ms), ..open.clone() })
+                .is_none()
+        };
+        assert!(!is_hanging(0) && is_hanging(2 * TIMEOUT_MAX_MS));
     }
 }
