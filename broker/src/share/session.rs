@@ -106,6 +106,22 @@ impl ShareSessions {
         Ok(SessionAction::Read(session.partitions.clone()))
     }
 
+    /// The partitions that a request with this epoch would add to the member's session.
+    pub(crate) fn unknown(
+        &self,
+        member: &Member,
+        epoch: i32,
+        named: impl Iterator<Item = Shared>,
+    ) -> HashSet<Shared> {
+        let mut unknown: HashSet<_> = named.collect();
+        if epoch != INITIAL_EPOCH
+            && let Some(session) = self.lock().get(member)
+        {
+            session.partitions.iter().for_each(|known| _ = unknown.remove(known));
+        }
+        unknown
+    }
+
     /// Removes the sessions of a closed connection, and returns their members and partitions.
     pub(crate) fn left(&self, peer: SocketAddr) -> Vec<(Member, Vec<Shared>)> {
         let ended = self.lock().extract_if(|_, session| session.peer == peer).collect::<Vec<_>>();

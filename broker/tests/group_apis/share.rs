@@ -15,6 +15,7 @@ use wire::messages::{
 };
 
 use super::{BROKER_CONFIG, GROUP, GROUP_CONFIG, configure};
+use crate::commands::shell::Shell;
 use crate::one_node::{ask, create, format, locate, start, text};
 
 const ACCEPT: i8 = 1;
@@ -124,6 +125,28 @@ async fn rejected_records_reach_a_queue_that_agrees_to_take_them() {
     assert_eq!(letters.iter().map(|record| record.value.as_deref().unwrap()).collect::<Vec<_>>(), [[1], [3]]);
     let headers: Vec<_> = letters[1].headers.iter().map(|header| header.value.unwrap()).collect();
     assert_eq!(headers, ["jobs", "0", "3", GROUP, "1", "Offset rejected by client."]);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partition_that_joins_a_session_after_a_reset_starts_at_the_new_offset() {
+    let directory = tempfile::tempdir().unwrap();
+    format(directory.path());
+    let (node, client) = start(directory.path()).await;
+    let topic_id = acquire_four(&client).await;
+    assert_eq!(acknowledge(&client, topic_id, 1, 0, &[ACCEPT; 4]).await, 0);
+    let leave = ShareGroupHeartbeatRequest::default().with_group_id(text(GROUP)).with_member_id(text("a"));
+    assert_eq!(client.call(leave.with_member_epoch(-1)).await.unwrap().error_code, 0);
+    Shell::new(node.addresses()[0].1).ok(&format!("plimsoll group reset {GROUP} --to start --yes")).await;
+
+    let open =
+        ShareFetchRequest { group_id: Some(text(GROUP)), member_id: Some(text("b")), ..Default::default() };
+    assert_eq!(client.call(open.clone()).await.unwrap().0.error_code, 0);
+    let topics = vec![ShareTopic { topic_id, partitions: vec![SharePartition::default()] }];
+    let add = ShareFetchRequest { share_session_epoch: 1, max_wait_ms: 60_000, topics, ..open };
+    let acquired =
+        client.call(add).await.unwrap().0.responses.remove(0).partitions.remove(0).acquired_records;
+    assert_eq!((acquired[0].first_offset, acquired[0].last_offset), (0, 3));
     node.stop().await;
 }
 

@@ -88,6 +88,8 @@ async fn fetch(
     };
 
     let requested = requested(peer, version, access, request);
+    let named = requested.given.iter().map(|given| given.partition);
+    let added = broker.shares.sessions.unknown(&requested.member, requested.epoch, named);
     let turn = match requested.begin(broker, true) {
         Ok(turn) => turn,
         Err(error) => return Response::default().with_error_code(error.code()),
@@ -103,8 +105,9 @@ async fn fetch(
         SessionAction::Read(mut partitions) => {
             let denied = remove_denied(&requested.access, &mut partitions);
             let deadline = if partitions.is_empty() && !denied.is_empty() { now } else { now + wait };
+            let added = Vec::from_iter(partitions.iter().copied().filter(|it| added.contains(it)));
+            check(broker, &requested, &added).await;
             if requested.epoch == 0 {
-                check(broker, &requested, &partitions).await;
                 // The first response of a session also names the partitions that have no records.
                 for partition in partitions.iter().filter(|_| wanted.bytes_max > 0) {
                     outcomes.entry(*partition).or_default();
