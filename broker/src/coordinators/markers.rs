@@ -68,7 +68,7 @@ async fn write_markers(
             let response = if has_timed_out {
                 peers.retry(leader, request).await
             } else {
-                peers.call(leader, request).await
+                peers.write_to(leader, partitions, request).await
             };
             match response {
                 Ok(response) => marked(&response),

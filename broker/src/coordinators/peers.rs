@@ -4,14 +4,14 @@
 //! Concurrent requests therefore use several connections.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use kafka_protocol::protocol::Request;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use wire::client::{CallError, Client, ConnectError};
-use wire::ids::BrokerId;
+use wire::ids::{BrokerId, TopicPartition};
 
 use crate::lifecycle::{Lifecycle, Metadata};
 use crate::network::Connector;
@@ -20,7 +20,9 @@ use crate::network::Connector;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The connections to one broker, apart from the one for retries.
-const CONNECTIONS_MAX: usize = 8;
+const CONNECTIONS_MAX: usize = 32;
+/// The calls at a time that wait for the same partitions.
+const ALIKE_CALLS_MAX: usize = 8;
 
 /// The reason why a broker did not respond. All are retriable.
 #[derive(Debug, thiserror::Error)]
@@ -55,6 +57,24 @@ impl Pool {
     }
 }
 
+/// Keeps the calls that wait for one stuck partition from taking every connection.
+#[derive(Debug, Default)]
+struct PartitionLimits(Mutex<HashMap<Vec<TopicPartition>, Weak<Semaphore>>>);
+
+impl PartitionLimits {
+    async fn acquire(&self, partitions: Vec<TopicPartition>) -> Option<OwnedSemaphorePermit> {
+        let permits = {
+            let mut limits = self.0.lock();
+            limits.retain(|_, permits| permits.strong_count() > 0);
+            let known = limits.entry(partitions).or_default();
+            let permits = known.upgrade().unwrap_or_else(|| Arc::new(Semaphore::new(ALIKE_CALLS_MAX)));
+            *known = Arc::downgrade(&permits);
+            permits
+        };
+        permits.acquire_owned().await.ok()
+    }
+}
+
 /// Sends requests to brokers on the inter-broker listener.
 #[derive(Debug)]
 pub(super) struct Peers {
@@ -63,6 +83,7 @@ pub(super) struct Peers {
     connector: Connector,
     metadata: watch::Receiver<Metadata>,
     pools: Mutex<HashMap<BrokerId, Pool>>,
+    partition_limits: PartitionLimits,
 }
 
 impl Peers {
@@ -75,6 +96,7 @@ impl Peers {
             client_id: format!("coordinator-{me}"),
             metadata,
             pools: Mutex::default(),
+            partition_limits: PartitionLimits::default(),
         }
     }
 
@@ -85,6 +107,17 @@ impl Peers {
     ) -> Result<R::Response, PeerError> {
         let connection = self.pools.lock().entry(broker).or_default().least_busy();
         self.call_on(&connection, broker, request).await
+    }
+
+    /// Like [`call`](Self::call), for a request that waits until these partitions have replicated a write.
+    pub(super) async fn write_to<R: Request>(
+        &self,
+        broker: BrokerId,
+        partitions: Vec<TopicPartition>,
+        request: R,
+    ) -> Result<R::Response, PeerError> {
+        let _permit = self.partition_limits.acquire(partitions).await;
+        self.call(broker, request).await
     }
 
     /// Like [`call`](Self::call), but on a separate connection, so that slow retries delay no other requests.
@@ -120,5 +153,25 @@ impl Peers {
         };
         let client = self.connector.connect_to(broker, address, &self.client_id).await?;
         Ok(Arc::clone(connection.insert(Arc::new(client))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn calls_for_a_stuck_partition_leave_connections_to_the_others() {
+        let limits = PartitionLimits::default();
+        let pool = Pool::default();
+        let call = |topic| {
+            let permit = limits.acquire(vec![TopicPartition::new(topic, 0)]).now_or_never()?;
+            Some((permit, pool.least_busy()))
+        };
+        let stuck = Vec::from_iter((0..1000).filter_map(|_| call("stuck")));
+        let (_, connection) = call("healthy").unwrap();
+        assert!(!stuck.is_empty() && stuck.iter().all(|(_, busy)| !Arc::ptr_eq(busy, &connection)));
     }
 }
