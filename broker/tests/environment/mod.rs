@@ -3,6 +3,7 @@
 mod dynamic_quorum;
 mod limits;
 mod open_files;
+mod overload;
 mod restarts;
 
 use kafka_protocol::messages::CreateTopicsRequest;

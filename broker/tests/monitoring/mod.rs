@@ -4,6 +4,6 @@ mod logs;
 mod metrics;
 mod probes;
 pub(crate) mod process;
-mod requests;
+pub(crate) mod requests;
 mod start;
 mod status;

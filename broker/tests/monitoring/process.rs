@@ -112,10 +112,13 @@ impl Process {
     }
 
     pub(crate) fn spawn(&mut self, arguments: &[&str]) {
+        self.spawn_command(self.command(arguments));
+    }
+
+    pub(crate) fn spawn_command(&mut self, mut command: Command) {
         assert!(self.child.is_none());
         let log = File::create(self.home.path().join("log")).unwrap();
-        self.child =
-            Some(self.command(arguments).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap());
+        self.child = Some(command.stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap());
     }
 
     pub(crate) fn signal(&self, signal: Signal) {

@@ -1,0 +1,113 @@
+//! The jobs among many topics or ACLs.
+
+use std::ops::Range;
+
+use kafka_protocol::messages::create_acls_request::AclCreation;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::*;
+
+use crate::Costs;
+use crate::Growth::{Constant, Linear};
+use crate::node::{Node, name, repeat};
+
+const TOPIC_RESOURCE: i8 = 2;
+const LITERAL: i8 = 3;
+const ALL_OPERATIONS: i8 = 2;
+const ALLOW: i8 = 3;
+/// The topics or ACLs in one request.
+const CHUNK: usize = 1000;
+
+fn chunk(number: usize) -> Range<usize> {
+    number * CHUNK..(number + 1) * CHUNK
+}
+
+pub(crate) async fn topics(node: &mut Node, size: usize) -> Costs {
+    let create_all = repeat(size / CHUNK, async |it| create_topics(node, chunk(it), 1).await);
+    let create_one = async |it| create_topics(node, size + it..size + it + 1, 1).await;
+    vec![
+        ("create all", Linear, node.cost(create_all).await),
+        ("create one", Constant, node.cost_of_one(create_one).await),
+        ("describe one", Constant, node.cost_of_one(async |it| describe_topic(node, it).await).await),
+        ("configure one", Constant, node.cost_of_one(async |it| configure_topic(node, it).await).await),
+        ("delete one", Constant, node.cost_of_one(async |it| delete_topic(node, it).await).await),
+        ("an idle second", Linear, node.idle_second().await),
+        ("start", Linear, node.restart().await),
+    ]
+}
+
+pub(crate) async fn acls(node: &mut Node, size: usize) -> Costs {
+    create_topics(node, 0..1, 1).await;
+    let create_all = repeat(size / CHUNK, async |it| create_acls(node, chunk(it)).await);
+    let create_one = async |it| create_acls(node, size + it..size + it + 1).await;
+    let delete_one = async |it| delete_acls(node, size + it..size + it + 1).await;
+    let delete_all = repeat(size / CHUNK, async |it| delete_acls(node, chunk(it)).await);
+    vec![
+        ("create all", Linear, node.cost(create_all).await),
+        ("create one", Constant, node.cost_of_one(create_one).await),
+        ("describe a topic", Constant, node.cost_of_one(async |_| describe_topic(node, 0).await).await),
+        ("delete one", Constant, node.cost_of_one(delete_one).await),
+        ("delete all", Linear, node.cost(delete_all).await),
+    ]
+}
+
+/// Their segments roll after a second of record time.
+pub(crate) async fn create_topics(node: &Node, numbers: Range<usize>, partitions: usize) {
+    let config =
+        CreatableTopicConfig::default().with_name("segment.ms".into()).with_value(Some("1000".into()));
+    let topic = CreatableTopic::default().with_num_partitions(partitions as i32).with_replication_factor(1);
+    let topics =
+        numbers.map(|number| topic.clone().with_name(name(number)).with_configs(vec![config.clone()]));
+    let response = node.call(CreateTopicsRequest::default().with_topics(topics.collect())).await;
+    response.topics.iter().for_each(|topic| assert_eq!(topic.error_code, 0));
+}
+
+async fn describe_topic(node: &Node, number: usize) {
+    let topic = MetadataRequestTopic::default().with_name(Some(name(number)));
+    let response = node.call(MetadataRequest::default().with_topics(Some(vec![topic]))).await;
+    assert_eq!(response.topics[0].error_code, 0);
+}
+
+async fn configure_topic(node: &Node, number: usize) {
+    let config = AlterableConfig::default().with_name("retention.ms".into()).with_value(Some("-1".into()));
+    let topic = AlterConfigsResource::default().with_resource_type(TOPIC_RESOURCE);
+    let topic = topic.with_resource_name(name(number)).with_configs(vec![config]);
+    let response = node.call(IncrementalAlterConfigsRequest::default().with_resources(vec![topic])).await;
+    assert_eq!(response.responses[0].error_code, 0);
+}
+
+async fn delete_topic(node: &Node, number: usize) {
+    let topic = DeleteTopicState::default().with_name(Some(name(number)));
+    let response =
+        node.call(DeleteTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(60_000)).await;
+    assert_eq!(response.responses[0].error_code, 0);
+}
+
+async fn create_acls(node: &Node, numbers: Range<usize>) {
+    let acl = AclCreation::default()
+        .with_resource_type(TOPIC_RESOURCE)
+        .with_resource_pattern_type(LITERAL)
+        .with_principal("User:ANONYMOUS".into())
+        .with_host("*".into())
+        .with_operation(ALL_OPERATIONS)
+        .with_permission_type(ALLOW);
+    let acls = numbers.map(|number| acl.clone().with_resource_name(name(number)));
+    let response = node.call(CreateAclsRequest::default().with_creations(acls.collect())).await;
+    response.results.iter().for_each(|result| assert_eq!(result.error_code, 0));
+}
+
+async fn delete_acls(node: &Node, numbers: Range<usize>) {
+    let filter = DeleteAclsFilter::default()
+        .with_resource_type_filter(TOPIC_RESOURCE)
+        .with_pattern_type_filter(LITERAL)
+        .with_principal_filter(None)
+        .with_host_filter(None)
+        .with_operation(ALL_OPERATIONS)
+        .with_permission_type(ALLOW);
+    let filters = numbers.map(|number| filter.clone().with_resource_name_filter(Some(name(number))));
+    let response = node.call(DeleteAclsRequest::default().with_filters(filters.collect())).await;
+    response.filter_results.iter().for_each(|result| assert_eq!(result.matching_acls.len(), 1));
+}

@@ -1,0 +1,168 @@
+//! A node with default settings in 256 MiB and 1,024 files, whose clients ask for more than its disk can do.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::{FetchRequest, MetadataRequest};
+use quotafs::fault::{Effect, Operation, Rule};
+use rustix::process::Signal;
+use uuid::Uuid;
+use wire::batch::{BatchBuilder, BatchHeader, Batches, Compression};
+use wire::client::Client;
+use wire::ids::Offset;
+
+use super::BOTH;
+use crate::monitoring::process::{PLIMSOLL, Process, cluster};
+use crate::monitoring::requests::{commit, create, fetch, produce_request};
+use crate::wait::until;
+
+const MEMORY_BYTES: u64 = 256 << 20;
+const DISK_BYTES_PER_SECOND: u64 = 8 << 20;
+const TOPICS: usize = 12;
+
+/// A memory cgroup below the test's own in cgroup v1. Version 2 allows none below a group with processes, so it is
+/// a sibling there.
+struct Cgroup(PathBuf);
+
+impl Cgroup {
+    fn new() -> Self {
+        let own = fs::read_to_string("/proc/self/cgroup").unwrap();
+        let path_after = |prefix| own.lines().find_map(|line| Some(line.split_once(prefix)?.1));
+        let (parent, limit) = match path_after(":memory:") {
+            Some(own) => (format!("memory{own}"), "memory.limit_in_bytes"),
+            None => (path_after("0::").unwrap().rsplit_once('/').unwrap().0.to_owned(), "memory.max"),
+        };
+        let group = Self(format!("/sys/fs/cgroup/{parent}/plimsoll-test-{}", std::process::id()).into());
+        fs::create_dir(&group.0).unwrap();
+        fs::write(group.0.join(limit), MEMORY_BYTES.to_string()).unwrap();
+        group
+    }
+
+    async fn start(&self, node: &mut Process) {
+        let script =
+            r#"ulimit -n 1024 && echo $$ >"$0/cgroup.procs" && exec "$1" container --config properties"#;
+        let program = std::env::var_os("PLIMSOLL").unwrap_or_else(|| PLIMSOLL.into());
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", script]).arg(&self.0).arg(program);
+        command.current_dir(node.home.path()).env_clear().envs(node.variables.iter().cloned());
+        node.spawn_command(command);
+        node.until_ready().await;
+    }
+}
+
+impl Drop for Cgroup {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir(&self.0);
+    }
+}
+
+/// Large records, compressible ones, or many small ones. All keys differ, so compaction removes none.
+fn batch(producer: usize) -> bytes::Bytes {
+    let (compression, records, value_bytes) = match producer % 5 {
+        0 => (Compression::Zstd, 4, 1 << 20),
+        1 => (Compression::None, 2000, 1),
+        _ => (Compression::None, 1, 900_000),
+    };
+    let now_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
+    let value = vec![b'v'; value_bytes];
+    let first_key: u128 = rand::random();
+    let mut batch = BatchBuilder::new(Offset(0)).compression(compression);
+    (0..records).for_each(|it| batch.append(now_ms, Some(&(first_key ^ it).to_be_bytes()), Some(&value)));
+    batch.build()
+}
+
+/// Keeps five requests in flight. Returns each acknowledged batch's CRC, by topic and offset.
+async fn produce(node: &Process, producer: usize, topic: Uuid, end: Instant) -> Vec<((Uuid, i64), u32)> {
+    let client = node.client().await;
+    let send = async || {
+        let batch = batch(producer);
+        let crc = BatchHeader::parse(&batch).unwrap().crc;
+        let mut request = produce_request(topic, 1, 1);
+        request.topic_data[0].partition_data[0].records = Some(batch);
+        let response = client.call(request).await.unwrap().responses.remove(0).partition_responses.remove(0);
+        assert_eq!(response.error_code, 0, "{response:?}");
+        ((topic, response.base_offset), crc)
+    };
+
+    let mut acknowledged = Vec::new();
+    while Instant::now() < end {
+        let pause = tokio::time::sleep(Duration::from_secs(10));
+        acknowledged.extend(join_all((0..5).map(|_| send())).await);
+        pause.await;
+    }
+    acknowledged
+}
+
+async fn read(client: &Client, topic: Uuid, offset: i64) -> Vec<BatchHeader> {
+    let partition = FetchPartition::default().with_fetch_offset(offset).with_partition_max_bytes(4 << 20);
+    let topic = FetchTopic::default().with_topic_id(topic).with_partitions(vec![partition]);
+    let mut response = client.call(FetchRequest::default().with_topics(vec![topic])).await.unwrap();
+    let partition = response.responses.remove(0).partitions.remove(0);
+    assert_eq!(partition.error_code, 0);
+    let batches = Batches::new(partition.records.unwrap()).map(Result::unwrap);
+    batches.inspect(|batch| batch.verify_crc().unwrap()).map(|batch| batch.header).collect()
+}
+
+/// Falls behind, and connects anew for each step.
+async fn consume(node: &Process, consumer: usize, topic: Uuid, end: Instant) {
+    let mut offset = 0;
+    while Instant::now() < end {
+        let client = node.client().await;
+        client.call(MetadataRequest::default().with_topics(None)).await.unwrap();
+        offset = read(&client, topic, offset).await.last().map_or(offset, |last| last.next_offset().0);
+        commit(&client, &format!("group-{consumer}"), &format!("topic-{}", consumer % TOPICS), offset).await;
+        tokio::time::sleep(Duration::from_secs(3)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root"]
+async fn soak_a_small_container_survives_overload_and_loses_nothing() {
+    let cgroup = Cgroup::new();
+    let [mut node] = cluster([BOTH], &[]);
+    node.set(&[("KAFKA_METADATA_LOG_DIR", node.home.path().join("metadata").to_str().unwrap())]);
+    node.disk.set_quota(32 << 30).unwrap();
+    cgroup.start(&mut node).await;
+    assert_eq!(node.metric("memory_budget_bytes").await, Some(MEMORY_BYTES as f64));
+
+    let client = node.client().await;
+    let mut topics = Vec::new();
+    for number in 0..TOPICS {
+        let policy = if number % 6 == 0 { "compact" } else { "delete" };
+        let configs = [("segment.bytes", "1048576"), ("cleanup.policy", policy)];
+        let topic = create(&client, &format!("topic-{number}"), &[1], &configs).await;
+        until("the topic has a leader", async || fetch(&client, topic, 0).await.0 == 0).await;
+        topics.push(topic);
+    }
+
+    let slow = Rule::new("slow", Effect::BytesPerSecond(DISK_BYTES_PER_SECOND)).on([Operation::Write]);
+    node.disk.faults().add(slow).unwrap();
+    let seconds = std::env::var("OVERLOAD_SECONDS").map_or(600, |seconds| seconds.parse().unwrap());
+    let end = Instant::now() + Duration::from_secs(seconds);
+    let producers = join_all((0..150).map(|number| produce(&node, number, topics[number % TOPICS], end)));
+    let consumers = join_all((0..50).map(|number| consume(&node, number, topics[number % TOPICS], end)));
+    let mut unread = BTreeMap::from_iter(tokio::join!(producers, consumers).0.concat());
+    let status = fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
+    println!("{} batches; {}", unread.len(), status.lines().find(|line| line.starts_with("VmHWM")).unwrap());
+    assert!(!node.log().to_lowercase().contains("too many open"));
+
+    node.disk.faults().clear();
+    node.stop(Signal::KILL).await;
+    cgroup.start(&mut node).await;
+    let client = node.client().await;
+    for topic in topics {
+        until("the topic has a leader", async || fetch(&client, topic, 0).await.0 == 0).await;
+    }
+    while let Some(&(topic, offset)) = unread.keys().next() {
+        let headers = read(&client, topic, offset).await;
+        assert_eq!(headers.first().map(|first| first.base_offset.0), Some(offset));
+        for header in headers {
+            assert_eq!(unread.remove(&(topic, header.base_offset.0)), Some(header.crc));
+        }
+    }
+}
