@@ -12,18 +12,18 @@ use crate::image::ConfigResource;
 /// A kind of automatic movement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Movement {
-    /// New partitions onto brokers of the controller's choice.
+    /// Placing new partitions on brokers.
     Placement,
-    /// Leadership back to the preferred leaders.
+    /// Periodic preferred leader election.
     Balancing,
-    /// Partitions to other brokers.
+    /// Partition reassignment.
     Reassignment,
-    /// A full log directory back into use once it has space.
+    /// Returning a full log directory to service once it has space.
     Return,
 }
 
 impl Movement {
-    /// Each of them.
+    /// Every kind of movement.
     pub const ALL: [Self; 4] = [Self::Placement, Self::Balancing, Self::Reassignment, Self::Return];
 
     /// Its name in the config.
@@ -38,7 +38,7 @@ impl Movement {
     }
 }
 
-/// A value that the config does not take.
+/// An invalid item in `movements.held`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "`{0}` is not one of placement, balancing, reassignment, return and all. Each can have an end time, as \
@@ -50,7 +50,7 @@ pub struct HoldError(String);
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Hold {
     movement: Movement,
-    /// Onto this broker only.
+    /// Limits a placement pause to this broker.
     broker: Option<BrokerId>,
     until: Option<SystemTime>,
 }
@@ -63,10 +63,10 @@ impl Holds {
     /// The name of the config.
     pub const KEY: &str = "movements.held";
 
-    /// Reads a value of the config.
+    /// Parses a value of the config.
     ///
     /// # Errors
-    /// When an item of it is none.
+    /// When an item is invalid.
     pub fn parse(value: &str) -> Result<Self, HoldError> {
         let mut holds = Vec::new();
         for item in value.split(',').map(str::trim).filter(|item| !item.is_empty()) {
@@ -90,7 +90,7 @@ impl Holds {
     #[must_use]
     pub fn of(image: &MetadataImage) -> Self {
         let value = image.config(&ConfigResource::Broker(None), Self::KEY).unwrap_or_default();
-        // Controllers let no other values in.
+        // The controller validated the value before it was stored.
         Self::parse(value).unwrap_or_default()
     }
 
@@ -106,7 +106,7 @@ impl Holds {
         Movement::ALL.into_iter().any(|movement| self.in_force(movement, now).next().is_some())
     }
 
-    /// Whether nothing new is to be placed on a broker.
+    /// Whether placement on this broker is paused.
     #[must_use]
     pub fn keeps_from(&self, broker: BrokerId, now: SystemTime) -> bool {
         self.in_force(Movement::Placement, now).any(|hold| hold.broker.is_none_or(|held| held == broker))

@@ -1,4 +1,4 @@
-//! The controller quorum, and the metadata that it decides on.
+//! The controller, its Raft quorum, and the cluster metadata.
 
 pub mod controller;
 mod features;

@@ -25,11 +25,11 @@ pub fn keeps_rack_count(
     others_have(from) || !others_have(to)
 }
 
-/// The highest watermark that a log directory has passed.
+/// The highest disk watermark that a log directory has passed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Level {
-    /// None.
+    /// Below every disk watermark.
     #[default]
     Normal,
     /// New replicas go elsewhere if they can.

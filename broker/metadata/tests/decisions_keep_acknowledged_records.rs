@@ -1,5 +1,5 @@
-//! Whatever happens to brokers and directories, in whatever order: a partition is led by a living replica
-//! that has every acknowledged record, and the partition's state makes sense.
+//! After any sequence of broker and directory failures, a partition's state is consistent, and its leader is
+//! a live replica with every acknowledged record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -44,7 +44,7 @@ impl Rules for Plain {
 /// An event. Brokers and directories are named by small numbers.
 #[derive(Clone, Debug)]
 enum Step {
-    /// A broker's process starts; the last one ended in order, or not.
+    /// A broker restarts after a clean or unclean shutdown.
     Start {
         broker: i32,
         clean: bool,
@@ -53,13 +53,13 @@ enum Step {
     StartCopy {
         broker: i32,
     },
-    /// A living broker reports directories that have failed, or that are back.
+    /// A running broker reports directories that have failed, or that are back.
     Heartbeat {
         broker: i32,
         offline: Vec<usize>,
         leave: bool,
     },
-    /// A broker that leads says who is in sync with it.
+    /// A leader proposes an ISR.
     InSync {
         partition: usize,
         followers: Vec<bool>,
@@ -141,7 +141,7 @@ impl World {
         self.register(broker, clean, b"original").unwrap();
     }
 
-    /// The copy takes the broker's place only if that has no session. It lacks what was not synced.
+    /// The copy can register only if the original has no session. It lacks the unsynced records.
     fn start_copy(&mut self, broker: i32) {
         if self.image.broker(BrokerId(broker)).is_some_and(|broker| broker.is_active()) {
             assert!(self.register(broker, false, b"copy").is_err(), "a copy has replaced a live broker");

@@ -1,4 +1,4 @@
-//! The active controller: takes requests in, has their records committed, and answers.
+//! The active controller's event loop: handles requests, commits their records, then responds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,17 +19,18 @@ use super::sessions::Sessions;
 use crate::long_work;
 use crate::quorum::{Leadership, Member, Proposal, ProposeError};
 
-/// Requests that wait for the batch before them. Further ones wait to get in.
+/// The capacity of the request queue. Senders wait while it is full.
 const WAITING_MAX: usize = 1024;
-/// No batch gets more records than this from further requests.
+/// A batch takes no further requests once it has this many records.
 const BATCH_RECORDS: usize = 4096;
 
-/// This controller does not lead, or lost the lead before the records were committed: ask the one that leads.
+/// This controller is not the leader, or lost leadership before the records were committed. Retry on the
+/// leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this controller is not the active one")]
 pub struct NotController;
 
-/// When the active controller acts by itself.
+/// The active controller's timers.
 #[derive(Clone, Copy, Debug)]
 pub struct ControllerConfig {
     /// A broker is fenced after this long without a heartbeat.
@@ -38,14 +39,14 @@ pub struct ControllerConfig {
     pub balance_interval: Option<Duration>,
 }
 
-/// Sends a request's answer, or that there is none.
+/// Completes a request once the outcome of its commit is known.
 type Reply = Box<dyn FnOnce(Result<(), ProposeError>) + Send>;
 type Request = Box<dyn FnOnce(&mut Draft<'_>) -> Reply + Send>;
 
 /// The metadata offsets that brokers have applied, according to their fetches.
 type Followed = Arc<Mutex<BTreeMap<BrokerId, Offset>>>;
 
-/// The way to the active controller of this process.
+/// A handle to this process's controller task.
 #[derive(Debug)]
 pub struct Controller {
     requests: mpsc::Sender<Request>,
@@ -55,7 +56,7 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// Starts to decide whenever `member` leads.
+    /// Starts the task, which handles requests whenever `member` is the leader.
     #[must_use]
     pub fn start(member: Arc<Member>, rules: Arc<dyn Rules>, config: ControllerConfig) -> Self {
         Self::start_with(member, rules, config, Vec::new())
@@ -88,16 +89,18 @@ impl Controller {
         Self { requests, followed, stop, task }
     }
 
-    /// Notes that a broker asks for the metadata log from `next` on. Heartbeats say as much, but only every
-    /// few seconds, and a broker that shuts down waits until all others know who leads in its place.
+    /// Records a broker's metadata fetch offset. Heartbeats carry the same information, but only every few
+    /// seconds, which would delay controlled shutdown: it waits until all other brokers have seen the new
+    /// leaders.
     pub fn followed(&self, broker: BrokerId, next: Offset) {
         self.followed.lock().insert(broker, next.plus(-1));
     }
 
-    /// Has `decide` make a response and records, and returns the response once the records are committed.
+    /// Runs `decide` to generate records and a response, and returns the response once the records are
+    /// committed.
     ///
     /// # Errors
-    /// When this controller does not lead until then.
+    /// When this controller is not the leader, or loses leadership before the commit.
     pub async fn decide<A: Send + 'static>(
         &self,
         decide: impl FnOnce(&mut Draft<'_>) -> A + Send + 'static,
@@ -148,7 +151,7 @@ impl Active {
         }
     }
 
-    /// Decides until another controller leads.
+    /// Handles requests and timers until leadership is lost.
     async fn lead(&mut self) {
         let mut leadership = self.member.leadership();
         let epoch = leadership.borrow().epoch;
@@ -158,8 +161,8 @@ impl Active {
         let first_records = self.first_records.clone();
         self.commit(vec![quietly(move |draft| {
             bootstrap_with(draft, first_records);
-            // Partitions remember the producers of a lost quorum, and would drop a namesake's records as
-            // duplicates.
+            // Partitions still have state for the producer ids that a lost quorum issued, and would drop the
+            // records of a reused id as duplicates.
             if draft.image().next_producer_id().0 < next_producer_id.0 {
                 draft.push(ProducerIdsRecord {
                     broker_id: BrokerId::NONE,
@@ -202,7 +205,7 @@ impl Active {
         self.sessions.restart(alive.into_iter(), self.began.elapsed());
     }
 
-    /// Decides on requests, in one batch as far as it goes, and answers them once that is committed.
+    /// Handles requests in as few batches as possible, and responds after each batch is committed.
     async fn commit(&mut self, requests: Vec<Request>) {
         let mut requests = requests.into_iter().peekable();
         while requests.peek().is_some() {
@@ -240,7 +243,7 @@ impl Active {
     }
 }
 
-/// A request that nobody waits for.
+/// An internal event, which has no response.
 fn quietly(action: impl FnOnce(&mut Draft<'_>) + Send + 'static) -> Request {
     Box::new(|draft| {
         action(draft);

@@ -1,4 +1,4 @@
-//! A leader says who is in sync with it.
+//! AlterPartition: ISR changes that a partition's leader proposes.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_partition_request::PartitionData as Proposed;
@@ -10,10 +10,10 @@ use super::draft::{ApiError, Draft};
 use super::partition::Election;
 use crate::image::PartitionImage;
 
-/// Takes in new in-sync replicas, as far as the leader and its followers are who it thinks they are.
+/// Applies the proposed ISRs whose leader, partition and broker epochs are current.
 ///
 /// # Errors
-/// When the broker that asks has to register again.
+/// When the sender's broker epoch is stale.
 pub fn alter_partition(
     draft: &mut Draft<'_>,
     request: AlterPartitionRequest,
@@ -57,11 +57,11 @@ fn alter(
         partition.recovering = proposed.leader_recovery_state > 0;
     });
     let changed = draft.image().partition(topic, index).ok_or(ResponseError::UnknownTopicOrPartition)?;
-    // The change ended a reassignment that took the leader away.
+    // The change may have completed a reassignment that removed the leader.
     if changed.leader == Some(leader) { Ok(changed.clone()) } else { Err(ResponseError::NewLeaderElected) }
 }
 
-/// The proposed replicas, once everything about them is checked.
+/// Validates a proposal and returns its ISR.
 fn in_sync(
     draft: &Draft<'_>,
     partition: &PartitionImage,

@@ -23,11 +23,11 @@ use crate::image::{BrokerImage, PartitionImage, TopicImage};
 /// The lowest ids stand for states such as unassigned and lost (KIP-858).
 const RESERVED_DIRECTORY_IDS: u128 = 100;
 
-/// Registers a new broker process, or amends a running broker's registration: that keeps its epoch, and brings
-/// back directories that were reported as offline.
+/// Registers a new broker process, or amends a running broker's registration: that keeps its epoch, and
+/// brings back directories that were reported as offline.
 ///
 /// # Errors
-/// When the broker is not to run, or another process with its id still does.
+/// When the registration is invalid, or another process with this id has an active session.
 pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Result<BrokerEpoch, ApiError> {
     let id = BrokerId(request.broker_id.0);
     let directories: Vec<DirectoryId> = request.log_dirs.iter().copied().map(DirectoryId).collect();
@@ -68,7 +68,7 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
         ..Default::default()
     });
     if is_new {
-        // A process that did not end in order may have lost what was not synced.
+        // After an unclean shutdown, unsynced records may be lost.
         let is_clean = registered.is_some_and(|broker| broker.epoch == previous_epoch);
         draft.sessions.end(id);
         draft.sessions.heard(id, Offset(-1), draft.now);
@@ -158,7 +158,7 @@ pub fn heartbeat(
     let is_caught_up = applied.0 >= epoch.0;
     let broker = |draft: &Draft<'_>| draft.image().broker(id).cloned();
     let Some(registered) = broker(draft) else { return Err(unregistered(id)) };
-    // It was taken for dead while it was full, and is neither dead nor has it any space.
+    // Its session expired while it was full. It is alive after all, so mark it as full again.
     if registered.directories == [DirectoryId::LOST] {
         draft.change_registration(&registered, |change| change.log_dirs = vec![DirectoryId::none_usable(id)]);
     }
@@ -183,10 +183,10 @@ fn cordoned(request: &BrokerHeartbeatRequest) -> Option<Vec<DirectoryId>> {
     Option::decode(Layout { version: 2, flexible: true }, &mut field).ok()?
 }
 
-/// Forgets a broker permanently.
+/// Unregisters a broker.
 ///
 /// # Errors
-/// When it is not known.
+/// When it is not registered.
 pub fn unregister(draft: &mut Draft<'_>, request: &UnregisterBrokerRequest) -> Result<(), ApiError> {
     let broker_id = BrokerId(request.broker_id.0);
     let broker_epoch = draft.image().broker(broker_id).ok_or_else(|| unregistered(broker_id))?.epoch;
@@ -228,7 +228,7 @@ impl Draft<'_> {
         }
     }
 
-    /// Ends the session of a broker whose process is known to have ended, unless another has taken its place
+    /// Ends the session of a broker whose process is known to have exited, unless it has registered again
     /// since.
     pub fn fence_dead(&mut self, id: BrokerId, epoch: BrokerEpoch) {
         if self.check_epoch(id, epoch).is_ok() {
@@ -240,8 +240,8 @@ impl Draft<'_> {
     fn end_session(&mut self, id: BrokerId) {
         self.sessions.end(id);
         self.fence(id);
-        // Clients are shown a full broker although it is fenced, for it can say why it refuses. A dead one
-        // says nothing.
+        // Metadata responses list a full broker although it is fenced, so that it can report the cause to
+        // clients. A dead broker cannot, so it must no longer count as full.
         if let Some(broker) = self.image().broker(id).filter(|broker| broker.is_full()).cloned() {
             self.change_registration(&broker, |change| change.log_dirs = vec![DirectoryId::LOST]);
         }
@@ -261,8 +261,8 @@ impl Draft<'_> {
         self.push(change);
     }
 
-    /// Moves what a broker leads. Says whether it may go: it leads nothing, and the others know where to go
-    /// instead.
+    /// Advances a controlled shutdown. Returns whether the broker may stop: its leaderships have moved, and
+    /// the other active brokers have applied that change.
     fn leave(&mut self, broker: &BrokerImage) -> bool {
         if !broker.in_controlled_shutdown {
             self.change_registration(broker, |change| change.in_controlled_shutdown = 1);
@@ -278,7 +278,7 @@ impl Draft<'_> {
         may_go
     }
 
-    /// Notes which directories take no new replicas; `None` when the broker does not say.
+    /// Records the cordoned directories; `None` if the heartbeat lacks the field.
     fn cordon(&mut self, id: BrokerId, cordoned: Option<Vec<DirectoryId>>) {
         let Some(broker) = self.image().broker(id).cloned() else { return };
         // An older Kafka could not read the record.
@@ -288,7 +288,7 @@ impl Draft<'_> {
         }
     }
 
-    /// Takes directories out of a registration. Says whether any is left.
+    /// Removes offline directories from a registration. Returns whether any directory is left.
     fn lose_directories(&mut self, id: BrokerId, offline: &[DirectoryId]) -> bool {
         let Some(broker) = self.image().broker(id).cloned() else { return false };
         let left: Vec<_> = broker.directories.iter().copied().filter(|dir| !offline.contains(dir)).collect();
@@ -326,7 +326,8 @@ impl Draft<'_> {
         }
     }
 
-    /// Elects leaders where there is none, now that a broker or a directory of it is back.
+    /// Holds elections for a broker's leaderless partitions, after it or one of its directories has come
+    /// back.
     fn fill_vacancies(&mut self, id: BrokerId) {
         let vacant = ids_where(self.image().leaderless_partitions_of(id), |it| it.replicas.contains(&id));
         for (topic, index) in vacant {
@@ -334,7 +335,6 @@ impl Draft<'_> {
         }
     }
 
-    /// The partitions that `which` picks.
     pub(super) fn partitions_where(&self, which: impl Fn(&PartitionImage) -> bool) -> Vec<(TopicId, i32)> {
         let partitions = self.image().topics().flat_map(|topic| {
             topic.partitions.iter().map(move |(index, partition)| (topic, *index, partition.as_ref()))

@@ -29,7 +29,7 @@ struct Alteration<'a> {
     replaces: bool,
 }
 
-/// Changes single configs of resources, of each all or none.
+/// Handles IncrementalAlterConfigs. Each resource is changed atomically.
 pub fn incremental_alter_configs(
     draft: &mut Draft<'_>,
     request: IncrementalAlterConfigsRequest,

@@ -1,4 +1,4 @@
-//! Configs that are set while the cluster runs.
+//! Dynamic configs.
 
 use kafka_protocol::ResponseError;
 use wire::ids::TopicName;
@@ -13,7 +13,7 @@ use crate::image::ConfigResource;
 const VALUE_BYTES_MAX: usize = i16::MAX as usize;
 
 impl Draft<'_> {
-    /// Sets or removes a config, if the resource takes it.
+    /// Validates a config, then sets or removes it.
     pub(super) fn set_config(
         &mut self,
         resource: &ConfigResource,
@@ -38,7 +38,7 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// Sets or removes a config, and draws the consequences for partitions.
+    /// Sets or removes a config, and updates the ELRs and leaders that depend on it.
     pub(super) fn configure(
         &mut self,
         resource: &ConfigResource,
@@ -46,7 +46,7 @@ impl Draft<'_> {
         value: Option<String>,
     ) -> Result<(), ApiError> {
         if key == MIN_ISR {
-            // Kafka reports a bad value before a place that takes none.
+            // Kafka reports an invalid value before it reports that the resource cannot have this config.
             self.validate_only(true, |draft| draft.set_config(resource, key, value.clone()))?;
             self.check_min_isr(resource, value.is_none())?;
         }

@@ -1,4 +1,4 @@
-//! A broker says which directory each of its replicas is in (KIP-858).
+//! AssignReplicasToDirs: brokers report the log directory of each replica (KIP-858).
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::assign_replicas_to_dirs_response::{DirectoryData, PartitionData, TopicData};
@@ -10,10 +10,10 @@ use super::eligibility::Loss;
 use super::log_report::LogReport;
 use super::partition::Election;
 
-/// Takes in where a broker's replicas are. One in a directory that does not work leaves the ISR.
+/// Records the directories of a broker's replicas. A replica in an offline directory leaves the ISR.
 ///
 /// # Errors
-/// When the broker has to register again, or its log report is malformed.
+/// When the broker epoch is stale, or the log report is malformed.
 pub fn assign_replicas(
     draft: &mut Draft<'_>,
     request: AssignReplicasToDirsRequest,
@@ -75,7 +75,8 @@ fn assign(
 }
 
 impl Draft<'_> {
-    /// The directory that a new replica will surely be in: a broker with several chooses itself, and tells.
+    /// The directory for a new replica, if the broker has only one. A broker with several chooses one and
+    /// reports it later.
     pub(super) fn only_directory(&self, broker: BrokerId) -> DirectoryId {
         match self.image().broker(broker).map(|broker| broker.directories.as_slice()) {
             Some([directory]) => *directory,

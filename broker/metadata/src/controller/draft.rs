@@ -1,4 +1,4 @@
-//! The records of one batch while they are decided on.
+//! The uncommitted batch to which request handlers add records.
 
 use std::time::{Duration, SystemTime};
 
@@ -14,18 +14,18 @@ use crate::image::{ConfigResource, MetadataImage};
 
 const MESSAGE_CHARS_MAX: usize = 1000;
 
-/// Why a request is not carried out: Kafka's error, which says what a client does, and a text for people.
+/// A rejected request's Kafka error code and message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct ApiError {
-    /// For the client.
+    /// The error code.
     pub error: ResponseError,
-    /// For people.
+    /// The human-readable reason.
     pub message: String,
 }
 
 impl ApiError {
-    /// Refuses with `error` and says why.
+    /// An error with this code and message.
     pub fn new(error: ResponseError, message: impl Into<String>) -> Self {
         Self { error, message: message.into() }
     }
@@ -34,7 +34,7 @@ impl ApiError {
         Self::new(ResponseError::InvalidRequest, "the request names this topic more than once")
     }
 
-    /// The message as responses have it.
+    /// The value for a response's `error_message` field.
     #[must_use]
     pub fn text(&self) -> Option<StrBytes> {
         // It may quote the request, and must fit a string of any version.
@@ -44,19 +44,19 @@ impl ApiError {
 
 /// The known configs and their defaults, supplied by the crate that reads `server.properties`.
 pub trait Rules: Send + Sync + 'static {
-    /// Whether a resource takes this value.
+    /// Validates a config value for a resource.
     ///
     /// # Errors
-    /// Says what is allowed instead.
+    /// A description of the allowed values.
     fn check(&self, resource: &ConfigResource, key: &str, value: &str) -> Result<(), String>;
 
-    /// A topic's config in effect, whether it is set for the topic, for all brokers, or nowhere.
+    /// A topic config's effective value: the topic's override, the cluster-wide value or the default.
     fn topic_config(&self, image: &MetadataImage, topic: &str, key: &str) -> Option<String>;
 
     /// A config's value when it has no dynamic one. APPEND and SUBTRACT start from it.
     fn default(&self, resource: &ConfigResource, key: &str) -> Option<String>;
 
-    /// The number of partitions and of replicas of a topic whose creator names none.
+    /// The default partition count and replication factor.
     fn topic_size(&self) -> (i32, i16);
 
     /// The error code for a value that [`check`](Self::check) refuses.
@@ -77,10 +77,10 @@ pub trait Rules: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Checks the step from one set of a resource's configs to another.
+    /// Validates a change to a resource's configs.
     ///
     /// # Errors
-    /// When the configs in `after` must not follow those in `before`.
+    /// When the transition from `before` to `after` is not allowed.
     fn check_change(
         &self,
         _before: &MetadataImage,
@@ -105,7 +105,7 @@ pub trait Rules: Send + Sync + 'static {
         image.topic_configs(topic).map(own).collect()
     }
 
-    /// The time of day.
+    /// The wall-clock time.
     fn time(&self) -> SystemTime {
         SystemTime::now()
     }
@@ -118,12 +118,12 @@ pub struct EffectiveConfig {
     pub name: String,
     /// The value.
     pub value: Option<String>,
-    /// The protocol's number of the level that sets it.
+    /// The `ConfigSource` id, as in DescribeConfigs.
     pub source: i8,
 }
 
-/// A batch in the making. Each record shows in the image at once, so that what follows is decided with it in
-/// mind.
+/// A batch under construction. Each record is applied to the draft's image at once, so later requests in the
+/// batch see its effect.
 pub struct Draft<'a> {
     image: MetadataImage,
     base: Offset,
@@ -136,7 +136,8 @@ pub struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    /// Begins a batch at `base`, where the log says `image`. `now` is the time since some fixed moment.
+    /// Starts a batch at offset `base`. `image` is the metadata up to that offset, and `now` is monotonic
+    /// time.
     pub fn new(
         image: MetadataImage,
         base: Offset,
@@ -159,7 +160,7 @@ impl<'a> Draft<'a> {
         self.base.plus(i64::try_from(self.records.len()).unwrap_or(i64::MAX))
     }
 
-    /// Whether the cluster has been told not to make such movements now.
+    /// Whether `movements.held` currently pauses this kind of movement.
     pub(super) fn is_held(&self, movement: Movement) -> bool {
         Holds::of(&self.image).has(movement, self.rules.time())
     }
@@ -177,7 +178,7 @@ impl<'a> Draft<'a> {
         &self.records
     }
 
-    /// Tries something whose records count together or, after an error, not at all.
+    /// Runs `action`, and rolls its records back if it fails.
     pub(super) fn attempt<T, E>(&mut self, action: impl FnOnce(&mut Self) -> Result<T, E>) -> Result<T, E> {
         let image = self.image.clone();
         let length = self.records.len();
@@ -189,7 +190,7 @@ impl<'a> Draft<'a> {
         result
     }
 
-    /// Decides on something only to see what the response would be, if `only` says so.
+    /// Runs `action`, and rolls its records back if `only` is set.
     pub(super) fn validate_only<T>(&mut self, only: bool, action: impl FnOnce(&mut Self) -> T) -> T {
         let image = self.image.clone();
         let length = self.records.len();

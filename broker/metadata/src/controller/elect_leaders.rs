@@ -1,4 +1,4 @@
-//! Elections that someone asks for, or that are due: back to the preferred leaders, or at any price.
+//! ElectLeaders, and periodic preferred leader election.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
@@ -10,8 +10,8 @@ use super::partition::Election;
 use crate::hold::Movement;
 use crate::image::PartitionImage;
 
-/// Elects the preferred leaders, or any living replica where no other way is left. Without a list of
-/// partitions all are meant, and those that need no election are not spoken of.
+/// Holds preferred or unclean elections. A null partition list means all partitions, and the response then
+/// omits those that need no election.
 pub fn elect_leaders(draft: &mut Draft<'_>, request: ElectLeadersRequest) -> ElectLeadersResponse {
     let election = match request.election_type {
         0 => Election::Preferred,
@@ -106,7 +106,7 @@ fn elect(draft: &mut Draft<'_>, topic: &str, index: i32, election: Election) -> 
 }
 
 impl Draft<'_> {
-    /// Gives leadership back to the first replicas that are in sync again.
+    /// Moves leadership back to the preferred replicas that are in the ISR.
     pub fn balance_leaders(&mut self) {
         if self.is_held(Movement::Balancing) {
             return;

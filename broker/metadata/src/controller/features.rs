@@ -52,7 +52,7 @@ pub(super) fn bootstrap_with(draft: &mut Draft<'_>, first_records: Vec<MetadataR
     draft.elect_missing(None);
 }
 
-/// Changes feature levels: all of the request, or none.
+/// Updates feature levels atomically.
 pub fn update_features(draft: &mut Draft<'_>, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
     update_features_of(draft, request, &[])
 }

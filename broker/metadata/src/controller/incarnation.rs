@@ -9,7 +9,8 @@ use uuid::Uuid;
 /// An id has 48 bits of the lock's hash, 48 random bits, and a checksum that tells it from a wholly random id.
 const PART_BYTES: usize = 6;
 
-/// An incarnation id for a process that holds the lock that `lock` identifies, on a machine and since its boot.
+/// An incarnation id for a process that holds a file lock. `lock` must identify the lock, the machine and its
+/// current boot.
 #[must_use]
 pub fn incarnation_id(lock: &[u8], random: u64) -> Uuid {
     let mut bytes = [0; 16];

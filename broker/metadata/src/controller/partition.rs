@@ -1,4 +1,4 @@
-//! One partition's next state: who is in sync, who is eligible, and who leads.
+//! Computes a partition's next ISR, ELR and leader.
 
 use wire::ids::{BrokerId, DirectoryId, TopicId};
 use wire::records::metadata::PartitionChangeRecord;
@@ -13,18 +13,17 @@ use crate::image::PartitionImage;
 /// The type of an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Election {
-    /// The present leader stays if it can; else the first replica that is in sync.
+    /// Keeps the current leader if possible, or else elects the first in-sync replica.
     Needed,
     /// The first replica, if it is in sync.
     Preferred,
-    /// If nobody in sync is left, any replica that is alive, at the price of records.
+    /// Falls back to any live replica, which may lose records.
     Unclean,
 }
 
 impl Draft<'_> {
-    /// Changes a partition by `edit`, and draws all consequences: a reassignment that is done ends, replicas
-    /// that drop out of a small ISR stay eligible, and a leader is elected if there is need. Says whether
-    /// anything changed.
+    /// Applies `edit` to a partition, then completes a finished reassignment, updates the ELR, and elects a
+    /// leader if needed. Returns whether anything changed.
     pub(super) fn change_partition(
         &mut self,
         topic: TopicId,
@@ -35,7 +34,7 @@ impl Draft<'_> {
         self.change_losing(topic, index, election, None, edit)
     }
 
-    /// The same, where a replica has lost records and with them its eligibility.
+    /// Like [`Self::change_partition`]. The replica in `loss` has lost records, and so its eligibility.
     pub(super) fn change_losing(
         &mut self,
         topic: TopicId,
@@ -87,7 +86,7 @@ impl Draft<'_> {
         );
     }
 
-    /// Ends the reassignments that have waited for it, once they may continue.
+    /// Completes the reassignments that `movements.held` delayed, once the pause has ended.
     pub(super) fn finish_held_reassignments(&mut self) {
         if self.sessions.has_held_reassignments && !self.is_held(Movement::Reassignment) {
             self.sessions.has_held_reassignments = false;
@@ -107,7 +106,7 @@ impl Draft<'_> {
         value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
     }
 
-    /// Whether a replica is on a living broker, in a directory that works.
+    /// Whether a replica is on an active broker and in an online directory.
     pub(super) fn can_lead(&self, partition: &PartitionImage, broker: BrokerId) -> bool {
         let directory = partition.directory_of(broker).unwrap_or(DirectoryId::LOST);
         self.image()
@@ -118,7 +117,8 @@ impl Draft<'_> {
     fn elect(&self, id: (TopicId, i32), partition: &mut PartitionImage, election: Election) {
         let can_lead = |broker: &BrokerId| self.can_lead(partition, *broker);
         let in_sync = |broker: &BrokerId| partition.isr.contains(broker) && can_lead(broker);
-        // A saturated replica refuses producers, so it is the last choice. As the leader it withdraws by itself.
+        // A saturated replica refuses producers, so it is the last choice. A saturated leader gives up
+        // leadership itself.
         let is_saturated =
             |broker: &BrokerId| partition.directory_of(*broker).is_some_and(DirectoryId::is_reserve);
         let any = partition.replicas.iter().copied().filter(in_sync).min_by_key(is_saturated);
@@ -128,7 +128,7 @@ impl Draft<'_> {
             Election::Preferred => preferred.or(present).or(any),
             Election::Needed | Election::Unclean => present.or(any),
         };
-        // Eligible replicas have every record that was ever shown to anyone.
+        // ELR members have every record below the high watermark.
         let eligible = partition.eligible.iter().copied().filter(can_lead).min_by_key(is_saturated);
         partition.leader = leader.or(eligible).or_else(|| self.recover(id, partition, election));
         if let (None, Some(elected)) = (leader, partition.leader) {
@@ -185,10 +185,10 @@ fn finish_reassignment(partition: &mut PartitionImage) {
     partition.set_replicas(replicas);
 }
 
-/// The record that leads from one state to the other; `None` if they are the same.
+/// The record that turns `before` into `next`; `None` if they are equal.
 fn difference(before: &PartitionImage, next: &PartitionImage) -> Option<PartitionChangeRecord> {
     let changed = |old: &Vec<BrokerId>, new: &Vec<BrokerId>| (old != new).then(|| new.clone());
-    // A replica that is taken away must not continue as a follower in the same epoch.
+    // Removing a replica bumps the leader epoch, so that it cannot continue as a follower.
     let is_shrunk = before.replicas.iter().any(|broker| !next.replicas.contains(broker));
     let leader = match next.leader == before.leader && !is_shrunk {
         true => PartitionChangeRecord::SAME_LEADER,

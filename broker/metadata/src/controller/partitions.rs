@@ -1,4 +1,4 @@
-//! Topics that get more partitions.
+//! CreatePartitions.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
@@ -22,7 +22,7 @@ pub(super) fn check_total(counts: impl Iterator<Item = i32>) -> Result<(), ApiEr
     Err(ApiError::new(ResponseError::PolicyViolation, message))
 }
 
-/// Adds partitions to topics, to each wholly or not at all.
+/// Adds partitions. Each topic is changed atomically.
 pub fn create_partitions(
     draft: &mut Draft<'_>,
     request: CreatePartitionsRequest,

@@ -1,4 +1,4 @@
-//! Which brokers keep a new partition.
+//! Replica placement for new partitions.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -12,10 +12,11 @@ use crate::image::BrokerImage;
 use crate::pressure::{DirectoryLevels, Level};
 
 impl Draft<'_> {
-    /// Chooses the replicas of `count` new partitions. Each partition's replicas are in different racks as
-    /// far as there are enough, and leaders and followers are spread evenly. Brokers whose directories are
-    /// all full or cordoned (KIP-1066) are left out. Those that are down follow only where too few are up, as
-    /// during a rolling restart, and so do those that are past a watermark.
+    /// Chooses the replicas of `count` new partitions, across racks where possible, and spreads leaders and
+    /// followers evenly. Brokers whose directories are all full or cordoned (KIP-1066) are excluded.
+    ///
+    /// Brokers past a disk watermark are used only if there are too few others. The same goes for inactive
+    /// brokers, as during a rolling restart, and they are only ever followers.
     pub(super) fn place(&self, count: i32, replicas: usize) -> Result<Vec<Vec<BrokerId>>, ApiError> {
         if self.is_held(Movement::Placement) {
             let message = format!("replica placement is paused by {}", Holds::KEY);
@@ -29,7 +30,7 @@ impl Draft<'_> {
             return Err(ApiError::new(ResponseError::InvalidReplicationFactor, message));
         }
         let up = self.with_most_room(up, replicas);
-        // Topics begin at different brokers; where, follows from the log, as all decisions do.
+        // Start each topic at a different broker. Using the log offset keeps the choice deterministic.
         let start = usize::try_from(self.next_offset().0).unwrap_or_default();
         let partitions = 0..usize::try_from(count).unwrap_or_default();
         let choose = |turn: usize| {
@@ -61,8 +62,8 @@ impl Draft<'_> {
         subsets.find(|subset| subset.len() >= replicas && racks(subset) == racks(&brokers)).unwrap_or(brokers)
     }
 
-    /// The replicas of one partition: its leader alternately, then others, new racks first. Each full turn of
-    /// leaders pairs them with other followers.
+    /// Chooses one partition's replicas: the leader round-robin, then the followers, unused racks first. The
+    /// followers shift after each round of leaders, so that the pairings vary.
     fn replicas(&self, brokers: &[BrokerId], turn: usize, count: usize) -> Vec<BrokerId> {
         let first = turn % brokers.len();
         let shift = turn / brokers.len() % brokers.len().max(2).saturating_sub(1);
@@ -80,7 +81,7 @@ impl Draft<'_> {
         chosen
     }
 
-    /// Those of some brokers that can take replicas, racks alternating.
+    /// The brokers that pass the filter and accept new replicas, interleaved by rack.
     fn stripe(&self, is_meant: fn(&BrokerImage) -> bool) -> Vec<BrokerId> {
         let holds = Holds::of(self.image());
         let now = self.rules.time();
@@ -103,7 +104,7 @@ impl Draft<'_> {
         turns.collect()
     }
 
-    /// Checks replicas that a person or a tool has chosen.
+    /// Validates a manual replica assignment.
     pub(super) fn check_assignment(&self, replicas: &[BrokerId]) -> Result<(), ApiError> {
         let refused = |message: String| Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
         if replicas.is_empty() {

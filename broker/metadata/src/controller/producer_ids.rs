@@ -10,10 +10,10 @@ use super::draft::{ApiError, Draft};
 
 const BLOCK: i32 = 1000;
 
-/// Gives a broker producer ids that no other has.
+/// Allocates the next block of producer ids.
 ///
 /// # Errors
-/// When the broker has to register again.
+/// When the broker epoch is stale.
 pub fn allocate_producer_ids(
     draft: &mut Draft<'_>,
     request: &AllocateProducerIdsRequest,

@@ -16,7 +16,7 @@ use super::duplicates::{distinct, duplicates};
 use crate::image::QuotaTarget;
 use crate::quota::{CLIENT_ID, IP, Quota, USER};
 
-/// Sets and removes quotas, of each entity all or none.
+/// Sets and removes quotas. Each entity is changed atomically.
 pub fn alter_client_quotas(
     draft: &mut Draft<'_>,
     request: AlterClientQuotasRequest,

@@ -1,4 +1,4 @@
-//! Partitions that move to other brokers (KIP-455).
+//! Partition reassignment (KIP-455).
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_partition_reassignments_response::{
@@ -19,7 +19,7 @@ use super::partition::Election;
 use crate::hold::{Holds, Movement};
 use crate::image::{MetadataImage, PartitionImage};
 
-/// Begins, changes or takes back reassignments.
+/// Starts, changes or cancels reassignments.
 pub fn alter_reassignments(
     draft: &mut Draft<'_>,
     request: AlterPartitionReassignmentsRequest,
@@ -64,7 +64,7 @@ fn reassign(
             format!("there is no partition {topic}-{index}"),
         )
     })?;
-    // Where the partition was before any reassignment that still runs.
+    // The replicas from before any ongoing reassignment.
     let settled = |broker: &BrokerId| !partition.adding.contains(broker);
     let settled: Vec<BrokerId> = partition.replicas.iter().copied().filter(settled).collect();
     let Some(wanted) = wanted else { return cancel(draft, id, index, &partition, settled) };
@@ -97,8 +97,8 @@ fn sorted_difference(brokers: &[BrokerId], without: &[BrokerId]) -> Vec<BrokerId
     rest
 }
 
-/// Back to the replicas before. The new ones may be the only ones in sync by now: then they have to stay,
-/// unless the topic allows unclean elections.
+/// Reverts to the original replicas. This fails if none of them is in the ISR, unless the topic allows
+/// unclean elections.
 fn cancel(
     draft: &mut Draft<'_>,
     id: wire::ids::TopicId,
@@ -125,7 +125,7 @@ fn cancel(
     Ok(())
 }
 
-/// The reassignments that run, of the named partitions or of all.
+/// Lists the ongoing reassignments of the requested partitions, or of all.
 #[must_use]
 pub fn list_reassignments(
     image: &MetadataImage,

@@ -74,8 +74,8 @@ impl Recovery<'_> {
         self.partition.directory_of(broker) == Some(DirectoryId::LOST)
     }
 
-    /// The replicas that were last complete. If all of those are wiped or damaged, any other may have the
-    /// most.
+    /// The replicas whose reports the election needs: those last known to be complete. If all of those are
+    /// wiped or damaged, any replica may have the longest log, so all registered ones are needed.
     fn required(&self) -> impl Iterator<Item = BrokerId> {
         let last_complete = self.complete().chain(self.partition.last_eligible.iter().copied());
         let needs_all = last_complete.clone().all(|broker| self.may_be_damaged(broker));

@@ -26,8 +26,8 @@ struct Contact {
 pub struct Sessions {
     timeout: Duration,
     contacts: BTreeMap<BrokerId, Contact>,
-    /// Some reassignment may be complete but for the word that all hold still. A new controller cannot know,
-    /// and looks.
+    /// `movements.held` may have kept a reassignment from completing. It starts as true, because a new
+    /// controller has to check.
     pub(super) has_held_reassignments: bool,
 }
 
@@ -49,7 +49,7 @@ impl Sessions {
         (contact.at, contact.applied) = (now, applied);
     }
 
-    /// Notes what else shows how far a broker has applied the metadata: it asks for what follows.
+    /// Advances a broker's applied offset from one of its metadata fetches.
     pub(super) fn note_applied(&mut self, broker: BrokerId, applied: Offset) {
         if let Some(contact) = self.contacts.get_mut(&broker) {
             contact.applied = contact.applied.max(applied);
@@ -75,7 +75,7 @@ impl Sessions {
         self.contacts.get(&broker).is_some_and(|contact| now.saturating_sub(contact.at) < self.timeout)
     }
 
-    /// Remembers that a broker's last partitions have moved by `offset`, and says from where on they had.
+    /// Returns the offset at which a broker's leaderships moved. The first call sets it to `offset`.
     pub(super) fn moved_at(&mut self, broker: BrokerId, offset: Offset) -> Offset {
         *self.contacts.entry(broker).or_default().moved.get_or_insert(offset)
     }

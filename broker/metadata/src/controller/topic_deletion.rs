@@ -12,7 +12,7 @@ use super::draft::{ApiError, Draft};
 use super::duplicates::distinct;
 use crate::image::{ConfigResource, TopicImage};
 
-/// Deletes topics, whatever state their replicas are in: each broker carries it out as soon as it can.
+/// Deletes topics regardless of their replicas' state. Brokers delete the logs asynchronously.
 pub fn delete_topics(draft: &mut Draft<'_>, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
     // Until version 5 topics are named in a list of their own.
     let names = request.topic_names.into_iter().map(|name| DeleteTopicState::default().with_name(Some(name)));

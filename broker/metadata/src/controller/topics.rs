@@ -15,7 +15,7 @@ use super::partitions::check_total;
 use super::topic_names::check_name;
 use crate::image::ConfigResource;
 
-/// Creates topics, each wholly or not at all.
+/// Creates topics, each atomically.
 pub fn create_topics(draft: &mut Draft<'_>, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let topics = distinct(request.topics, |topic| topic.name.clone());
     // An adoption lists every partition, so its cost is in proportion to the request.
@@ -100,7 +100,7 @@ fn configure(
     draft.rules.check_together(draft.image(), resource, &keys)
 }
 
-/// Replicas of the controller's choice.
+/// Places the replicas automatically.
 fn placed(draft: &Draft<'_>, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, ApiError> {
     let partitions = partition_count(draft, topic);
     let replicas =
@@ -115,7 +115,7 @@ fn placed(draft: &Draft<'_>, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>
     draft.place(partitions, usize::try_from(replicas).unwrap_or_default())
 }
 
-/// Replicas that the request names for each partition.
+/// Validates and returns the request's manual assignment.
 fn assigned(draft: &Draft<'_>, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, ApiError> {
     let refused = |message: &str| Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
     if topic.num_partitions != -1 || topic.replication_factor != -1 {

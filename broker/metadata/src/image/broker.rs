@@ -11,28 +11,28 @@ use wire::records::metadata::{
 pub struct BrokerImage {
     /// Its `node.id`.
     pub id: BrokerId,
-    /// Names its registration: a request with another one is stale.
+    /// The broker epoch. A request with a different one is stale.
     pub epoch: BrokerEpoch,
-    /// Names its process.
+    /// The id of the broker's current process.
     pub incarnation: Uuid,
-    /// Where others reach it.
+    /// Its advertised listeners.
     pub endpoints: Vec<Endpoint>,
     /// The feature levels that it can run with.
     pub features: Vec<SupportedFeature>,
-    /// Its failure domain.
+    /// Its `broker.rack`.
     pub rack: Option<String>,
-    /// Not ready to lead or to be in sync.
+    /// A fenced broker cannot lead or join an ISR.
     pub fenced: bool,
-    /// On its way out.
+    /// Whether it has started a controlled shutdown.
     pub in_controlled_shutdown: bool,
-    /// Its log directories that work.
+    /// Its online log directories.
     pub directories: Vec<DirectoryId>,
-    /// Its directories that take no new replicas; none known before it has told.
+    /// The directories that accept no new replicas; `None` until the broker has reported them.
     pub cordoned: Option<Vec<DirectoryId>>,
 }
 
 impl BrokerImage {
-    /// Alive and staying.
+    /// Whether the broker is neither fenced nor in controlled shutdown.
     #[must_use]
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
@@ -45,8 +45,7 @@ impl BrokerImage {
         self.directories == [DirectoryId::none_usable(self.id)]
     }
 
-    /// Whether a replica in `directory` can be used: one that is not yet assigned is taken to be in a good
-    /// one.
+    /// Whether `directory` is online. An unassigned replica is assumed to be in an online directory.
     #[must_use]
     pub fn has_directory(&self, directory: DirectoryId) -> bool {
         match directory {

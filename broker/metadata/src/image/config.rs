@@ -32,7 +32,7 @@ impl ConfigResource {
         }
     }
 
-    /// The protocol's number of this kind of resource.
+    /// The protocol's resource type id.
     #[must_use]
     pub fn kind(&self) -> i8 {
         match self {
@@ -43,7 +43,7 @@ impl ConfigResource {
         }
     }
 
-    /// The resource's name as the protocol has it.
+    /// The protocol's resource name.
     #[must_use]
     pub fn name(&self) -> String {
         match self {

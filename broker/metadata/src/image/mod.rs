@@ -27,9 +27,8 @@ pub use config::ConfigResource;
 pub use removals::Removals;
 pub use topic::{PartitionImage, TopicImage};
 
-/// Everything that the records up to some offset say. A clone shares all but what is changed after it, so
-/// that each committed batch makes a new image in little time, and two images are compared by their shared
-/// parts.
+/// The cluster metadata at one offset. Clones share unchanged data, so it is cheap to create an image for
+/// each committed batch and to diff two images.
 #[derive(Clone, Default, PartialEq)]
 pub struct MetadataImage {
     topics: OrdMap<TopicName, Arc<TopicImage>>,
@@ -47,13 +46,13 @@ pub struct MetadataImage {
 /// ACLs, credentials and quotas from the metadata records. The image only stores them.
 #[derive(Clone, Default, PartialEq)]
 pub struct AccessImage {
-    /// Access rules by their id.
+    /// ACLs by id.
     pub rules: OrdMap<Uuid, Arc<AccessControlEntryRecord>>,
-    /// Salted passwords by user and mechanism.
+    /// SCRAM credentials by user and mechanism.
     pub credentials: OrdMap<(String, i8), Arc<UserScramCredentialRecord>>,
     /// Delegation tokens by their id.
     pub tokens: OrdMap<String, Arc<DelegationTokenRecord>>,
-    /// Limits by what they apply to and by key.
+    /// Client quotas by entity and key.
     pub quotas: OrdMap<(QuotaTarget, String), f64>,
 }
 
@@ -116,7 +115,7 @@ impl MetadataImage {
         )
     }
 
-    /// Every topic whose name comes after `name`, in the order of names.
+    /// The topics in name order, starting at `name` inclusive.
     pub fn topics_from(&self, name: &str) -> impl Iterator<Item = &TopicImage> {
         self.topics.range(TopicName::from(name)..).map(|(_, topic)| topic.as_ref())
     }
@@ -152,7 +151,7 @@ impl MetadataImage {
         self.brokers.values().map(Arc::as_ref)
     }
 
-    /// Where a broker is reached on the listener of that name.
+    /// A broker's endpoint for the named listener.
     #[must_use]
     pub fn endpoint(&self, broker: BrokerId, listener: &str) -> Option<&Endpoint> {
         self.broker(broker)?.endpoints.iter().find(|endpoint| endpoint.name.eq_ignore_ascii_case(listener))
@@ -186,12 +185,12 @@ impl MetadataImage {
         configs.into_iter().flatten().map(|(key, value)| (key.as_str(), value.as_str()))
     }
 
-    /// Every resource that something is set for.
+    /// Every resource that has dynamic configs.
     pub fn configured(&self) -> impl Iterator<Item = &ConfigResource> {
         self.configs.keys()
     }
 
-    /// The level that the cluster runs a feature with; 0 when it is off.
+    /// A feature's finalized level; 0 if it is disabled.
     #[must_use]
     pub fn feature(&self, name: &str) -> i16 {
         self.features.get(name).copied().unwrap_or_default()
@@ -208,7 +207,7 @@ impl MetadataImage {
         self.next_producer_id
     }
 
-    /// Rules, credentials and quotas.
+    /// ACLs, credentials and quotas.
     #[must_use]
     pub fn access(&self) -> &AccessImage {
         &self.access

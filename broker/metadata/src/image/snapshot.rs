@@ -1,4 +1,4 @@
-//! An image as the records that make it.
+//! Converts an image to snapshot records.
 
 use wire::ids::{BrokerEpoch, BrokerId, ProducerId};
 use wire::records::metadata::{
@@ -10,8 +10,8 @@ use super::{MetadataImage, Removals};
 use crate::features::{ELR_FEATURE, METADATA_VERSION};
 
 impl MetadataImage {
-    /// The records that make this image out of an empty one. The level of `metadata.version` comes first, as
-    /// Kafka's snapshots have it: it says which records can follow.
+    /// The records that rebuild this image. `metadata.version` comes first, as in Kafka's snapshots, because
+    /// it determines which records can follow.
     pub fn to_records(&self) -> impl Iterator<Item = MetadataRecord> {
         let (first, others): (Vec<_>, Vec<_>) =
             self.features().partition(|(name, _)| *name == METADATA_VERSION);

@@ -6,10 +6,10 @@ use imbl::OrdMap;
 use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, TopicId, TopicName};
 use wire::records::metadata::{PartitionChangeRecord, PartitionRecord, TopicRecord};
 
-/// A topic. `Eq` lets unchanged ones be told by their place in memory.
+/// A topic. It implements `Eq` so that `Arc` can compare unchanged topics by pointer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicImage {
-    /// Its identity.
+    /// The topic id.
     pub id: TopicId,
     /// Its name.
     pub name: TopicName,
@@ -20,16 +20,16 @@ pub struct TopicImage {
 /// The state of one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionImage {
-    /// The brokers that keep it, the preferred leader first.
+    /// The assigned replicas, the preferred leader first.
     pub replicas: Vec<BrokerId>,
     /// The log directory of each replica, in the order of `replicas`.
     pub directories: Vec<DirectoryId>,
     /// The replicas that have every acknowledged record.
     pub isr: Vec<BrokerId>,
-    /// Out of sync, yet with every record below the high watermark (KIP-966).
+    /// The ELR: replicas outside the ISR that have every record below the high watermark (KIP-966).
     pub eligible: Vec<BrokerId>,
-    /// The last known ELR: the last leader while there is none, then replicas that were eligible and may
-    /// still be complete.
+    /// The last known ELR: formerly eligible replicas that may still be complete. In a leaderless partition,
+    /// the last leader comes first.
     pub last_eligible: Vec<BrokerId>,
     /// Replicas that leave at the end of a reassignment.
     pub removing: Vec<BrokerId>,
@@ -103,8 +103,8 @@ impl PartitionImage {
         !(self.eligible.is_empty() && self.last_eligible.is_empty())
     }
 
-    /// Takes in a change: what it does not name stays. A leader that is named begins a new epoch, even the
-    /// same one.
+    /// Applies a change record. Absent fields keep their values. Setting the leader bumps the leader epoch,
+    /// even if it is the same broker.
     pub fn apply(&mut self, change: PartitionChangeRecord) {
         if let Some(replicas) = change.replicas {
             self.set_replicas(replicas);
@@ -130,7 +130,7 @@ impl PartitionImage {
         self.partition_epoch += 1;
     }
 
-    /// The record that says all of it.
+    /// The partition's full state as a record.
     #[must_use]
     pub fn to_record(&self, topic_id: TopicId, partition_id: i32) -> PartitionRecord {
         let some = |brokers: &Vec<BrokerId>| (!brokers.is_empty()).then(|| brokers.clone());

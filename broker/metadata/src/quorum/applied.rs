@@ -1,4 +1,4 @@
-//! The effect of the quorum's entries, without I/O.
+//! Applies Raft entries to the metadata, without I/O.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use super::{ApplyResult, Entry, Voter};
 use crate::image::MetadataImage;
 use crate::long_work;
 
-/// No batch of metadata inflates to more: ours are not compressed.
+/// The limit on a batch's decompressed size. Plimsoll itself does not compress metadata.
 const INFLATED_BYTES_MAX: usize = 256 << 20;
 
 /// The state after an entry. It is cheap to clone.
@@ -41,7 +41,7 @@ impl AppliedState {
     }
 
     /// Applies the next entry, and returns the batch that it adds to `__cluster_metadata`, if any. A proposal
-    /// counts only at the offset that it was made for.
+    /// takes effect only if its base offset is the log end offset.
     pub(super) fn apply(&mut self, entry: Entry) -> (ApplyResult, Option<Batch>) {
         self.last = Some(entry.log_id);
         let mut bytes = match entry.payload {

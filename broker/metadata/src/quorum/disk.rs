@@ -13,13 +13,13 @@ use super::format::pair::Kind;
 
 /// Opens a member's files.
 pub trait Disk: Send + Sync + 'static {
-    /// Opens the file of that name, or makes it.
+    /// Opens or creates a file.
     ///
     /// # Errors
-    /// When that fails.
+    /// On an I/O error.
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>>;
 
-    /// Whether a write can take so long that it needs a thread of its own.
+    /// Whether I/O can block, and so must run off the async runtime.
     fn is_slow(&self) -> bool {
         true
     }
@@ -50,8 +50,8 @@ pub trait Disk: Send + Sync + 'static {
     }
 }
 
-/// Does `work` where it may wait for the disk: on a thread of its own, unless the disk answers at once, as a
-/// simulated one does, whose runs a second thread would make differ. Fails where `work` panics.
+/// Runs `work` on a blocking thread if `is_slow`. Otherwise it runs inline, which keeps simulations
+/// deterministic. Fails if the thread panics.
 pub(super) async fn unblock<T: Send + 'static>(
     is_slow: bool,
     work: impl FnOnce() -> T + Send + 'static,
@@ -59,7 +59,7 @@ pub(super) async fn unblock<T: Send + 'static>(
     if is_slow { tokio::task::spawn_blocking(work).await } else { Ok(work()) }
 }
 
-/// One file. What is written is certain to stay only after a sync.
+/// An open file. Writes are durable only after a sync.
 #[expect(clippy::missing_errors_doc, reason = "every error is the disk's")]
 pub trait DiskFile: Send {
     /// Its length.
@@ -72,7 +72,7 @@ pub trait DiskFile: Send {
     fn sync(&self) -> io::Result<()>;
 }
 
-/// A directory that exists.
+/// A [`Disk`] backed by an existing directory.
 #[derive(Clone, Debug, Default)]
 pub struct Folder {
     path: PathBuf,
@@ -86,22 +86,21 @@ impl Folder {
         Self { path: path.into(), files: Arc::default() }
     }
 
-    /// Makes the directory, unless it is there. A power loss does not take it away, and what is in it with
-    /// it.
+    /// Creates the directory if needed, and syncs its parent so that it survives a power loss.
     ///
     /// # Errors
-    /// When it cannot be made, or its parent cannot be synced.
+    /// When it cannot be created, or its parent cannot be synced.
     pub fn create(path: PathBuf) -> io::Result<Self> {
         std::fs::create_dir_all(&path)?;
         path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())?;
         Ok(Self::new(path))
     }
 
-    /// Writes those of the open files again that someone has deleted or replaced, and names them: the next
-    /// start would otherwise know nothing of votes and entries that others count on.
+    /// Recreates the open files that were unlinked or replaced, and returns their paths. Otherwise a restart
+    /// would lose votes and entries that other voters rely on.
     ///
     /// # Errors
-    /// When one cannot be written.
+    /// When a file cannot be written.
     pub fn restore(&self) -> io::Result<Vec<PathBuf>> {
         let files: Vec<_> = {
             let mut files = self.files.lock();
@@ -131,7 +130,7 @@ impl Disk for Folder {
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
         let path = self.path.join(name);
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path)?;
-        // A file whose entry in the directory is lost in a crash is lost with it.
+        // A new file survives a crash only if its directory entry is synced.
         File::open(&self.path)?.sync_all()?;
         let file = Arc::new(NamedFile { path, file: RwLock::new(file) });
         self.files.lock().push(Arc::downgrade(&file));
@@ -185,7 +184,7 @@ fn write_sparse(path: &Path, bytes: &[u8]) -> io::Result<()> {
     file.sync_all()
 }
 
-/// An open file that keeps its name.
+/// An open file and its path.
 #[derive(Debug)]
 struct NamedFile {
     path: PathBuf,
@@ -197,7 +196,7 @@ impl NamedFile {
         self.file.read()
     }
 
-    /// Whether the name stands for another file than `file`, or for none.
+    /// Whether the path is missing, or refers to a different inode than `file`.
     fn is_displaced(&self, file: &File) -> io::Result<bool> {
         let identity = |of: Metadata| (of.dev(), of.ino());
         match std::fs::metadata(&self.path) {
@@ -207,8 +206,7 @@ impl NamedFile {
         }
     }
 
-    /// Gives the content its name again, if that is gone or stands for another file. Says whether there was
-    /// need.
+    /// Copies the open file back to its path if it was unlinked or replaced. Returns whether it did.
     fn restore(&self) -> io::Result<bool> {
         if !self.is_displaced(&self.file())? {
             return Ok(false);
@@ -281,7 +279,7 @@ mod tests {
         assert_eq!(folder.restore().unwrap(), [""; 0].map(PathBuf::from));
         std::fs::remove_dir_all(&path).unwrap();
         assert_eq!(folder.restore().unwrap(), ["vote", "log"].map(|name| path.join(name)));
-        // Another file of the same name is no vote of this member.
+        // A file that was replaced is restored too.
         std::fs::remove_file(path.join("vote")).unwrap();
         std::fs::write(path.join("vote"), "another").unwrap();
         assert_eq!(folder.restore().unwrap(), [path.join("vote")]);

@@ -70,7 +70,7 @@ pub(super) fn voters_of(record: VotersRecord) -> Option<BTreeMap<BrokerId, Voter
     voters.collect()
 }
 
-/// Whether a member of a quorum has been started in this directory: then its own log says who the others are.
+/// Whether a Plimsoll controller has run in this directory. If so, its log defines the voters.
 #[must_use]
 pub fn has_begun(folder: &Path) -> bool {
     Kind::all_files().any(|name| folder.join(name).exists())

@@ -45,7 +45,7 @@ pub fn is_intact(directory: &Path) -> bool {
     found.is_ok_and(|found| found.damage.is_empty() && !found.is_blank())
 }
 
-/// The room in the smallest of the log and snapshot files in `directory`; 0 if one is missing.
+/// The capacity of the smallest of the log and snapshot files in `directory`; 0 if one is missing.
 #[must_use]
 pub fn capacity_bytes(directory: &Path) -> u64 {
     let names = [Kind::Log, Kind::Snapshot].into_iter().flat_map(|kind| [kind.file(0), kind.file(1)]);

@@ -149,8 +149,8 @@ impl Instance {
             let voter = seen.membership_config.membership().get_node(&leader)?;
             Some((broker_id(leader), voter.clone()))
         });
-        // openraft lets a leader that starts again continue in its term, from a snapshot that is of that term
-        // too.
+        // A restarted openraft leader keeps its term, and its snapshot may be from that term too. So the term
+        // alone does not prove that the whole log has been applied.
         let has_all = seen.last_applied.is_some_and(|applied| applied.leader_id.term == seen.current_term)
             && seen.last_applied >= self.initial_last;
         Leadership {
@@ -160,12 +160,12 @@ impl Instance {
         }
     }
 
-    /// Keeps the log short until openraft stops.
+    /// Takes a snapshot whenever the log is long. Runs until openraft stops.
     pub(super) async fn take_snapshots(&self, is_disk_slow: bool) {
         let mut metrics = self.raft.metrics();
         let mut requested = None;
         loop {
-            // A request changes the metrics: one for each state of the log is enough.
+            // Triggering a snapshot also changes the metrics, so trigger at most one per applied entry.
             let due = metrics.wait_for(|seen| {
                 ![seen.snapshot, requested].contains(&seen.last_applied) && self.store.is_long()
             });
@@ -175,7 +175,7 @@ impl Instance {
         }
     }
 
-    /// Has a snapshot take the log's place, as long as there is room for one.
+    /// Triggers a snapshot, if space for it can be reserved.
     async fn take_snapshot(&self, is_disk_slow: bool) {
         let machine = self.machine.clone();
         let logged_bytes = self.store.used_bytes();
@@ -183,7 +183,7 @@ impl Instance {
             Ok(Ok(snapshot_bytes)) => {
                 // When a broker is fenced, every partition on it changes at once.
                 self.store.reserve(2 * snapshot_bytes).await;
-                // Fails only when openraft has stopped, which the next turn sees.
+                // Fails only when openraft has stopped, which the next iteration sees.
                 drop(self.raft.trigger().snapshot().await);
             }
             Ok(Err(error)) => tracing::debug!(%error, "no room for a longer snapshot: the log goes on"),

@@ -142,7 +142,7 @@ impl<T: Transport> Supervisor<T> {
 
     async fn bootstrap(&self, found: Inspection) -> Result<Arc<Instance>, StartError> {
         let instance = self.start_instance(found).await?;
-        // Refused if it has voted meanwhile: then the leader's log says who the voters are.
+        // This fails if the member has voted meanwhile. It then learns the voters from the leader's log.
         let _ = instance.raft.initialize(self.initial_voters.clone()).await;
         Ok(instance)
     }

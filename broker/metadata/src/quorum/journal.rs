@@ -36,7 +36,7 @@ impl Journal {
         self.log.witness(&self.votes)
     }
 
-    /// Adds entries behind the last one; they are on disk after [`sync`](Self::sync).
+    /// Appends entries. They are durable after [`sync`](Self::sync).
     pub(super) fn append(&mut self, entries: &[Entry]) -> Result<(), SlotError> {
         let (bytes, end) = frames::write(entries.iter().map(Into::into), self.end);
         self.log.add(self.end.at, &bytes)?;
@@ -67,7 +67,7 @@ impl Journal {
         self.votes.witness(&self.log)
     }
 
-    /// Makes room for that many bytes of entries, while there may be space.
+    /// Preallocates space for this many bytes of entries, in case the disk fills later.
     pub(super) fn reserve(&mut self, capacity_bytes: u64) -> Result<(), SlotError> {
         self.log.reserve(capacity_bytes)
     }

@@ -22,7 +22,7 @@ use super::slots::SlotError;
 use super::state_machine::Kept;
 use super::{Entry, Types, Vote};
 
-/// Writes that wait for the disk. openraft sends a few at a time and awaits the rest.
+/// The capacity of the writer's queue. openraft has only a few writes in flight.
 const JOBS_MAX: usize = 1024;
 /// Purged entries that are kept for replications under way.
 const LATE_MAX: usize = 1024;
@@ -77,12 +77,12 @@ impl Size {
 #[derive(Clone)]
 enum Writer {
     Thread(mpsc::Sender<Job>),
-    /// The caller's, for a disk that never blocks.
+    /// Writes on the caller's thread, for a disk that never blocks.
     Caller(Arc<Mutex<Worker>>),
 }
 
 impl LogStore {
-    /// Opens or makes the log on `disk`, in files with room for `capacity_bytes`. The thread that writes it
+    /// Opens or creates the log on `disk`, in files with room for `capacity_bytes`. The thread that writes it
     /// ends with the last clone.
     ///
     /// # Errors
@@ -112,15 +112,15 @@ impl LogStore {
         Ok(Self { log: Arc::new(Mutex::new(log)), writer, snapshot: None, size })
     }
 
-    /// Has it give up no entry before a snapshot with it is on disk. openraft purges while the leader's
-    /// snapshot is still being written: a crash between the two would leave neither. `None` where entries are
-    /// missing already.
+    /// Makes purges wait until a durable snapshot covers the entries. openraft purges while the leader's
+    /// snapshot is still being written, so a crash could otherwise lose both. Returns `None` if there is
+    /// already a gap between the snapshot and the log.
     pub(super) fn behind(self, snapshot: watch::Receiver<Kept>) -> Option<Self> {
         let is_whole = matches!(*snapshot.borrow(), Kept::UpTo(last) if last >= self.log().purged);
         is_whole.then_some(Self { snapshot: Some(snapshot), ..self })
     }
 
-    /// Waits until the entries up to this one are needed no longer.
+    /// Waits until a durable snapshot covers the entries up to `upto`.
     async fn replaced(&mut self, upto: LogId<u64>) -> io::Result<()> {
         let Some(snapshot) = &mut self.snapshot else { return Ok(()) };
         match snapshot
@@ -144,12 +144,12 @@ impl LogStore {
         self.size.used_bytes.load(Ordering::Relaxed)
     }
 
-    /// Whether the log takes so much of its files that a snapshot should take its place.
+    /// Whether the log is long enough for a snapshot to be due.
     pub(super) fn is_long(&self) -> bool {
         self.used_bytes() > self.size.capacity_bytes.load(Ordering::Relaxed) / 4
     }
 
-    /// Makes room for that many bytes of entries, while there may be space.
+    /// Preallocates space for this many bytes of entries, in case the disk fills later.
     pub(super) async fn reserve(&self, capacity_bytes: u64) {
         // Fails only when the member has ended.
         let _ = self.write(Job::Reserve(capacity_bytes)).await;
@@ -210,7 +210,7 @@ impl Worker {
         }
     }
 
-    /// Appends that wait together are synced together.
+    /// Runs queued jobs. Consecutive appends share one sync.
     fn carry_out_all(&mut self, first: Job, mut more: impl FnMut() -> Option<Job>) {
         let mut next = Some(first);
         while let Some(job) = next {

@@ -1,4 +1,4 @@
-//! One controller's part in the quorum: it starts, leaves when its storage fails, and comes back.
+//! A controller's handle to the quorum: its state, and the proposals that it makes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub struct QuorumConfig {
     pub disk: Arc<dyn Disk>,
     /// The initial capacity of the log and of a snapshot. A new member writes four files of this size.
     pub file_bytes: u64,
-    /// Between two signs of life of the leader. A new one is elected after ten of them are missed.
+    /// The leader's heartbeat interval. An election starts after ten missed heartbeats.
     pub heartbeat: Duration,
     /// The seed of its election timeouts. Each member needs its own.
     pub seed: u64,
@@ -92,21 +92,21 @@ pub enum StartError {
     /// Its state is damaged or missing, and no other controller is known.
     #[error("{0}, and no other controller is known to repair the metadata from. {RECOVERY_ADVICE}")]
     Lost(String),
-    /// Its settings make no sense together.
+    /// openraft rejected the configuration.
     #[error("the quorum's timeouts do not fit: {0}")]
     Config(#[from] openraft::ConfigError),
-    /// openraft refuses what it found.
+    /// openraft could not start from the stored state.
     #[error("the quorum's log cannot be used: {0}")]
     Raft(#[from] Box<Fatal<u64>>),
 }
 
-/// Why a proposal brought no new part of the log. Decide again, or ask the leader.
+/// Why a proposal failed. Retry with the current metadata, or on the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// Another controller leads, or none. Whether the proposal is committed later is unknown.
     #[error("this controller is not the quorum leader")]
     NotLeading,
-    /// The log had gone on since the records were decided on.
+    /// The log has advanced since the records were generated.
     #[error("the metadata has changed meanwhile")]
     Void,
 }
@@ -146,11 +146,11 @@ pub struct Member {
 }
 
 impl Member {
-    /// Starts the member. `voters` found the quorum, if this member is one of them and its storage is empty;
-    /// a member without them waits for the leader of an existing quorum to add it.
+    /// Starts the member. If its storage is empty and it is one of `voters`, it bootstraps a quorum with
+    /// them. Any other new member waits for the leader of an existing quorum to add it.
     ///
     /// # Errors
-    /// When its storage cannot be used. Once started it comes back by itself from such failures.
+    /// When its storage cannot be used. Once started, it recovers from storage failures by itself.
     pub async fn start(
         config: QuorumConfig,
         voters: BTreeMap<BrokerId, Voter>,
@@ -239,10 +239,10 @@ impl Member {
             || (follows && self.instance().is_some_and(|instance| instance.had_contact_within(lease)))
     }
 
-    /// Has a batch committed, and says where the log continues.
+    /// Commits a batch and returns the new log end offset.
     ///
     /// # Errors
-    /// When this member does not lead, or the log is not where the batch belongs.
+    /// When this member is not the leader, or the batch's base offset is not the log end offset.
     pub async fn propose(&self, proposal: Proposal) -> Result<Offset, ProposeError> {
         let raft = self.raft().ok_or(ProposeError::NotLeading)?;
         let written =
@@ -277,12 +277,12 @@ impl Member {
         }
     }
 
-    /// Answers another member's call; `None` while this one cannot.
+    /// Handles another member's RPC; `None` if it is malformed or cannot be handled now.
     pub async fn answer(&self, request: &[u8]) -> Option<Bytes> {
         super::handler::handle(self, request).await
     }
 
-    /// Leaves the quorum's work until the next start.
+    /// Stops the member and waits for its task to end.
     pub async fn stop(&self) {
         self.stop.cancel();
         self.task.close();

@@ -1,4 +1,4 @@
-//! `__cluster_metadata` as brokers fetch it: the newest snapshot, and the batches around and behind it.
+//! `__cluster_metadata` as brokers fetch it: the newest snapshot and the recent batches.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ const SNAPSHOT_BATCH_RECORDS: usize = 1024;
 /// The committed image and its offset.
 #[derive(Clone, Debug, Default)]
 pub struct Committed {
-    /// The cluster.
+    /// The cluster metadata.
     pub image: Arc<MetadataImage>,
     /// The next offset.
     pub end: Offset,
@@ -29,7 +29,7 @@ pub struct Committed {
     pub epoch: LeaderEpoch,
 }
 
-/// Names a snapshot: it says the same as the log up to this offset.
+/// Identifies a snapshot by the log position that it covers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SnapshotId {
     /// The first offset that it does not cover.
@@ -41,7 +41,7 @@ pub struct SnapshotId {
 /// A snapshot in Kafka's format.
 #[derive(Clone, Debug, Default)]
 pub struct Snapshot {
-    /// Its name.
+    /// Its end offset and epoch.
     pub id: SnapshotId,
     /// Its batches.
     pub bytes: Bytes,
@@ -52,16 +52,16 @@ pub struct Snapshot {
 pub enum Read {
     /// Whole batches; none at the log's end.
     Batches(Bytes),
-    /// The log does not go back that far: the broker is to begin with this snapshot.
+    /// The position is before the log start, so the broker must fetch this snapshot.
     Snapshot(SnapshotId),
-    /// The broker's log parts from this one at this point.
+    /// The broker's log diverges after this epoch and end offset.
     Diverged(SnapshotId),
 }
 
 #[derive(Debug, Default)]
 struct Parts {
     snapshot: Snapshot,
-    /// The end of what the kept batches do not hold any more.
+    /// The log start offset, and the epoch of the batch before it.
     start: SnapshotId,
     batches: VecDeque<(BatchHeader, Bytes)>,
     kept_bytes: usize,
@@ -81,7 +81,7 @@ impl Default for MetadataLog {
 }
 
 impl MetadataLog {
-    /// The state of the log, and each later one.
+    /// Subscribes to the committed state.
     #[must_use]
     pub fn committed(&self) -> watch::Receiver<Committed> {
         self.committed.subscribe()
@@ -97,14 +97,14 @@ impl MetadataLog {
         self.parts().snapshot.clone()
     }
 
-    /// Where the kept batches begin.
+    /// The log start offset.
     #[must_use]
     pub fn start(&self) -> Offset {
         self.parts().start.end
     }
 
-    /// The batches from `from` on, as far as they fit into `bytes_max`, but one at least. `last` is the epoch
-    /// of the record before `from` as the asking broker has it.
+    /// Reads up to `bytes_max` from offset `from`, but at least one batch. `last` is the broker's last
+    /// fetched epoch.
     #[must_use]
     pub fn read(&self, from: Offset, last: LeaderEpoch, bytes_max: usize) -> Read {
         let parts = self.parts();
@@ -132,7 +132,7 @@ impl MetadataLog {
         Read::Batches(bytes.freeze())
     }
 
-    /// Adds a committed batch, and publishes what the log says with it.
+    /// Appends a committed batch and publishes the resulting image.
     pub(super) fn push(&self, header: BatchHeader, batch: Bytes, image: Arc<MetadataImage>) {
         let mut parts = self.parts();
         parts.kept_bytes += batch.len();
@@ -144,7 +144,7 @@ impl MetadataLog {
         self.committed.send_replace(Committed { image, end, epoch });
     }
 
-    /// Puts a newer snapshot in the place of the last.
+    /// Replaces the snapshot, unless the given one is older.
     pub(super) fn set_snapshot(&self, snapshot: Snapshot) {
         let mut parts = self.parts();
         if snapshot.id >= parts.snapshot.id {
@@ -153,7 +153,7 @@ impl MetadataLog {
         }
     }
 
-    /// Begins again behind a snapshot that another controller sent, or that was found at the start.
+    /// Restarts the log at the end of a snapshot that was received from the leader or loaded at start-up.
     pub(super) fn reset(&self, snapshot: Snapshot, image: Arc<MetadataImage>) {
         let id = snapshot.id;
         *self.parts() = Parts { snapshot, start: id, ..Parts::default() };
@@ -162,7 +162,7 @@ impl MetadataLog {
 }
 
 impl Parts {
-    /// Forgets the oldest batches that the snapshot covers, as long as enough are kept.
+    /// Drops the oldest batches that the snapshot covers, down to [`KEPT_BYTES`].
     fn trim(&mut self) {
         while self.kept_bytes > KEPT_BYTES
             && let Some((header, _)) = self.batches.front()
@@ -175,7 +175,7 @@ impl Parts {
         debug_assert_eq!(self.kept_bytes == 0, self.batches.is_empty(), "the size counts the kept batches");
     }
 
-    /// Where the last epoch that is not above `epoch` ends.
+    /// The highest epoch up to `epoch`, and its end offset.
     fn end_of(&self, epoch: LeaderEpoch) -> SnapshotId {
         let last = self.batches.iter().rev().find(|(header, _)| header.leader_epoch <= epoch);
         last.map_or(self.start, |(header, _)| SnapshotId {

@@ -1,7 +1,7 @@
-//! The controllers' agreement on the metadata log, by openraft.
+//! Raft replication of the metadata log, built on openraft.
 //!
-//! The leader proposes batches of records; a batch that a majority has on disk is committed, and becomes the
-//! next part of `__cluster_metadata` on every controller.
+//! The leader proposes batches of records. A batch is committed once a majority has it on disk, and every
+//! controller then appends it to `__cluster_metadata`.
 
 mod applied;
 mod checkpoint;
@@ -68,8 +68,8 @@ type Vote = openraft::Vote<u64>;
 /// A batch of metadata records that the leader wants to commit.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Proposal {
-    /// The offset that the batch is meant for. The records were decided on by what the log says up to there:
-    /// at any other place the proposal is void.
+    /// The log end offset at which the records were generated. At any other offset they may be stale, so the
+    /// proposal has no effect.
     pub base_offset: i64,
     /// A whole record batch.
     pub batch: Bytes,
@@ -78,16 +78,16 @@ pub struct Proposal {
 /// The result of applying an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ApplyResult {
-    /// The batch is part of the log, which continues at this offset.
+    /// The batch was appended. This is the new log end offset.
     Committed(i64),
-    /// The log had gone on since the records were decided on.
+    /// The batch was ignored, because the log has advanced since its records were generated.
     Void,
 }
 
-/// A controller as the others reach it.
+/// A controller's directory id and endpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Voter {
-    /// The identity of the directory that its log is in (KIP-853).
+    /// The id of its metadata log directory (KIP-853).
     pub directory: Uuid,
     /// The name of its controller listener.
     pub listener: String,
@@ -98,8 +98,8 @@ pub struct Voter {
 }
 
 impl Voter {
-    /// Whether its log is in that directory. A nil one in either place stands for any:
-    /// `controller.quorum.voters` names none.
+    /// Whether the directory ids match. A nil id on either side matches any, because
+    /// `controller.quorum.voters` has no directory ids.
     #[must_use]
     pub fn is_in(&self, directory: Uuid) -> bool {
         self.directory.is_nil() || directory.is_nil() || self.directory == directory
@@ -107,7 +107,7 @@ impl Voter {
 }
 
 impl Proposal {
-    /// Fits nowhere, and so changes nothing.
+    /// A no-op: its base offset never matches.
     const VOID: Self = Self { base_offset: -1, batch: Bytes::new() };
 
     fn fits(&self, end: Offset) -> bool {

@@ -20,24 +20,23 @@ use super::format::rpc::{self, AppendResult, Request, Response, Status, VoteResu
 use super::member::{broker_id, raft_id};
 use super::{FORMAT_VERSION, Types, Voter};
 
-/// Before an unreachable controller is tried again.
+/// The delay before an unreachable controller is retried.
 const BACKOFF: std::time::Duration = std::time::Duration::from_millis(50);
 
-/// Why another controller did not answer.
+/// Why an RPC to another controller failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// It cannot be reached: it is left alone for a moment.
+    /// The controller cannot be reached. The RPC is retried after a backoff.
     #[error("unreachable: {0}")]
     Unreachable(#[source] io::Error),
-    /// The call failed on the way, or its response makes no sense: it is made again.
+    /// The RPC failed in transit, or its response was malformed. It is retried.
     #[error("the call failed: {0}")]
     Failed(#[source] io::Error),
 }
 
-/// Carries a call to another controller, which gives it to [`Member::answer`](super::Member::answer).
+/// Sends RPCs to another controller, which passes them to [`Member::answer`](super::Member::answer).
 pub trait Transport: Send + Sync + 'static {
-    /// Brings `request` to the controller `to`, and its response back. There is no timeout: the caller has
-    /// one.
+    /// Sends `request` to controller `to` and returns the response. The caller applies the timeout.
     fn call(
         &self,
         to: BrokerId,

@@ -1,9 +1,8 @@
-//! A value on disk that can be replaced, and added to, without any free space.
+//! A durable value that can be replaced and appended to on a full disk.
 //!
-//! Two files of the same size are written full of zeros when they are made. A new value goes into the file
-//! that does not hold the current one, and counts once its checksum is whole: a crash leaves the old value or
-//! the new one. All later writes go over blocks that the filesystem has already given, so that a full disk
-//! cannot refuse them.
+//! Two files of equal size are filled with zeros on creation. A new value is written to the spare file and
+//! takes effect once its checksum is valid, so a crash leaves either the old value or the new one. Later
+//! writes overwrite allocated blocks, and so avoid `ENOSPC`.
 
 use std::io;
 use std::path::PathBuf;
@@ -100,18 +99,18 @@ impl Slots {
         self.current.capacity_bytes.min(self.other.capacity_bytes)
     }
 
-    /// Makes room for values of that length, while there may be space.
+    /// Preallocates both files to this capacity, in case the disk fills later.
     pub(super) fn reserve(&mut self, capacity_bytes: u64) -> Result<(), SlotError> {
         self.current.ensure(capacity_bytes)?;
         self.other.ensure(capacity_bytes)
     }
 
-    /// Names the current value: another one, even of the same bytes, has another.
+    /// A counter that increases with every replacement, even by an equal value.
     pub(super) fn generation(&self) -> u64 {
         self.mark.generation
     }
 
-    /// Writes behind the value, `at` bytes after its end. It is on disk after [`sync`](Self::sync).
+    /// Writes `at` bytes after the end of the value. The bytes are durable after [`sync`](Self::sync).
     pub(super) fn add(&mut self, at: u64, bytes: &[u8]) -> Result<(), SlotError> {
         // Both files grow, because the next start copies everything into the other one, perhaps on a full
         // disk.
@@ -190,8 +189,8 @@ impl Slot {
         result.map_err(|source| SlotError { operation, path: self.path.clone(), source })
     }
 
-    /// Makes room for a longer value: only this asks the filesystem for space. Zeros are written, as blocks
-    /// that were only promised (fallocate) may need more space once they are used.
+    /// Extends the file; no other operation allocates space. It writes zeros, because extents from
+    /// `fallocate` may need more space when they are first written.
     fn ensure(&mut self, capacity_bytes: u64) -> Result<(), SlotError> {
         if capacity_bytes <= self.capacity_bytes && self.capacity_bytes > 0 {
             return Ok(());

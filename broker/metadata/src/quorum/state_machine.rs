@@ -1,4 +1,4 @@
-//! Applies what is committed: the image, and the log that brokers fetch.
+//! The Raft state machine: applies committed entries to the image and to the log that brokers fetch.
 
 use std::io::Cursor;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use super::{ApplyResult, Entry, Types, Voter};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kept {
     UpTo(Option<LogId<u64>>),
-    /// One could not be written.
+    /// A snapshot could not be stored.
     Failed,
 }
 
@@ -43,7 +43,8 @@ pub struct StateMachine {
 }
 
 impl StateMachine {
-    /// Opens or makes the snapshots in `folder`, with room for `capacity_bytes`, and begins with the newest.
+    /// Opens or creates the snapshot files on `disk` with `capacity_bytes` each, and loads the newest
+    /// snapshot.
     ///
     /// # Errors
     /// When the files are damaged, or cannot be read or written.
@@ -93,10 +94,11 @@ impl StateMachine {
         self.slots.lock().reserve(capacity_bytes)
     }
 
-    /// Makes room for the next snapshot, which is not larger than the last with all that was logged since.
-    /// Twice that is kept ready as long as there is space. On a full disk what there is must do, and mostly
-    /// does: much of what is logged takes the place of something that the last snapshot says. Says how long
-    /// the next one may get.
+    /// Preallocates space for the next snapshot, and returns its expected maximum size.
+    ///
+    /// The last snapshot plus the log is an upper bound, and twice that is reserved if possible. On a full
+    /// disk the actual size is measured instead. It usually fits, because many records only replace older
+    /// ones.
     pub(super) fn reserve(&self, logged_bytes: u64) -> Result<u64, SlotError> {
         let mut slots = self.slots.lock();
         let needed = self.newest().map_or(0, |stored| stored.bytes.len() as u64) + logged_bytes;
@@ -118,7 +120,7 @@ impl StateMachine {
             .len() as u64
     }
 
-    /// Keeps a snapshot, unless a newer one came from the leader while this one was built.
+    /// Stores a snapshot, unless a newer one came from the leader while this one was built.
     fn store(&self, stored: StoredSnapshot) -> Result<(), SlotError> {
         let bytes = encode(&stored);
         let mut slots = self.slots.lock();

@@ -25,7 +25,7 @@ const BACKOFF_MIN: Duration = Duration::from_millis(200);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// An instance that has run this long resets the backoff.
 const STABLE_AFTER: Duration = Duration::from_secs(60);
-/// A leader that has resigned is no candidate for so many heartbeats.
+/// A leader that has resigned does not campaign for this many heartbeats.
 const RESIGNED_HEARTBEATS: u32 = 40;
 
 /// The reason why an instance ends.

@@ -15,7 +15,7 @@ use wire::records::schema::Versioned;
 use super::member::{Member, broker_id, raft_id};
 use super::{Proposal, Types, Voter};
 
-/// Between two attempts to finish a change that was cut short.
+/// The delay between attempts to complete an interrupted membership change.
 const FINISH_PAUSE: Duration = Duration::from_millis(100);
 
 /// A voter as the leader sees it.
@@ -29,33 +29,33 @@ pub struct VoterState {
     pub entries_behind: Option<u64>,
 }
 
-/// Why the voters have not changed.
+/// Why a membership change failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipError {
-    /// Only the leader can change them: ask it.
+    /// Only the leader can change the membership.
     #[error("this controller is not the quorum leader")]
     NotLeading,
-    /// It is there already.
+    /// The controller is already a voter.
     #[error("controller {0} is a voter already")]
     Duplicate(BrokerId),
-    /// It is not there, or in another directory.
+    /// No voter has this id and directory id.
     #[error("there is no such voter {0}")]
     Unknown(BrokerId),
-    /// A quorum needs someone.
+    /// A quorum needs at least one voter.
     #[error("the last voter cannot be removed")]
     Last,
-    /// The quorum would have counted on a controller that is not there: start it, and try again.
+    /// The new voter did not catch up in time. Start it and retry.
     #[error(
         "controller {id} has not caught up at {address}, and was not added: it has to run there, formatted for this \
          cluster, with this id and this directory"
     )]
     Absent {
-        /// The one to add.
+        /// The new voter's id.
         id: BrokerId,
-        /// Where it was looked for.
+        /// The address that the leader tried.
         address: String,
     },
-    /// The quorum would have stood still: start the others, or remove those first that are gone.
+    /// The remaining voters would have no reachable majority. Start or remove the unreachable ones first.
     #[error(
         "without controller {0} no majority of the voters would be reachable: start those that are down, \
          or remove them first"
@@ -149,7 +149,8 @@ impl Member {
             }
             let address = wire::address::join(&voter.host, voter.port);
             let new = BTreeSet::from([raft_id(id)]);
-            // openraft's own wait takes one that never answered for caught up, as long as the log is short.
+            // Do not use openraft's blocking mode: with a short log, it considers a learner caught up even if
+            // it has never responded.
             let learning = raft.add_learner(raft_id(id), voter, false).await?;
             if !reaches_majority(&raft, learning.log_id, &new, max_wait).await {
                 raft.change_membership(ChangeMembers::RemoveNodes(new), false).await?;
@@ -161,7 +162,7 @@ impl Member {
         .await
     }
 
-    /// Tells all members where a voter is reached now.
+    /// Updates a voter's endpoint.
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -177,9 +178,9 @@ impl Member {
 
     /// Removes a voter, if a majority of the others responds within `max_wait`.
     ///
-    /// The leader resigns instead, and its successor has to be asked. Should it crash as the only one with
-    /// the entry that removes it, it would neither stand again nor vote for a shorter log (Ongaro's thesis,
-    /// section 4.2.2).
+    /// A leader does not remove itself. It resigns, and the request must be sent to its successor. If it
+    /// crashed with the only copy of its removal, it would neither campaign nor vote for a shorter log
+    /// (Ongaro's thesis, section 4.2.2).
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -210,8 +211,7 @@ impl Member {
         .await
     }
 
-    /// Whenever this member leads, it ends what a change that was cut short has left. Runs until openraft
-    /// stops.
+    /// Completes interrupted membership changes whenever this member leads. Runs until openraft stops.
     pub(super) async fn finish_changes(&self, raft: &Raft<Types>) {
         let mut metrics = raft.metrics();
         while metrics
@@ -219,14 +219,14 @@ impl Member {
             .await
             .is_ok()
         {
-            // It is refused while the change continues by itself.
+            // This fails with `Busy` if the change is still running.
             let _ = self.change(|_| async { Ok(()) }).await;
             tokio::time::sleep(FINISH_PAUSE).await;
         }
     }
 
-    /// Makes one change at a time, for as long as this member leads. One that was cut short is ended in its
-    /// place.
+    /// Runs one membership change at a time on the leader. If an earlier change was interrupted, completes
+    /// that one instead and returns `Busy`.
     async fn change<F>(&self, change: impl FnOnce(Raft<Types>) -> F) -> Result<(), MembershipError>
     where
         F: Future<Output = Result<(), MembershipError>>,

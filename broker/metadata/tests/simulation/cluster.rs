@@ -1,4 +1,4 @@
-//! Five controllers, of which some are the quorum, and what must hold of them.
+//! Five simulated controllers, some of them voters, and their invariants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -51,7 +51,7 @@ struct Node {
 }
 
 impl Node {
-    /// The epoch in which it takes itself for the active controller.
+    /// The epoch in which it considers itself the active controller.
     fn reign(&self) -> Option<LeaderEpoch> {
         let leadership = self.member.leadership().borrow().clone();
         leadership.active.then_some(leadership.epoch)
@@ -80,14 +80,14 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// The first so many found the quorum.
+    /// Starts all controllers. The first `initial_voters` bootstrap the quorum.
     pub(crate) async fn start(seed: u64, initial_voters: i32) -> Self {
         let mut cluster = Self::stopped(seed, initial_voters);
         cluster.heal().await;
         cluster
     }
 
-    /// The same with empty disks, before any controller has started.
+    /// A cluster with empty disks and no running controller.
     pub(crate) fn stopped(seed: u64, initial_voters: i32) -> Self {
         Self {
             network: SimNetwork::new(seed),
@@ -174,7 +174,7 @@ impl Cluster {
         node.reign().map(|_| (*id, Arc::clone(&node.member)))
     }
 
-    /// Sets a config of its own for `key` through whoever takes it; whether anyone did.
+    /// Tries each controller until one commits a config named `key`. Returns whether any did.
     pub(crate) async fn write(&mut self, key: String) -> bool {
         for node in self.nodes.values() {
             let record = ConfigRecord {
@@ -193,9 +193,9 @@ impl Cluster {
         false
     }
 
-    /// All have the same metadata at one offset; an epoch has one leader; and the newest leader has all that
-    /// was ever acknowledged or shown by another. One whose storage failed begins again from its snapshot,
-    /// but serves nobody until it leads.
+    /// Checks that images at the same offset are equal, that each epoch has one leader, and that the newest
+    /// leader has everything that was acknowledged or that an earlier leader exposed. Followers may go back,
+    /// since they restart from their snapshot after a storage failure.
     pub(crate) fn check(&mut self) {
         let newest = self.nodes.values().filter_map(Node::reign).chain(self.reigns.keys().copied()).max();
         for (id, node) in &self.nodes {
@@ -225,7 +225,7 @@ impl Cluster {
         }
     }
 
-    /// Somebody leads again, and all voters come to its log.
+    /// Waits until there is a leader and all voters have caught up with it.
     pub(crate) async fn agree(&mut self) {
         let deadline = Instant::now() + TIMEOUT;
         while !self.write("last".to_owned()).await {

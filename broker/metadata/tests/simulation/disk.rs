@@ -21,7 +21,7 @@ struct SimFile {
     synced: Vec<u8>,
     /// The content that reads return.
     written: Vec<u8>,
-    /// The writes between the two.
+    /// The writes since the last sync.
     unsynced: Vec<(usize, Vec<u8>)>,
 }
 
@@ -35,7 +35,7 @@ struct State {
     has_lost_files: bool,
     full: bool,
     broken: bool,
-    /// The seed of a power failure that comes in place of the next sync.
+    /// If set, the next sync becomes a power failure with this seed.
     tears: Option<u64>,
 }
 
@@ -48,7 +48,7 @@ impl SimDisk {
         self.0.lock().unwrap()
     }
 
-    /// The power fails: of what was not synced, any sectors may be there and any not.
+    /// Simulates a power failure: a random subset of the unsynced sectors survives.
     pub(crate) fn crash(&self, seed: u64) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut state = self.state();
@@ -98,17 +98,17 @@ impl SimDisk {
         self.restore(files);
     }
 
-    /// The power fails when the next sync is asked for, or not.
+    /// Arms or disarms a power failure at the next sync.
     pub(crate) fn set_tears(&self, seed: Option<u64>) {
         self.state().tears = seed;
     }
 
-    /// From now on no file can grow, or again.
+    /// While set, no file can grow.
     pub(crate) fn set_full(&self, full: bool) {
         self.state().full = full;
     }
 
-    /// From now on nothing can be written, or again.
+    /// While set, every write and sync fails.
     pub(crate) fn set_broken(&self, broken: bool) {
         self.state().broken = broken;
     }

@@ -1,6 +1,6 @@
 //! One, three or five controllers on simulated disks and a simulated network, through crashes that lose
 //! unsynced writes, full and failing disks, damaged files, lost messages and partitions, while voters come
-//! and go. What was acknowledged stays, and all come to the same log.
+//! and go. Acknowledged writes must survive, and all logs must converge.
 //!
 //! A failing seed is run alone by `SEED=n cargo nextest run -p metadata controllers_agree`.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "a test may panic")]
@@ -39,9 +39,9 @@ enum Step {
     LosePercent(u8),
     BreakDisk(i32),
     TearNextSync(i32, u8),
-    /// Full disks stop nobody: they stay full until the end.
+    /// The disks stay full for the rest of the run, which must not stop the quorum.
     FillDisks,
-    /// Added if it does not vote, else removed; the next steps do not wait for that.
+    /// Adds or removes a voter, concurrently with the next steps.
     ChangeVoter(i32),
     KeepOlderCopies,
     DamageFile(i32, &'static str, Damage),
@@ -102,7 +102,7 @@ fn change_voter(cluster: &Cluster, id: BrokerId) {
     });
 }
 
-/// Tells its story on standard error.
+/// Prints each step on standard error.
 async fn run(seed: u64) {
     let (mut random, began) = (StdRng::seed_from_u64(seed), Instant::now());
     let mut cluster = Cluster::start(random.random(), [1, 3, 3, 5][random.random_range(0..4)]).await;
@@ -110,7 +110,7 @@ async fn run(seed: u64) {
         let step = Step::draw(&mut random, cluster.leader().map(|(id, _)| id));
         eprintln!("{:>8.3?}{cluster}  {step:?}", began.elapsed());
         step.take(&mut cluster, number).await;
-        // Many a step comes in the middle of what the last has begun.
+        // Short delays make steps overlap.
         let most_ms =
             if cluster.leader().is_some() { [30, 30, 500][random.random_range(0..3)] } else { 1_500 };
         sleep(Duration::from_millis(random.random_range(0..most_ms))).await;

@@ -1,4 +1,4 @@
-//! A network in memory that delays, loses and parts.
+//! An in-memory network with delays, message loss and partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -89,7 +89,8 @@ impl SimNetwork {
         let (delay, lost) = {
             let mut state = self.0.lock().unwrap();
             state.messages += 1;
-            // Some are overtaken. On a lossy network, they take longer than their sender waits.
+            // A few messages are slow, which reorders them. On a lossy network they can exceed the RPC
+            // timeout.
             let slow_us = if state.loss > 0.0 { 1_500_000 } else { 100_000 };
             let most_us = if state.random.random_bool(0.02) { slow_us } else { 5_000 };
             let delay = state.round_trip / 2 + Duration::from_micros(state.random.random_range(100..most_us));
@@ -104,7 +105,7 @@ impl SimNetwork {
     }
 }
 
-/// One controller's end.
+/// One controller's transport.
 pub(crate) struct Port(pub(crate) i32, pub(crate) SimNetwork);
 
 impl Transport for Port {

@@ -1,9 +1,8 @@
-//! Runs that a seed repeats exactly.
+//! Deterministic runs.
 //!
-//! tokio draws the order in which `select!` looks and `watch` wakes. It can be seeded only where all of it is
-//! compiled with `tokio_unstable`, the broker's too. Left alone it seeds itself from the standard library's
-//! hash keys and from a counter of the process: so the keys are fixed here, and each seed has a process of
-//! its own.
+//! tokio randomizes the order in which `select!` polls and `watch` wakes. Seeding it needs `tokio_unstable`,
+//! which would apply to the broker too. By default it derives its seed from the standard library's hash keys
+//! and a per-process counter, so the keys are fixed here and each seed runs in its own process.
 
 use std::ops::Range;
 use std::process::Command;
@@ -14,7 +13,7 @@ const TEST: &str = "controllers_agree";
 /// Takes the place of getrandom(2), which the standard library calls by a weak symbol for this purpose.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: u32) -> isize {
-    // SAFETY: whoever calls getrandom(2) has room for `length` bytes there.
+    // SAFETY: callers of getrandom(2) pass a buffer with `length` writable bytes.
     unsafe { buffer.write_bytes(7, length) };
     length.cast_signed()
 }
@@ -25,17 +24,17 @@ pub(crate) fn block_on(run: impl Future<Output = ()>) {
     runtime.unwrap().block_on(run);
 }
 
-/// Runs a seed; the story of its run.
+/// Runs a seed in a child process and returns its trace.
 pub(crate) fn play(seed: u64) -> String {
     play_in(TEST, seed)
 }
 
-/// The same for another test that takes `$SEED`.
+/// Like [`play`], for any test that reads `$SEED`.
 pub(crate) fn play_in(name: &str, seed: u64) -> String {
     let mut test = Command::new(std::env::current_exe().unwrap());
     let output = test.args([name, "--exact", "--nocapture"]).env("SEED", seed.to_string()).output().unwrap();
     let story = String::from_utf8(output.stderr).unwrap();
-    // A task that panics ends no test by itself.
+    // A panic in a spawned task does not fail the test.
     assert!(
         output.status.success() && story.contains("all agree") && !story.contains("panicked"),
         "{story}\nseed {seed} fails; again: SEED={seed} cargo nextest run -p metadata {name}"

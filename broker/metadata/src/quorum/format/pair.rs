@@ -43,7 +43,7 @@ impl Kind {
     }
 }
 
-/// A lower bound of the durable content of a pair.
+/// A lower bound on the durable content of a pair.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Mark {
     pub(crate) generation: u64,

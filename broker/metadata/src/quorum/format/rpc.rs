@@ -185,7 +185,7 @@ pub(crate) struct Status {
     /// The newest format version that it supports.
     pub(crate) version: u8,
     pub(crate) vote: Vote,
-    /// Its last entry, or its floor if that is higher.
+    /// Its last entry, or the upper bound of the log that it lost if that is higher.
     pub(crate) last: Option<LogId>,
     /// Empty if unknown.
     pub(crate) membership: Membership,

@@ -219,7 +219,7 @@ fn is_footer(batch: &Batch) -> bool {
         && last.and_then(|record| ControlType::from_key(&record.key?)) == Some(ControlType::SnapshotFooter)
 }
 
-/// `None` if the next bytes are no intact batch.
+/// `None` if the next bytes are not an intact batch.
 fn next_batch(reader: &mut BufReader<&File>) -> io::Result<Option<Batch>> {
     let mut bytes = Vec::new();
     reader.take(HEADER_BYTES as u64).read_to_end(&mut bytes)?;

@@ -19,7 +19,7 @@ use crate::quorum::{Folder, Snapshot, Voter};
 /// The name that marks a snapshot as imported.
 pub(in crate::quorum) const IMPORTED_SNAPSHOT: &str = "import";
 
-/// The room that the log and snapshot files of an import need at least.
+/// The minimum capacity of an import's log and snapshot files.
 #[derive(Clone, Copy, Debug)]
 pub struct Footprint {
     log_bytes: u64,
