@@ -1,4 +1,4 @@
-//! A filesystem that is exactly as full, and as broken, as you say.
+//! A FUSE filesystem with adjustable quotas and fault injection.
 //!
 //! [`QuotaDir`] is a mounted temporary directory with a byte quota that can be changed while
 //! programs run on it:
@@ -39,6 +39,7 @@
 
 pub mod cli;
 pub mod control;
+mod deprecated;
 pub mod durability;
 pub mod fault;
 mod fuse;

@@ -1,4 +1,4 @@
-//! A volume, mounted.
+//! Mounts and unmounts a volume.
 
 use std::io;
 use std::os::fd::AsFd;
@@ -16,7 +16,7 @@ use crate::fuse::{Kernel, Server, Turns};
 use crate::trace::Trace;
 use crate::volume::{CrashError, Volume};
 
-/// The filesystem's type in `/proc/mounts` is `fuse.` and this.
+/// The FUSE subtype: `/proc/mounts` shows the type as `fuse.quotafs`.
 pub(crate) const SUBTYPE: &str = "quotafs";
 
 /// The number of session threads: half of the CPUs, because the callers need the others. The kernel wakes
@@ -41,8 +41,8 @@ impl Mount {
         Self::start(volume, faults, path, ended, fusermount().is_some())
     }
 
-    /// The same for a mount that the caller watches over. The helper that unmounts for a process that is gone
-    /// would only be in the way: it leaves those waiting who use the mount.
+    /// Like [`new`](Self::new), for a mount that has a watchdog. It omits `fusermount3`'s auto-unmount, which
+    /// would leave the mount's users blocked when this process dies.
     pub(crate) fn watched(volume: Volume, faults: Faults, path: &Path) -> io::Result<Self> {
         Self::start(volume, faults, path, channel().0, false)
     }
@@ -52,28 +52,31 @@ impl Mount {
         faults: Faults,
         path: &Path,
         ended: Sender<()>,
-        is_helped: bool,
+        uses_fusermount: bool,
     ) -> io::Result<Self> {
         for root in
             [std::fs::canonicalize(path)?, std::path::absolute(path)?, std::path::absolute(volume.root())?]
         {
             faults.add_root(root);
         }
+
         let volume = Arc::new(volume);
         let kernel = Kernel::new(volume.clone());
         let threads = threads();
         let turns = Arc::new(Turns::new(threads));
         let server = Server::new(faults.clone(), kernel.clone(), (threads, turns.clone()), ended);
-        let session = Session::new(server, path, &config(&volume, threads, is_helped))?;
+
+        let session = Session::new(server, path, &config(&volume, threads, uses_fusermount))?;
         turns.connect(session.as_fd().try_clone_to_owned()?);
         let session = session.spawn()?;
         kernel.connect(session.notifier());
+
         faults.on_change({
             let kernel = kernel.clone();
             let volume = volume.clone();
-            move |wants_past| {
-                volume.keep_past(wants_past);
-                kernel.forget_all();
+            move |needs_stale_data| {
+                volume.keep_past(needs_stale_data);
+                kernel.invalidate_all();
             }
         });
         Ok(Self { volume, faults, kernel, path: path.to_owned(), session: Some(session) })
@@ -94,7 +97,7 @@ impl Mount {
         &self.faults
     }
 
-    /// Lose the power, where a record of what is durable is kept.
+    /// Simulates a power loss. Requires durability tracking.
     pub fn crash(&self, survives: Survives) -> Result<Loss, CrashError> {
         self.kernel.crash(survives)
     }
@@ -113,28 +116,29 @@ impl Mount {
         &self.kernel
     }
 
-    /// Unmount. If it is in use, also by a call that hangs on a fault, it stays mounted as it is (`EBUSY`),
-    /// unless `force` takes it away from its users; then such calls continue first.
+    /// Unmounts. Fails with `EBUSY` and changes nothing if the mount is in use, including by a call that
+    /// hangs on a fault. With `force`, hung calls are resumed and the mount is detached anyway.
     pub fn unmount(&mut self, force: bool) -> io::Result<()> {
         if !force {
             detach(&self.path, false)?;
         }
         self.faults.clear();
         match self.session.take().map(BackgroundSession::umount_and_join) {
-            // Its users have until this process ends.
+            // The remaining users are served until this process exits.
             Some(Err(error)) if force && error.raw_os_error() == Some(libc::EBUSY) => Ok(()),
-            // `detach` has done it. The kernel ends the connection a little later, and fuser goes by that.
+            // `detach` has already unmounted. fuser tries again if the kernel has not yet closed the
+            // connection.
             Some(Err(error)) if !force && error.raw_os_error() == Some(libc::EINVAL) => Ok(()),
             result => result.unwrap_or(Ok(())),
         }
     }
 }
 
-/// Take a mount out of the tree; with `force` even if it is in use or nobody serves it.
+/// Unmounts `path`. With `force` the unmount is lazy, so it also works on a busy or dead mount.
 pub(crate) fn detach(path: &Path, force: bool) -> io::Result<()> {
     let flags = if force { UnmountFlags::DETACH } else { UnmountFlags::empty() } | UnmountFlags::NOFOLLOW;
     match rustix::mount::unmount(path, flags) {
-        // Others than root have to ask the helper.
+        // Unprivileged users must go through `fusermount3`.
         Err(Errno::PERM) => {
             let options = if force { "-uz" } else { "-u" };
             let output =
@@ -152,11 +156,11 @@ impl Drop for Mount {
     }
 }
 
-fn config(volume: &Volume, threads: usize, is_helped: bool) -> fuser::Config {
+fn config(volume: &Volume, threads: usize, uses_fusermount: bool) -> fuser::Config {
     let mut config = fuser::Config::default();
     let is_root = rustix::process::geteuid().is_root();
-    // Mounted without the helper, it has no subtype; libfuse's custom is then to put that before the name.
-    let subtype = if is_root && !is_helped { format!("{SUBTYPE}#") } else { String::new() };
+    // A mount made without `fusermount3` has no subtype, so prefix the source with it, as libfuse does.
+    let subtype = if is_root && !uses_fusermount { format!("{SUBTYPE}#") } else { String::new() };
     config.mount_options = vec![
         MountOption::FSName(format!("{subtype}{}", volume.root().display())),
         MountOption::Subtype(SUBTYPE.to_owned()),
@@ -165,8 +169,8 @@ fn config(volume: &Volume, threads: usize, is_helped: bool) -> fuser::Config {
     if is_root {
         config.acl = SessionACL::All;
         config.mount_options.extend([MountOption::Dev, MountOption::Suid]);
-        if is_helped {
-            // Its helper unmounts when this process is gone, however it went.
+        if uses_fusermount {
+            // `fusermount3` unmounts when this process exits, even if it is killed.
             config.mount_options.push(MountOption::AutoUnmount);
         }
     }

@@ -12,7 +12,7 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open};
 pub(crate) struct Process {
     pub(crate) id: u32,
     pub(crate) parent: u32,
-    /// In clock ticks since boot. It tells processes apart that had the same id.
+    /// The start time in clock ticks since boot, which detects PID reuse.
     pub(crate) started: u64,
 }
 
@@ -53,7 +53,7 @@ fn stat_fields(id: u32) -> Option<String> {
     Some(String::from_utf8_lossy(&stat).rsplit_once(") ")?.1.to_owned())
 }
 
-/// One of those fields, by its number in proc_pid_stat(5).
+/// A field from [`stat_fields`], by its number in proc_pid_stat(5).
 fn field(fields: &str, number: usize) -> Option<&str> {
     fields.split(' ').nth(number - 3)
 }

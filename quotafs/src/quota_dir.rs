@@ -14,7 +14,7 @@ use crate::watched::Watched;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The limits cannot be.
+    /// The limits are invalid.
     #[error(transparent)]
     Limits(#[from] LimitsError),
     /// The limits of a directory in the mount cannot be set.
@@ -23,10 +23,10 @@ pub enum Error {
     /// The backing directory cannot be served.
     #[error(transparent)]
     Backing(#[from] OpenError),
-    /// The power cannot be lost.
+    /// The simulated power loss failed.
     #[error(transparent)]
     Crash(#[from] CrashError),
-    /// The system refused.
+    /// A system call failed.
     #[error("cannot {operation}: {source}")]
     Io {
         /// The operation.
@@ -48,25 +48,25 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// The directory to make it in; without it, the one for temporary files.
+    /// The parent directory; by default, the system's temporary directory.
     pub fn parent(mut self, folder: impl Into<PathBuf>) -> Self {
         self.parent = Some(folder.into());
         self
     }
 
-    /// Bytes that can be allocated; without it, as many as the directory for temporary files has.
+    /// The byte quota; by default, only the backing filesystem limits the space.
     pub fn quota(mut self, bytes: u64) -> Self {
         self.limits.bytes = Some(bytes);
         self
     }
 
-    /// Files, directories, links and special files that can exist, the root directory among them.
+    /// The maximum number of inodes, including the root directory.
     pub fn inodes(mut self, inodes: u64) -> Self {
         self.limits.inodes = Some(inodes);
         self
     }
 
-    /// All limits at once, for those that have no method of their own.
+    /// Sets all limits at once, including those that have no builder method.
     pub fn limits(mut self, limits: Limits) -> Self {
         self.limits = limits;
         self
@@ -84,8 +84,8 @@ impl Builder {
         self
     }
 
-    /// Keep a record of what is durable, so that the disk can [lose its power](QuotaDir::crash). Each durable
-    /// block that is overwritten is read first and kept in memory until it is synced.
+    /// Turns on durability tracking, which [`QuotaDir::crash`] requires. Each durable block that is
+    /// overwritten is read first and kept in memory until the next sync.
     pub fn power_loss(mut self) -> Self {
         self.model.get_or_insert_default();
         self
@@ -97,8 +97,8 @@ impl Builder {
         self
     }
 
-    /// Mount it. A fork of this process watches over the mount, so files that are mapped into memory now stay
-    /// in use until the directory is dropped.
+    /// Mounts the directory. This forks a watchdog process, so files that are currently memory-mapped stay in
+    /// use until the directory is dropped.
     pub fn build(self) -> Result<QuotaDir, Error> {
         self.limits.check()?;
         let failed = |operation| move |source| Error::Io { operation, source };
@@ -123,13 +123,13 @@ impl Builder {
 /// then fail every call.
 #[derive(Debug)]
 pub struct QuotaDir {
-    // Fields are dropped in this order: what is below a mount cannot be removed.
+    // Fields are dropped in order, and the unmount must precede the directory's removal.
     watched: Watched,
     _directory: tempfile::TempDir,
 }
 
 impl QuotaDir {
-    /// Start to describe a directory.
+    /// Returns a builder with the default options.
     pub fn builder() -> Builder {
         Builder::default()
     }
@@ -139,12 +139,12 @@ impl QuotaDir {
         self.watched.mount.path()
     }
 
-    /// Change the limit of bytes; it holds for the next system call.
+    /// Changes the byte quota, effective from the next system call.
     pub fn set_quota(&self, bytes: u64) -> Result<(), Error> {
         Ok(self.volume().set_limits(Limits { bytes: Some(bytes), ..self.volume().limits() })?)
     }
 
-    /// Give a directory in the mount limits of its own, or take them away.
+    /// Sets or removes the limits of a directory in the mount.
     pub fn set_directory_limits(&self, path: impl AsRef<Path>, limits: Option<Limits>) -> Result<(), Error> {
         Ok(self.volume().set_directory_limits(path.as_ref(), limits)?)
     }
@@ -156,12 +156,12 @@ impl QuotaDir {
             .map_err(|errno| Error::Io { operation: "ask for free space", source: errno.into() })
     }
 
-    /// Compare what is charged with what is stored; nothing else runs meanwhile.
+    /// Compares the accounted space with the backing directory. Blocks all other operations meanwhile.
     pub fn verify(&self) -> Result<Verification, Error> {
         Ok(self.volume().verify()?)
     }
 
-    /// Lose the power: what was not synced is gone, and all open files are dead, as after a reboot.
+    /// Simulates a power loss: discards unsynced changes and invalidates all open files.
     pub fn crash(&self, survives: Survives) -> Result<Loss, Error> {
         Ok(self.watched.mount.crash(survives)?)
     }
@@ -181,7 +181,7 @@ impl QuotaDir {
         self.watched.mount.faults()
     }
 
-    /// The filesystem behind it.
+    /// The underlying filesystem.
     pub fn volume(&self) -> &Volume {
         self.watched.mount.volume()
     }

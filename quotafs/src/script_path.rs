@@ -29,7 +29,7 @@ fn anchors(words: &[&Path]) -> Vec<(usize, PathBuf)> {
     anchors
 }
 
-/// A program and its arguments.
+/// Makes the program and script paths of an argument list absolute.
 pub(crate) fn in_arguments(mut arguments: Vec<OsString>) -> Vec<OsString> {
     for (index, path) in anchors(&arguments.iter().map(Path::new).collect::<Vec<_>>()) {
         if let Some(argument) = arguments.get_mut(index) {
@@ -39,7 +39,7 @@ pub(crate) fn in_arguments(mut arguments: Vec<OsString>) -> Vec<OsString> {
     arguments
 }
 
-/// The first command of a shell script.
+/// Makes the program and script paths of a shell script's first command absolute.
 pub(crate) fn in_shell(script: &str) -> String {
     let script = script.trim_start();
     let (command, rest) =

@@ -1,4 +1,4 @@
-//! Sizes as people write them.
+//! Human-readable sizes.
 
 use std::fmt;
 use std::str::FromStr;
@@ -25,7 +25,7 @@ impl FromStr for Size {
 }
 
 impl fmt::Display for Size {
-    /// With a unit of which there is at least one, and no more digits than help.
+    /// Uses the largest unit that fits, with at most one decimal.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (name, factor) = UNITS.iter().find(|(_, factor)| self.0 >= *factor).unwrap_or(&("B", 1));
         let text = if self.0.is_multiple_of(*factor) {
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_have_units_written_as_the_standards_do() {
+    fn sizes_parse_with_standard_units() {
         for (text, bytes) in
             [("4096", 4096), ("12MiB", 12 << 20), ("1.5KiB", 1536), ("2GB", 2_000_000_000), ("7B", 7)]
         {

@@ -1,5 +1,5 @@
-//! Sees a command's `sync(2)` and `syncfs(2)` with seccomp's user notification. Linux does not pass them on to FUSE
-//! filesystems.
+//! Intercepts a command's `sync(2)` and `syncfs(2)` with seccomp user notification, because Linux does not
+//! forward them to FUSE filesystems.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -28,15 +28,16 @@ pub(crate) const UNSEEN: &str = "sync(2) and syncfs(2) make nothing durable here
                                  only with seccomp's user notification. A workload that relies on them must run \
                                  `quotafs sync \"$QUOTAFS_DIR\"`.";
 
-/// The thread that serves the calls of one command. It ends when the last of the command's processes has been reaped.
+/// The thread that serves the calls of one command. It ends when the last of the command's processes has been
+/// reaped.
 #[derive(Debug)]
 pub(crate) struct SyncCalls {
     is_unseen: Arc<AtomicBool>,
 }
 
 impl SyncCalls {
-    /// Has `on_sync` called with the calling thread whenever `command` syncs everything, or the filesystem at
-    /// `mountpoint`. The call then succeeds at once, without syncing the machine's other filesystems.
+    /// Calls `on_sync` with the thread ID whenever `command` calls `sync(2)`, or `syncfs(2)` on `mountpoint`.
+    /// The system call then succeeds without syncing the machine's other filesystems.
     pub(crate) fn watch(
         command: &mut Command,
         mountpoint: &std::path::Path,
@@ -63,7 +64,7 @@ impl SyncCalls {
     }
 }
 
-/// Does not ask the filesystem, which could be blocked.
+/// A path's device number. Uses cached attributes, because the filesystem could be blocked.
 fn device_of(path: impl rustix::path::Arg) -> io::Result<(u32, u32)> {
     let stat = statx(CWD, path, AtFlags::STATX_DONT_SYNC, StatxFlags::empty())?;
     Ok((stat.stx_dev_major, stat.stx_dev_minor))
@@ -79,7 +80,7 @@ fn send_listener(socket: &UnixStream) -> io::Result<()> {
         control.push(SendAncillaryMessage::ScmRights(descriptor.as_slice()));
     }
     sendmsg(socket, &[IoSlice::new(&[0])], &mut control, SendFlags::NOSIGNAL)?;
-    // The response shows that `is_unseen` is set.
+    // Wait until the parent has updated `is_unseen`.
     rustix::io::retry_on_intr(|| rustix::io::read(socket, &mut [0]))?;
     Ok(())
 }
@@ -96,7 +97,7 @@ fn install_filter() -> Option<OwnedFd> {
         step(BPF_RET, libc::SECCOMP_RET_USER_NOTIF, 0, 0),
     ];
     let program = libc::sock_fprog { len: steps.len() as u16, filter: steps.as_mut_ptr() };
-    // The filter is no sandbox, so the program need not be slowed by mitigations.
+    // The filter is not a sandbox, so skip the speculation mitigations, which would slow the program.
     let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
     // SAFETY: `program` and `steps` outlive the call, which copies them.
     let install = || unsafe {

@@ -1,9 +1,8 @@
-//! A process that ends a mount when the one that serves it dies.
+//! A watchdog process that aborts a mount when its server dies.
 //!
-//! A thread that is inside a call on a mount of its own process waits for a response that will not come once
-//! the process is killed. While it waits, it keeps the process and all its descriptors, `/dev/fuse` among
-//! them, so the kernel does not see that nobody serves the mount. Only somebody else can abort the
-//! connection.
+//! If a process is killed while one of its threads is in a call on its own mount, that thread waits forever
+//! for the reply. It keeps the process's descriptors open, including `/dev/fuse`, so the kernel does not
+//! notice that the server is dead. Only another process can abort the connection.
 
 use std::ffi::CString;
 use std::io;
@@ -19,25 +18,25 @@ use rustix::mount::{UnmountFlags, unmount};
 
 const THREAD_NAME: &str = "quotafs-watch";
 
-/// A mount point, and the way to take it from everybody who uses it. All of this can be done in a fork.
+/// The paths needed to abort and unmount a FUSE mount, prepared so that they can be used after `fork`.
 #[derive(Debug, Clone)]
 pub(crate) struct Connection {
     mountpoint: CString,
-    /// Where others than root may abort what they mounted.
+    /// The fusectl file through which an unprivileged owner can abort the connection.
     abort: CString,
 }
 
 impl Connection {
-    /// That of what is mounted on `path`.
+    /// The connection of the filesystem mounted at `path`.
     pub(crate) fn of(path: &Path) -> io::Result<Self> {
-        // Does not ask the filesystem.
+        // `STATX_DONT_SYNC` avoids a FUSE request.
         let device = statx(CWD, path, AtFlags::STATX_DONT_SYNC, StatxFlags::empty())?.stx_dev_minor;
         let abort = CString::new(format!("/sys/fs/fuse/connections/{device}/abort"))?;
         Ok(Self { mountpoint: CString::new(path.as_os_str().as_bytes())?, abort })
     }
 
-    /// Fail every call on the mount from now on, those that wait too, and unmount it. `false` if that is left
-    /// to `fusermount3`, since only root may.
+    /// Aborts the connection, which fails all pending and future calls, and unmounts. Returns false if the
+    /// caller lacks the privilege to unmount, and must use `fusermount3`.
     pub(crate) fn end(&self) -> bool {
         if unmount(&self.mountpoint, UnmountFlags::FORCE | UnmountFlags::DETACH) != Err(Errno::PERM) {
             return true;
@@ -49,21 +48,21 @@ impl Connection {
     }
 }
 
-/// Watches over a mount; ends without a trace on drop.
+/// A mount's watchdog process. Dropping it kills the watchdog and leaves the mount alone.
 #[derive(Debug)]
 pub(crate) struct Watchdog {
     process: Child,
-    /// Lets the thread go that holds the pipe to the process.
+    /// Dropping this ends the thread that holds the watchdog's pipe.
     _held: Sender<()>,
 }
 
 impl Watchdog {
-    /// Watch over what is mounted on `path`, where nothing else may be mounted later.
+    /// Starts a watchdog for the mount at `path`. Nothing else may be mounted there later.
     pub(crate) fn start(path: &Path, connection: Connection) -> io::Result<Self> {
         let mut command = command(path, connection);
         let ((started, start), (held, hold)) = (channel(), channel::<()>());
-        // The pipe closes when the process dies, for it is in the descriptor table of this thread alone,
-        // which makes no call on the mount.
+        // Only this thread's descriptor table has the pipe, and this thread never calls into the mount, so
+        // the pipe closes when the process dies.
         std::thread::Builder::new().name(THREAD_NAME.to_owned()).spawn(move || {
             let mut process = close_descriptors(libc::CLOSE_RANGE_UNSHARE).and_then(|()| command.spawn());
             let _pipe = process.as_mut().ok().and_then(|process| process.stdin.take());
@@ -76,30 +75,31 @@ impl Watchdog {
 
 impl Drop for Watchdog {
     fn drop(&mut self) {
-        // Either fails only if it has ended already.
+        // These fail only if the watchdog has already exited.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
-/// Whether this is a watchdog's thread. As it starts, it closes its copies of the process's descriptors, and every
-/// mount on which the process has an open file sees those closes.
+/// Whether this is a watchdog's thread. As it starts, it closes its copies of the process's descriptors, and
+/// every mount on which the process has an open file sees those closes.
 pub(crate) fn is_own_thread(thread: u32) -> bool {
     crate::process::name(thread).is_some_and(|name| name == THREAD_NAME.as_bytes())
 }
 
-/// Waits in a fork of this process, and becomes `fusermount3` only where that has to unmount.
+/// The watchdog waits between `fork` and `exec`, and executes `fusermount3` only if it cannot unmount.
 fn command(path: &Path, connection: Connection) -> Command {
     let mut command = Command::new("fusermount3");
     command.arg("-uqz").arg("--").arg(path).current_dir("/");
     // A signal to the mount's process group must not kill the watchdog.
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
     let watch = move || {
-        // With the other descriptors goes the one by which `spawn` waits for this process.
+        // This also closes the pipe on which `spawn` waits for the `exec`, so `spawn` returns.
         close_descriptors(0)?;
         while rustix::io::read(rustix::stdio::stdin(), &mut [0; 1]) == Err(Errno::INTR) {}
         if connection.end() {
-            // SAFETY: it ends a process that has one thread, and runs nothing of it.
+            // SAFETY: `_exit` ends the single-threaded child without running any of the parent's exit
+            // handlers.
             unsafe { libc::_exit(0) }
         }
         Ok(())
@@ -111,8 +111,8 @@ fn command(path: &Path, connection: Connection) -> Command {
 
 /// Close all descriptors but standard input, output and error.
 pub(crate) fn close_descriptors(flags: libc::c_uint) -> io::Result<()> {
-    // SAFETY: nothing uses them any more: the caller is either a new process, or a thread that gets a table
-    // of its own by this.
+    // SAFETY: nothing uses these descriptors again: the caller is either a forked child, or a thread that
+    // unshares its descriptor table with this call.
     match unsafe { libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, flags) } {
         0 => Ok(()),
         _ => Err(io::Error::last_os_error()),

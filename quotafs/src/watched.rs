@@ -1,4 +1,4 @@
-//! A mount that ends with its owner, however that ends.
+//! A mount that is unmounted when its process exits, even if that is killed.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -40,7 +40,7 @@ impl Watched {
         Ok(())
     }
 
-    /// Tell a command about the mount, which it sees at `directory`.
+    /// Sets the environment variables that describe the mount, which the command sees at `directory`.
     pub(crate) fn export(&self, directory: &Path, command: &mut Command) {
         command.env(DIRECTORY_VARIABLE, directory);
         command.envs(self.control.as_ref().map(|(_, socket)| (SOCKET_VARIABLE, socket)));

@@ -51,8 +51,8 @@ fn calls(operation: Operation) -> Vec<Case> {
     (0..96).map(case).collect()
 }
 
-/// A condition, its stage, and whether it lets a call pass. Each stage counts the calls, from 1, and the
-/// earlier bytes that passed the stages before it.
+/// A condition's text, evaluation stage and predicate. The predicate gets the call's number, from 1, and the
+/// bytes of earlier calls, counting only calls that passed the previous stages.
 type Condition = (String, u8, fn(&Case, u64, u64) -> bool);
 
 fn conditions() -> Vec<Condition> {

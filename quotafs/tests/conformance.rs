@@ -1,4 +1,4 @@
-//! Test suites of others, on a mount: `cargo install pjdfstest fsx` brings them.
+//! Runs third-party test suites on a mount. Install them with `cargo install pjdfstest fsx`.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use quotafs::{MIB, QuotaDir};
 
-/// Everything but what needs a remount or another system. The users are those that each Linux has.
+/// Enables all features that need no remount or other OS. The users exist on every Linux system.
 const PJDFSTEST: &str = r#"
 [features]
 posix_fallocate = {}
@@ -39,7 +39,7 @@ posix_fadvise = 1.0
 copy_file_range = 5.0
 ";
 
-/// Those that need no space on a file that has all of its own.
+/// The operations that need no new space in a fully allocated file.
 const FSX_OVERWRITE: &str = "flen = 1048576
 blockmode = true
 [weights]
@@ -53,14 +53,14 @@ fsync = 0.1
 sendfile = 3.0
 ";
 
-/// Run fsx on `file`, with a directory beside the disk for what it writes down.
+/// Runs fsx on `file`, keeping its configuration and artifacts outside the mount.
 #[track_caller]
 fn fsx_passes(configuration: &str, file: &Path, seed: u32) {
-    let folder = tempfile::tempdir().unwrap();
-    let settings = folder.path().join("fsx.toml");
+    let directory = tempfile::tempdir().unwrap();
+    let settings = directory.path().join("fsx.toml");
     std::fs::write(&settings, configuration).unwrap();
     let mut command = Command::new("fsx");
-    command.args(["-q", "-N", "20000", "-S", &seed.to_string(), "-P"]).arg(folder.path());
+    command.args(["-q", "-N", "20000", "-S", &seed.to_string(), "-P"]).arg(directory.path());
     passes(command.arg("-f").arg(settings).arg(file));
 }
 
@@ -80,7 +80,7 @@ fn soak_pjdfstest_passes() {
         (QuotaDir::builder().build().unwrap(), tempfile::tempdir().unwrap(), "pjdfstest.toml");
     let settings = other.path().join(settings);
     std::fs::write(&settings, PJDFSTEST).unwrap();
-    // Its users have to reach the directory.
+    // pjdfstest's unprivileged users need access to these directories.
     for path in [disk.path(), disk.path().parent().unwrap(), other.path()] {
         std::fs::set_permissions(path, PermissionsExt::from_mode(0o777)).unwrap();
     }

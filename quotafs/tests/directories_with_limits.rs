@@ -63,7 +63,7 @@ fn names_cross_the_border_of_a_limited_directory_only_by_a_copy() {
 }
 
 #[test]
-fn a_file_with_names_on_both_sides_keeps_a_directory_from_being_limited() {
+fn a_hard_link_from_outside_prevents_a_directory_quota() {
     let disk = disk();
     std::fs::write(disk.path().join("a/file"), "data").unwrap();
     std::fs::hard_link(disk.path().join("a/file"), disk.path().join("b/link")).unwrap();
@@ -83,7 +83,7 @@ fn the_limits_of_directories_are_there_again_after_a_restart() {
     let full = std::fs::write(disk.path().join("a/file"), vec![1; 9 << 10]).unwrap_err();
     assert_eq!(full.raw_os_error(), Some(libc::EDQUOT));
 
-    // A second look at the same backing directory is what a restart sees.
+    // Opening the backing directory again simulates a restart.
     let again = Volume::open(disk.volume().root(), Limits::default(), &mut |_| ()).unwrap();
     assert_eq!(again.directory_limits(Path::new("a")).unwrap(), Some(edquot));
     let (now, then) = (&again.status().unwrap().directories[0], &disk.status().unwrap().directories[0]);

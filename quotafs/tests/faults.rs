@@ -1,4 +1,4 @@
-//! Each effect and each way to address it, as system calls see them.
+//! Each fault effect and condition, as seen through system calls.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -25,19 +25,19 @@ fn file(disk: &QuotaDir, name: &str, data: &[u8]) -> PathBuf {
     path
 }
 
-/// Writes a pattern with a rule in effect, and reads what the disk has after it is gone.
+/// Writes a pattern under a fault. Returns the reported byte count and the file's real content.
 fn written_under(effect: Effect) -> (usize, Vec<u8>) {
     let disk = disk();
     let path = file(&disk, "file", &[1; 2048]);
     disk.faults().add(Rule::new("damage", effect).on([Operation::Write])).unwrap();
-    let told = File::options().write(true).open(&path).unwrap().write_at(&[2; 2048], 0).unwrap();
+    let reported = File::options().write(true).open(&path).unwrap().write_at(&[2; 2048], 0).unwrap();
     assert_eq!(disk.faults().list()[0].hits, 1);
     disk.faults().clear();
-    (told, std::fs::read(path).unwrap())
+    (reported, std::fs::read(path).unwrap())
 }
 
 #[test]
-fn a_write_is_lost_torn_misdirected_or_damaged_and_the_caller_is_told_that_all_is_well() {
+fn lost_torn_misdirected_and_corrupt_writes_report_success() {
     assert_eq!(written_under(Effect::Lost), (2048, vec![1; 2048]));
     assert_eq!(written_under(Effect::TornBytes(700)), (2048, [vec![2; 700], vec![1; 1348]].concat()));
     assert_eq!(
@@ -50,18 +50,18 @@ fn a_write_is_lost_torn_misdirected_or_damaged_and_the_caller_is_told_that_all_i
     let written = [vec![2; 512], vec![1; 512], vec![2; 976], vec![1; 48]].concat();
     assert_eq!(written_under(parts), (2048, written));
 
-    let (told, torn) = written_under(Effect::TornSectors(0.5));
-    assert_eq!(told, 2048);
+    let (reported, torn) = written_under(Effect::TornSectors(0.5));
+    assert_eq!(reported, 2048);
     assert!(torn.chunks(512).all(|sector| sector.iter().all(|byte| *byte == sector[0])), "sectors are whole");
     assert!(torn.contains(&1) && torn.contains(&2));
 
-    let (told, flipped) = written_under(Effect::Corrupt(Corruption::Bit));
-    assert_eq!(told, 2048);
+    let (reported, flipped) = written_under(Effect::Corrupt(Corruption::Bit));
+    assert_eq!(reported, 2048);
     assert_eq!(flipped.iter().map(|byte| (byte ^ 2).count_ones()).sum::<u32>(), 1);
 }
 
 #[test]
-fn short_reads_and_writes_say_so() {
+fn short_reads_and_writes_return_short_counts() {
     assert_eq!(written_under(Effect::ShortBytes(100)), (100, [vec![2; 100], vec![1; 1948]].concat()));
     let disk = disk();
     let path = file(&disk, "file", &[1; 2048]);
@@ -114,7 +114,7 @@ fn a_read_fault_holds_although_the_file_was_read_before() {
 }
 
 #[test]
-fn stale_data_is_what_was_there_when_the_rule_came() {
+fn stale_data_is_the_content_from_when_the_rule_was_added() {
     let disk = disk();
     let path = file(&disk, "file", &[1; 6000]);
     let stale = |operation| Rule::new("stale", Effect::Corrupt(Corruption::Stale)).on([operation]);
@@ -182,7 +182,7 @@ fn rules_can_be_added_while_a_call_hangs_on_a_file_that_was_open_before() {
 }
 
 #[test]
-fn delays_and_limited_rates_take_the_time_that_they_say() {
+fn delays_and_rate_limits_take_at_least_the_configured_time() {
     let disk = disk();
     let least = |effect: Effect, writes: usize| {
         disk.faults().add(Rule::new("slow", effect).on([Operation::Write])).unwrap();
@@ -191,7 +191,7 @@ fn delays_and_limited_rates_take_the_time_that_they_say() {
         (0..writes).for_each(|_| (&file).write_all(&[1; 1000]).unwrap());
         start.elapsed()
     };
-    // That it takes longer on a busy machine is no fault.
+    // Only lower bounds are checked, because a busy machine may take longer.
     assert!(least(Effect::DelayMs(30), 2) >= Duration::from_millis(60));
     assert!(least(Effect::DelayUniformMs(20.0, 30.0), 2) >= Duration::from_millis(40));
     assert!(least(Effect::DelayParetoMs(20.0, 3.0), 2) >= Duration::from_millis(40));
@@ -239,7 +239,7 @@ fn a_disk_seems_full_and_statfs_lies() {
 }
 
 #[test]
-fn stat_lies_about_what_it_is_told_to() {
+fn stat_reports_overridden_attributes() {
     let disk = disk();
     let path = file(&disk, "file", &[1; 4096]);
     let claims = AttributeOverride {
@@ -262,7 +262,7 @@ fn stat_lies_about_what_it_is_told_to() {
 }
 
 #[test]
-fn errors_are_drawn_by_their_weight_or_from_all_that_can_be() {
+fn random_errors_are_drawn_by_weight_or_from_all_valid_errnos() {
     let disk = disk();
     let file = File::create(disk.path().join("file")).unwrap();
     let drawn = |effect: Effect| {
@@ -307,7 +307,7 @@ fn failing(disk: &QuotaDir, only: Only) -> Vec<usize> {
 }
 
 #[test]
-fn calls_are_addressed_by_what_they_are_and_by_their_turn() {
+fn conditions_select_calls_by_property_and_by_count() {
     let disk = disk();
     let none = Only::default;
     assert_eq!(failing(&disk, Only { nth: Some(3), ..none() }), [2]);
@@ -330,7 +330,7 @@ fn calls_are_addressed_by_what_they_are_and_by_their_turn() {
 }
 
 #[test]
-fn programs_are_known_by_names_that_are_longer_than_the_kernel_keeps() {
+fn program_names_longer_than_comm_still_match() {
     let name = "a-thread-with-a-long-name".to_owned();
     let only = |program: String| Only { program: Some(program), nth: Some(2), ..Only::default() };
     let thread = std::thread::Builder::new().name(name.clone());
@@ -357,7 +357,7 @@ fn paths_are_addressed_by_glob_and_regular_expression_and_renames_by_both_names(
 }
 
 #[test]
-fn a_rule_that_stays_when_others_are_loaded_goes_on_as_it_is() {
+fn an_unchanged_rule_keeps_its_state_when_rules_are_replaced() {
     let disk = disk();
     let file = File::create(disk.path().join("file")).unwrap();
     let third =

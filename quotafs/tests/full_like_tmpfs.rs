@@ -1,5 +1,5 @@
-//! Random operations on quotafs and on a tmpfs of the same size: each answers the same, with the same
-//! error, and leaves the same space. Afterwards every account is exact.
+//! Runs random operations on quotafs and on a tmpfs of the same size. Results, errors and free space must
+//! match, and the accounting must be exact afterwards.
 
 use std::ffi::CString;
 use std::os::fd::{AsFd, AsRawFd as _, OwnedFd};
@@ -21,7 +21,7 @@ const BLOCKS: u64 = 48;
 const INODES: u64 = 12;
 const SLOTS: usize = 4;
 
-/// A name out of few, so that operations meet.
+/// One of a small set of names, so that operations often collide.
 #[derive(Debug, Clone, Copy)]
 struct Name(u8);
 
@@ -56,7 +56,7 @@ enum Step {
 fn step(links: bool) -> impl Strategy<Value = Step> {
     let slot = || 0..SLOTS;
     let name = || (0..8_u8).prop_map(Name);
-    // Ends and beginnings of blocks are where it matters.
+    // Favor offsets at block boundaries.
     let offset = || {
         (0..BLOCKS + 8, prop_oneof![Just(0), Just(1), Just(BLOCK - 1), 0..BLOCK])
             .prop_map(|(b, o)| b * BLOCK + o)
@@ -64,6 +64,7 @@ fn step(links: bool) -> impl Strategy<Value = Step> {
     let length = || prop_oneof![1..3 * BLOCK, (1..BLOCKS + 8).prop_map(|blocks| blocks * BLOCK)];
     let link = (name(), name()).prop_map(|(from, to)| Step::Link { from, to });
     let flags = prop_oneof![3 => Just(0), 1 => Just(1), 1 => Just(2)];
+
     prop_oneof![
         6 => (
             (slot(), name(), prop::bool::weighted(0.7)),
@@ -166,7 +167,7 @@ impl<'a> Side<'a> {
                 let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
                 fallocate(self.slot(slot)?, flags, offset, length).map(|()| nothing())
             }
-            // Where data begins again may differ: what is allocated but not written may count as either.
+            // The exact offset may differ: an unwritten extent may count as data or as a hole.
             Step::SeekHole { slot, offset } => {
                 let at = seek(self.slot(slot)?, SeekFrom::Hole(offset))?;
                 Ok(vec![u64::from(at >= offset)])
@@ -189,7 +190,7 @@ impl<'a> Side<'a> {
                 let flags = RenameFlags::from_bits_retain(flags);
                 let renamed = renameat_with(&self.directory, from.path(), &self.directory, to.path(), flags);
                 match renamed {
-                    // rename(2) allows both for a directory with files in it, and XFS chooses the other.
+                    // rename(2) allows either error for a non-empty directory, and XFS returns EEXIST.
                     Err(Errno::EXIST) if flags.is_empty() => Err(Errno::NOTEMPTY),
                     renamed => renamed.map(|()| nothing()),
                 }
@@ -219,7 +220,7 @@ impl<'a> Side<'a> {
         let read = |slot: &Option<OwnedFd>| {
             let file = slot.as_ref()?;
             let mut data = vec![0; fstat(file.as_fd()).unwrap().st_size as usize];
-            // It may be open for writing only, and have no name.
+            // Reopen through /proc, because the file may be write-only and unlinked.
             let path = format!("/proc/self/fd/{}", file.as_raw_fd());
             let length = pread(open(path, OFlags::RDONLY, Mode::empty()).unwrap(), &mut data, 0).unwrap();
             data.truncate(length);
@@ -229,16 +230,16 @@ impl<'a> Side<'a> {
     }
 }
 
-/// An XFS of its own, in a file. It allocates otherwise than ext4.
+/// A loop-mounted XFS, which allocates differently from ext4.
 struct Xfs(tempfile::TempDir);
 
 impl Xfs {
     fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let image = folder.path().join("image");
+        let directory = tempfile::tempdir().unwrap();
+        let image = directory.path().join("image");
         std::fs::File::create(&image).unwrap().set_len(512 * MIB).unwrap();
         run_command(Command::new("mkfs.xfs").arg("-q").arg(&image));
-        let this = Self(folder);
+        let this = Self(directory);
         std::fs::create_dir(this.path()).unwrap();
         run_command(Command::new("mount").args(["-o", "loop"]).arg(image).arg(this.path()));
         this
@@ -277,7 +278,7 @@ impl Drop for Tmpfs {
     }
 }
 
-/// Both filesystems, used by one case after the other.
+/// Both filesystems, reused across test cases.
 struct Pair {
     disk: QuotaDir,
     tmpfs: Tmpfs,
@@ -287,8 +288,8 @@ struct Pair {
 
 impl Pair {
     /// `inodes` of 0 is no limit. A tmpfs counts each further link as an inode; disks and quotafs do not.
-    fn new(inodes: u64, folder: &Path) -> Self {
-        let disk = QuotaDir::builder().parent(folder).quota(BLOCKS * BLOCK);
+    fn new(inodes: u64, directory: &Path) -> Self {
+        let disk = QuotaDir::builder().parent(directory).quota(BLOCKS * BLOCK);
         let disk = if inodes > 0 { disk.inodes(inodes) } else { disk }.build().unwrap();
         Self { disk, tmpfs: Tmpfs::new(inodes), comparable: if inodes > 0 { 5 } else { 3 } }
     }
@@ -319,8 +320,8 @@ impl Pair {
             prop_assert_eq!(ours.run(step), model.run(step), "step {}: {:?}", index, step);
             let (space, of_model) = (ours.space(), model.space());
             if of_model[4] < space[4] && space[..4] == of_model[..4] && ours.has_deleted_file() {
-                // The directory of a deleted file that is open was removed: a tmpfs keeps its inode, and is
-                // full sooner.
+                // tmpfs keeps a removed directory's inode while a deleted file from it is open, so it runs
+                // out of inodes sooner.
                 break;
             }
             let shown = ..self.comparable;
@@ -337,9 +338,9 @@ fn run(cases: u32, inodes: u64, steps_max: usize) {
     run_in(&std::env::temp_dir(), cases, inodes, steps_max);
 }
 
-/// `folder` is where quotafs has its backing directory.
-fn run_in(folder: &Path, cases: u32, inodes: u64, steps_max: usize) {
-    let pair = Pair::new(inodes, folder);
+/// Runs the comparison with quotafs's backing directory inside `directory`.
+fn run_in(directory: &Path, cases: u32, inodes: u64, steps_max: usize) {
+    let pair = Pair::new(inodes, directory);
     let regressions = Box::new(FileFailurePersistence::WithSource("regressions"));
     let configuration = ProptestConfig {
         cases,

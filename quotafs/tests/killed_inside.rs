@@ -1,4 +1,4 @@
-//! A process ends, or is killed, while it uses a disk of its own.
+//! A process exits or is killed while using a mount that it serves itself.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -10,13 +10,13 @@ use quotafs::QuotaDir;
 use quotafs::fault::{Effect, Operation, Rule};
 
 const DEADLINE: Duration = Duration::from_secs(60);
-/// Tells this test, run once more, where to get stuck.
-const FOLDER: &str = "QUOTAFS_TEST_STUCK_IN";
+/// Set in the re-executed test process: the directory in which to mount and hang.
+const DIRECTORY_VARIABLE: &str = "QUOTAFS_TEST_STUCK_IN";
 
 #[test]
 fn a_process_that_is_killed_in_a_call_on_its_own_disk_ends_and_leaves_no_mount() {
-    if let Some(folder) = std::env::var_os(FOLDER) {
-        let disk = QuotaDir::builder().parent(folder).build().unwrap();
+    if let Some(directory) = std::env::var_os(DIRECTORY_VARIABLE) {
+        let disk = QuotaDir::builder().parent(directory).build().unwrap();
         disk.faults().add(Rule::new("hang", Effect::Hang).on([Operation::Mkdir])).unwrap();
         return std::thread::scope(|threads| {
             threads.spawn(|| std::fs::create_dir(disk.path().join("never")));
@@ -25,48 +25,51 @@ fn a_process_that_is_killed_in_a_call_on_its_own_disk_ends_and_leaves_no_mount()
             std::thread::park();
         });
     }
-    let folder = tempfile::tempdir().unwrap();
-    let mut process = again("a_process_that_is_killed_in_a_call_on_its_own_disk_ends_and_leaves_no_mount")
-        .env(FOLDER, folder.path())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
+
+    let directory = tempfile::tempdir().unwrap();
+    let mut process =
+        in_child_process("a_process_that_is_killed_in_a_call_on_its_own_disk_ends_and_leaves_no_mount")
+            .env(DIRECTORY_VARIABLE, directory.path())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
     let mut output = BufReader::new(process.stdout.take().unwrap()).lines();
     assert!(output.any(|line| line.unwrap().ends_with("stuck")));
     let is_mounted =
-        || std::fs::read_to_string("/proc/mounts").unwrap().contains(folder.path().to_str().unwrap());
+        || std::fs::read_to_string("/proc/mounts").unwrap().contains(directory.path().to_str().unwrap());
     assert!(is_mounted());
+
     process.kill().unwrap();
     until("the process has ended", || process.try_wait().unwrap().is_some());
     until("nothing is mounted", || !is_mounted());
-    folder.close().unwrap();
+    directory.close().unwrap();
 }
 
 #[test]
 fn a_process_that_leaves_a_file_open_on_its_own_disk_ends() {
     const LEAVES: &str = "QUOTAFS_TEST_LEAVES_OPEN_IN";
-    if let Some(folder) = std::env::var_os(LEAVES) {
-        // Closed before the descriptors that answer for the disk, since its number is lower.
+    if let Some(directory) = std::env::var_os(LEAVES) {
+        // A low descriptor number makes the file close before the FUSE device at exit.
         let mut low = OwnedFd::from(File::open("/dev/null").unwrap());
-        let disk = QuotaDir::builder().parent(folder).build().unwrap();
+        let disk = QuotaDir::builder().parent(directory).build().unwrap();
         let file = File::create(disk.path().join("open")).unwrap();
         rustix::io::dup2(file, &mut low).unwrap();
         drop(disk);
         assert!(rustix::io::write(&low, b"late").is_err());
         return std::mem::forget(low);
     }
-    let folder = tempfile::tempdir().unwrap();
-    let mut process = again("a_process_that_leaves_a_file_open_on_its_own_disk_ends")
-        .env(LEAVES, folder.path())
+    let directory = tempfile::tempdir().unwrap();
+    let mut process = in_child_process("a_process_that_leaves_a_file_open_on_its_own_disk_ends")
+        .env(LEAVES, directory.path())
         .spawn()
         .unwrap();
     until("the process has ended", || process.try_wait().unwrap().is_some());
     assert!(process.wait().unwrap().success());
-    folder.close().unwrap();
+    directory.close().unwrap();
 }
 
-/// One of these tests, in a process of its own.
-fn again(test: &str) -> Command {
+/// A command that runs one of these tests in a child process.
+fn in_child_process(test: &str) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--nocapture", "--exact", &format!("killed_inside::{test}")]);
     command

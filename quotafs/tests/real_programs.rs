@@ -62,8 +62,7 @@ fn a_database_sees_a_failed_sync() {
 /// SQLite with a table, whose write-ahead log is synced as `synchronous` says.
 fn sqlite(disk: &QuotaDir, synchronous: &str) -> rusqlite::Result<Connection> {
     let connection = Connection::open(disk.path().join("sqlite"))?;
-    // Without exclusive locking it maps a file into memory, and what is left of the process would die by
-    // that.
+    // Without exclusive locking SQLite maps a file, and accessing that after the crash would kill the test.
     connection.pragma_update(None, "locking_mode", "exclusive")?;
     connection.pragma_update(None, "journal_mode", "wal")?;
     connection.pragma_update(None, "synchronous", synchronous)?;

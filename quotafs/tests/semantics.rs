@@ -1,11 +1,11 @@
-//! SEMANTICS.md claims nothing that no test holds.
+//! Every claim in SEMANTICS.md must name an existing test.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The names of all test functions below a directory.
-fn tests_in(folder: &Path, found: &mut BTreeSet<String>) {
-    for entry in std::fs::read_dir(folder).unwrap().map(Result::unwrap) {
+fn tests_in(directory: &Path, found: &mut BTreeSet<String>) {
+    for entry in std::fs::read_dir(directory).unwrap().map(Result::unwrap) {
         let path = entry.path();
         if path.is_dir() {
             tests_in(&path, found);
@@ -21,11 +21,11 @@ fn tests_in(folder: &Path, found: &mut BTreeSet<String>) {
 
 #[test]
 fn each_claim_names_a_test_that_exists() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut tests = BTreeSet::new();
-    tests_in(&folder.join("src"), &mut tests);
-    tests_in(&folder.join("tests"), &mut tests);
-    let document = std::fs::read_to_string(folder.join("SEMANTICS.md")).unwrap();
+    tests_in(&directory.join("src"), &mut tests);
+    tests_in(&directory.join("tests"), &mut tests);
+    let document = std::fs::read_to_string(directory.join("SEMANTICS.md")).unwrap();
     let (claims, _) = document.split_once("## What FUSE cannot do").unwrap();
     for claim in claims.split("\n- ").skip(1) {
         let claim = claim.split("\n\n").next().unwrap();

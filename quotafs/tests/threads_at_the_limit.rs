@@ -1,4 +1,4 @@
-//! Many writers at the limit, while it moves: never a byte above it, and none lost.
+//! Concurrent writers at a changing quota never exceed it and lose no data.
 
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -31,7 +31,7 @@ fn write(disk: &QuotaDir, writer: u64) -> u64 {
 #[test]
 fn the_quota_is_never_exceeded_and_nothing_is_lost() {
     let disk = QuotaDir::builder().quota(256 * KIB).build().unwrap();
-    // The limit only rises, so that no reading of it can be below what was in effect when a byte was charged.
+    // The limit only rises, so reading it after the usage gives an upper bound for that usage.
     let (limit, done) = (AtomicU64::new(256 * KIB), AtomicBool::new(false));
     let lengths: Vec<u64> = std::thread::scope(|threads| {
         threads.spawn(|| {
@@ -57,6 +57,7 @@ fn the_quota_is_never_exceeded_and_nothing_is_lost() {
         done.store(true, Ordering::Release);
         lengths.into_iter().map(Result::unwrap).collect()
     });
+
     for (writer, length) in lengths.into_iter().enumerate() {
         let data = std::fs::read(disk.path().join(writer.to_string())).unwrap();
         assert_eq!(data.len() as u64, length);

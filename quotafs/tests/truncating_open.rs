@@ -1,4 +1,4 @@
-//! `open(2)` with `O_TRUNC` is one step: it empties the file, or fails and leaves it.
+//! `open(2)` with `O_TRUNC` is atomic: if it fails, the file is not truncated.
 
 use std::process::{Command, Stdio};
 

@@ -29,7 +29,8 @@ pub(super) struct DiskOptions {
     /// The seed for probabilistic faults
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// Track durability for `quotafs crash`. Except under `run`, sync(2) and syncfs(2) make nothing durable: use `quotafs sync`
+    /// Track durability for `quotafs crash`. Except under `run`, sync(2) and syncfs(2) make nothing durable:
+    /// use `quotafs sync`
     #[arg(long)]
     power_loss: bool,
     /// The durability model; implies --power-loss [default: posix]
@@ -53,8 +54,8 @@ impl DiskOptions {
         limits.check().map_err(|error| usage(&error))?;
         let rules = self.faults.as_deref().map(fault::read).transpose().map_err(|error| usage(&error))?;
         let rules: Vec<Rule> = rules.unwrap_or_default();
-        let is_tracked =
-            self.power_loss || tracks_on_demand && rules.iter().any(|rule| rule.effect.needs_record());
+        let is_tracked = self.power_loss
+            || tracks_on_demand && rules.iter().any(|rule| rule.effect.needs_durability_tracking());
         let model = self.model.or(is_tracked.then(Model::default));
         let faults = Faults::new(self.seed, model.is_some());
         faults.replace(rules).map_err(|error| usage(&error))?;
@@ -63,8 +64,8 @@ impl DiskOptions {
 }
 
 impl Disk {
-    /// `roots` are the paths at which the files will be reached.
-    pub(super) fn warn_of_idle_rules(&self, roots: &[&Path]) {
+    /// Warns about rules that are unlikely to fire. `roots` are the absolute paths of the disk's root.
+    pub(super) fn warn_of_ineffective_rules(&self, roots: &[&Path]) {
         for status in self.faults.list() {
             rule_path::warn_if_outside(&status.rule, roots);
             super::fault::warn_if_turned_off(&status.rule);

@@ -92,10 +92,11 @@ impl Add {
 impl Fault {
     pub(super) fn run(self, control: Option<&Path>, json: bool) -> Result<(), Failure> {
         let mut target = Target::of(&self.mountpoint, control)?;
-        let mut faults: Vec<RuleStatus> = target.ask(&Request::ListFaults)?;
+        let mut faults: Vec<RuleStatus> = target.request(&Request::ListFaults)?;
+
         // From here on, `faults` are those that the request removes.
         let request = match self.command {
-            Command::List => return show::answer(json, faults.as_slice(), show::faults),
+            Command::List => return show::print(json, faults.as_slice(), show::faults),
             Command::Add(add) => {
                 let mut rule = add.rule()?;
                 rule_path::locate(&mut rule, &target.found.mountpoint, true)?;
@@ -118,13 +119,14 @@ impl Fault {
             }
             Command::Clear => Request::ClearFaults,
         };
-        target.ask::<()>(&request)?;
+
+        target.request::<()>(&request)?;
         warn_of_unfired(&faults);
         Ok(())
     }
 }
 
-/// A test whose rule has never fired has not tested it.
+/// Warns about a rule with probability 0, because a test passes vacuously if its fault never fires.
 pub(super) fn warn_if_turned_off(rule: &crate::fault::Rule) {
     if rule.is_turned_off() {
         warn(format!("rule `{}` can never fire: `probability` is 0", rule.name));
@@ -137,12 +139,12 @@ pub(super) fn warn_of_unfired(faults: &[RuleStatus]) {
     }
 }
 
-/// One JSON object a line, so that a reader need not wait for the end. Ends when nobody reads any more.
+/// Prints one event per line, so that the output can be streamed. Stops when the output pipe is closed.
 pub(super) fn events(target: &mut Target, follow: bool, json: bool) -> Result<(), Failure> {
     let mut after = 0;
-    while is_read()? {
+    while stdout_has_reader()? {
         let wait_ms = if follow { WAIT_MS } else { 0 };
-        let events: Vec<Event> = target.ask(&Request::Events { after, wait_ms })?;
+        let events: Vec<Event> = target.request(&Request::Events { after, wait_ms })?;
         for event in events {
             let missed = event.number - after - 1;
             if missed > 0 {
@@ -150,11 +152,12 @@ pub(super) fn events(target: &mut Target, follow: bool, json: bool) -> Result<()
                 tracing::warn!("{missed} events were dropped because they were not read fast enough");
             }
             after = event.number;
-            if !is_read()? {
+            if !stdout_has_reader()? {
                 return Ok(());
             }
-            show::answer(json, &event, show::event)?;
+            show::print(json, &event, show::event)?;
         }
+
         if !follow {
             break;
         }
@@ -162,8 +165,8 @@ pub(super) fn events(target: &mut Target, follow: bool, json: bool) -> Result<()
     Ok(())
 }
 
-/// Whether somebody is left at the other end of the output, if it is a pipe.
-pub(super) fn is_read() -> Result<bool, Failure> {
+/// Returns false if standard output is a pipe whose read end is closed.
+pub(super) fn stdout_has_reader() -> Result<bool, Failure> {
     let output = rustix::stdio::stdout();
     let mut watched = [PollFd::new(&output, PollFlags::empty())];
     poll(&mut watched, Some(&Timespec::default())).map_err(std::io::Error::from)?;

@@ -27,6 +27,7 @@ fn convert<T: DeserializeOwned>(value: Value) -> Result<T, String> {
 fn table(text: &str) -> Result<Table, String> {
     let text = text.trim();
     let text = text.strip_prefix('{').and_then(|inner| inner.strip_suffix('}')).unwrap_or(text);
+
     let mut table = Table::new();
     for pair in split(text).into_iter().filter(|pair| !pair.is_empty()) {
         let (key, written) =

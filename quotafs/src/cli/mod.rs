@@ -1,7 +1,6 @@
 //! The command line.
 //!
-//! Exit codes: 0 if it was done, 1 if it could not be, 2 if what was given makes no sense; then nothing has
-//! changed.
+//! Exit codes: 0 on success, 1 on failure, 2 for invalid arguments, in which case nothing was changed.
 
 mod disk;
 mod fault;
@@ -23,7 +22,7 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::control::{Client, ClientError, Found, FurtherRequest, Request, find, mounted, socket_of};
+use crate::control::{Client, ClientError, Found, InternalRequest, Request, find, mounted, socket_of};
 use crate::durability::{Loss, Survives};
 use crate::volume::{Status, Verification};
 use crate::watched::{DIRECTORY_VARIABLE, SOCKET_VARIABLE};
@@ -162,7 +161,7 @@ pub fn main() -> ExitCode {
 }
 
 fn warn(message: String) {
-    // Nobody is left to be told if this fails.
+    // A failure to write to standard error cannot be reported.
     let _ = writeln!(std::io::stderr(), "quotafs: {message}");
 }
 
@@ -173,17 +172,17 @@ fn run(Arguments { command, json, control }: Arguments) -> Result<(), Failure> {
         Command::Sweep(sweep) => sweep.run(json),
         Command::Trace(trace) => trace.run(control.map(Path::to_owned), json),
         Command::Sync { mountpoint } => {
-            Ok(Target::of(&mountpoint, control)?.client.send(&FurtherRequest::Sync)?)
+            Ok(Target::of(&mountpoint, control)?.client.send(&InternalRequest::Sync)?)
         }
         Command::Mount(mount) => mount.run(control),
         Command::Quota(quota) => quota.run(control, json),
         Command::Status { mountpoint } => {
-            let status: Status = Target::of(&mountpoint, control)?.ask(&Request::Status)?;
-            show::answer(json, &status, show::status)
+            let status: Status = Target::of(&mountpoint, control)?.request(&Request::Status)?;
+            show::print(json, &status, show::status)
         }
         Command::Verify { mountpoint } => {
-            let report: Verification = Target::of(&mountpoint, control)?.ask(&Request::Verify)?;
-            show::answer(json, &report, show::verification)?;
+            let report: Verification = Target::of(&mountpoint, control)?.request(&Request::Verify)?;
+            show::print(json, &report, show::verification)?;
             if report.drifts.is_empty() { Ok(()) } else { Err(Failure::Found) }
         }
         Command::Fault(fault) => fault.run(control, json),
@@ -196,14 +195,15 @@ fn run(Arguments { command, json, control }: Arguments) -> Result<(), Failure> {
                 None if everything => Survives::Everything,
                 None => Survives::Nothing,
             };
-            let loss: Loss = Target::of(&mountpoint, control)?.ask(&Request::Crash { survives, dry_run })?;
-            show::answer(json, &loss, show::loss)
+            let loss: Loss =
+                Target::of(&mountpoint, control)?.request(&Request::Crash { survives, dry_run })?;
+            show::print(json, &loss, show::loss)
         }
         Command::Unmount { mountpoint, force } => mount::unmount(&mountpoint, control, force),
     }
 }
 
-/// A mount, or a directory in one, that a command is about.
+/// The mount, or directory in a mount, that a command operates on.
 struct Target {
     found: Found,
     client: Client,
@@ -211,7 +211,7 @@ struct Target {
 
 impl Target {
     fn of(path: &Path, control: Option<&Path>) -> Result<Self, Failure> {
-        let found = found(path)?;
+        let found = find_mount(path)?;
         // Within `quotafs run --over`, the socket is not beside the mount point.
         let is_own =
             std::env::var_os(DIRECTORY_VARIABLE).is_some_and(|directory| directory == found.mountpoint);
@@ -229,12 +229,12 @@ impl Target {
         Ok(Self { found, client })
     }
 
-    fn ask<T: DeserializeOwned + Serialize>(&mut self, request: &Request) -> Result<T, Failure> {
+    fn request<T: DeserializeOwned + Serialize>(&mut self, request: &Request) -> Result<T, Failure> {
         Ok(self.client.ask(request)?)
     }
 }
 
-fn found(path: &Path) -> Result<Found, Failure> {
+fn find_mount(path: &Path) -> Result<Found, Failure> {
     find(path)?.ok_or_else(|| {
         let mounts = mounted().unwrap_or_default().into_iter();
         let ours =

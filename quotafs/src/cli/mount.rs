@@ -14,7 +14,7 @@ use signal_hook::iterator::Signals;
 
 use super::disk::DiskOptions;
 use super::fault::warn_of_unfired;
-use super::{Failure, found};
+use super::{Failure, find_mount};
 use crate::control::{Client, ClientError, Request, Server, Stop, mounted, socket_of};
 use crate::fault::{Faults, RuleStatus};
 use crate::mount::detach;
@@ -54,7 +54,7 @@ impl Mount {
         check(&backing, &mountpoint)?;
         let disk = self.disk.check(false)?;
         if !self.detached {
-            disk.warn_of_idle_rules(&[&mountpoint, &backing]);
+            disk.warn_of_ineffective_rules(&[&mountpoint, &backing]);
         }
         if self.stay_off {
             disk.faults.stay_off();
@@ -111,7 +111,7 @@ fn progress(inodes: u64) {
     }
 }
 
-/// Start this command again in the background, and return when that says that it is ready.
+/// Re-executes this command in the background, and waits until the child reports that it is ready.
 fn start_detached() -> Result<(), Failure> {
     let arguments = std::env::args_os().skip(1).filter(|argument| argument != "--daemon");
     let mut child = Command::new(std::env::current_exe()?)
@@ -121,13 +121,14 @@ fn start_detached() -> Result<(), Failure> {
         .stdout(Stdio::piped())
         .spawn()
         .context("start in the background")?;
+
     let mut ready = String::new();
     if let Some(output) = child.stdout.take() {
         BufReader::new(output).read_line(&mut ready)?;
     }
     if ready.is_empty() {
         let status = child.wait()?;
-        // It has said why.
+        // The child has already printed its error.
         return Err(if status.code() == Some(2) {
             Failure::Usage("nothing was mounted".to_owned())
         } else {
@@ -149,11 +150,13 @@ fn serve(
     let limits = volume.limits();
     let mut signals = Signals::new([SIGTERM, SIGINT, SIGHUP])?;
     let ((ended, end), (stop, stops)) = (channel(), channel());
+
     let mut mount = Mounted::new(volume, faults, mountpoint, ended)
         .with_context(|| format!("cannot mount on {}", mountpoint.display()))?;
     let socket = control.map_or_else(|| socket_of(mountpoint), Path::to_owned);
     let mut server = Server::start(&socket, &mount, stop)
         .with_context(|| format!("cannot listen at {}", socket.display()))?;
+
     let quota = limits.bytes.map_or_else(|| "no quota".to_owned(), |bytes| Size(bytes).to_string());
     writeln!(io::stdout(), "{} is mounted on {} with {quota}", backing.display(), mountpoint.display())?;
     // For a unit of `Type=notify`; does nothing elsewhere.
@@ -163,18 +166,19 @@ fn serve(
         rustix::stdio::dup2_stdout(&null).map_err(io::Error::from)?;
         rustix::stdio::dup2_stderr(&null).map_err(io::Error::from)?;
     }
-    let answer = until_stopped(&mut mount, &mut signals, &end, &stops);
+
+    let reply = serve_until_unmounted(&mut mount, &mut signals, &end, &stops);
     server.remove_socket();
-    if let Some(answer) = answer {
-        // The client may have gone; the mount is gone anyway.
-        let _ = answer.send(Ok(()));
+    if let Some(reply) = reply {
+        // The client may have disconnected.
+        let _ = reply.send(Ok(()));
     }
     drop(server);
     Ok(())
 }
 
-/// Serve until the mount is gone; answers who wants to know of it.
-fn until_stopped(
+/// Serves until the filesystem is unmounted. If a client requested that, returns its reply channel.
+fn serve_until_unmounted(
     mount: &mut Mounted,
     signals: &mut Signals,
     end: &Receiver<()>,
@@ -196,13 +200,15 @@ fn until_stopped(
         }
         match (mount.unmount(force), request) {
             (Ok(()), request) => return request.map(|stop| stop.done),
-            (Err(error), Some(stop)) => drop(stop.done.send(Err(refusal(mount.path(), &error)))),
+            (Err(error), Some(stop)) => {
+                drop(stop.done.send(Err(describe_unmount_error(mount.path(), &error))))
+            }
             (Err(error), None) => tracing::error!(%error, "cannot unmount"),
         }
     }
 }
 
-fn refusal(mountpoint: &Path, error: &io::Error) -> String {
+fn describe_unmount_error(mountpoint: &Path, error: &io::Error) -> String {
     let mountpoint = mountpoint.display();
     match error.raw_os_error() {
         Some(libc::EBUSY) => format!("{mountpoint} is in use; --force unmounts it anyway"),
@@ -211,7 +217,7 @@ fn refusal(mountpoint: &Path, error: &io::Error) -> String {
 }
 
 pub(super) fn unmount(path: &Path, control: Option<&Path>, force: bool) -> Result<(), Failure> {
-    let found = found(path)?;
+    let found = find_mount(path)?;
     let mountpoint = found.mountpoint.display();
     if !found.inside.as_os_str().is_empty() {
         return Err(Failure::Usage(format!(
@@ -219,6 +225,7 @@ pub(super) fn unmount(path: &Path, control: Option<&Path>, force: bool) -> Resul
             path.display()
         )));
     }
+
     let socket = control.map_or_else(|| socket_of(&found.mountpoint), Path::to_owned);
     let unmount = |mut client: Client| {
         let faults: Vec<RuleStatus> = client.ask(&Request::ListFaults)?;
@@ -226,10 +233,12 @@ pub(super) fn unmount(path: &Path, control: Option<&Path>, force: bool) -> Resul
     };
     match Client::connect(&socket).and_then(unmount) {
         Err(ClientError::Gone { .. }) => {}
-        answer => return Ok(answer?),
+        reply => return Ok(reply?),
     }
-    // Nobody serves it, so it cannot be in use in any way that matters.
-    detach(&found.mountpoint, true).map_err(|error| anyhow!(refusal(&found.mountpoint, &error)))?;
+
+    // The FUSE server is dead, so a forced unmount cannot harm any user of the mount.
+    detach(&found.mountpoint, true)
+        .map_err(|error| anyhow!(describe_unmount_error(&found.mountpoint, &error)))?;
     match std::fs::remove_file(&socket) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error.into()),
         _ => Ok(()),

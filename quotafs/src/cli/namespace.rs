@@ -16,7 +16,7 @@ use rustix::thread::{UnshareFlags, unshare_unsafe};
 
 use crate::mount::fusermount;
 
-/// The lines that map the caller's user and group to themselves.
+/// The `uid_map` and `gid_map` lines that map the caller's user and group to themselves.
 struct IdentityMaps(String, String);
 
 impl IdentityMaps {
@@ -25,7 +25,7 @@ impl IdentityMaps {
         Self(line(geteuid().as_raw()), line(getegid().as_raw()))
     }
 
-    /// Enter a new mount namespace, within a new user namespace if that takes one. It does not allocate.
+    /// Enters a new mount namespace, inside a new user namespace if unprivileged. Does not allocate.
     fn enter(&self) -> Result<(), Errno> {
         // SAFETY: the descriptor table stays shared.
         let unshare = |flags| unsafe { unshare_unsafe(flags) };
@@ -43,8 +43,8 @@ impl IdentityMaps {
     }
 }
 
-/// Without root and without a privileged `fusermount3`, a process can mount in a user namespace of its own. To be called
-/// before any thread is started.
+/// Without root and without a privileged `fusermount3`, a process can mount in a user namespace of its own.
+/// To be called before any thread is started.
 pub(super) fn prepare_to_mount() {
     if !geteuid().is_root()
         && !fusermount().is_some_and(|helper| helper.uid() == 0 && helper.mode() & libc::S_ISUID != 0)
@@ -54,23 +54,23 @@ pub(super) fn prepare_to_mount() {
     }
 }
 
-/// Let a command, and no other process, see `mountpoint` in the place of `directory`.
-pub(super) fn cover(command: &mut Command, mountpoint: &Path, directory: &Path) -> io::Result<()> {
+/// Bind-mounts `mountpoint` over `directory` in a mount namespace that is private to the command.
+pub(super) fn bind_over(command: &mut Command, mountpoint: &Path, directory: &Path) -> io::Result<()> {
     let name = |path: &Path| CString::new(path.as_os_str().as_bytes());
     let mountpoint = name(mountpoint)?;
     let directory = name(directory)?;
     let origin = name(&std::env::current_dir()?)?;
     let maps = IdentityMaps::new();
-    let cover = move || {
-        // The command's own errors are reported by their number, so this one needs another.
-        maps.enter().and_then(|()| mount_bind(&*mountpoint, &*directory)).map_err(|_| CANNOT_COVER)?;
+    let bind_over = move || {
+        // Only an errno reaches the parent, so use one that is distinct from those of `exec`.
+        maps.enter().and_then(|()| mount_bind(&*mountpoint, &*directory)).map_err(|_| BIND_FAILED)?;
         // The working directory may lie below the new mount.
         Ok(chdir(&*origin)?)
     };
     // SAFETY: the closure only makes system calls, and neither allocates nor takes a lock.
-    unsafe { command.pre_exec(cover) };
+    unsafe { command.pre_exec(bind_over) };
     Ok(())
 }
 
-/// The error with which a command fails to start if [`cover`] is not permitted.
-pub(super) const CANNOT_COVER: Errno = Errno::OPNOTSUPP;
+/// The error with which a command fails to start if [`bind_over`] is not permitted.
+pub(super) const BIND_FAILED: Errno = Errno::OPNOTSUPP;

@@ -23,7 +23,7 @@ pub(super) struct Quota {
     remove: bool,
 }
 
-/// Limits beside the quota of bytes.
+/// Limits other than the byte quota.
 #[derive(Debug, Args)]
 pub(super) struct ExtraLimits {
     /// Maximum number of files, directories, links and special files
@@ -53,7 +53,7 @@ enum AtTheEdgeArgument {
 }
 
 impl ExtraLimits {
-    /// The limits with what was given.
+    /// Overrides `limits` with the options that were given.
     pub(super) fn apply(&self, quota: Option<Size>, limits: Limits) -> Limits {
         Limits {
             bytes: quota.map(|size| size.0).or(limits.bytes),
@@ -83,14 +83,14 @@ impl Quota {
                     "the mount itself always has limits; --remove is for directories in it".to_owned(),
                 ));
             }
-            return target.ask(&Request::SetLimits { path, limits: None });
+            return target.request(&Request::SetLimits { path, limits: None });
         }
-        let now: Option<Limits> = target.ask(&Request::Limits { path: path.clone() })?;
+        let now: Option<Limits> = target.request(&Request::Limits { path: path.clone() })?;
         let wanted = self.extra_limits.apply(self.quota, now.unwrap_or_default());
         if now.unwrap_or_default() != wanted {
-            target.ask::<()>(&Request::SetLimits { path, limits: Some(wanted) })?;
-            return show::answer(json, &Some(wanted), show::limits);
+            target.request::<()>(&Request::SetLimits { path, limits: Some(wanted) })?;
+            return show::print(json, &Some(wanted), show::limits);
         }
-        show::answer(json, &now, show::limits)
+        show::print(json, &now, show::limits)
     }
 }

@@ -6,20 +6,21 @@ use super::{Failure, warn};
 use crate::control::{Found, find};
 use crate::fault::{Rule, is_pattern};
 
-/// The directories and file of a path before its first pattern, and the rest.
+/// Splits a path before its first component that contains a glob pattern.
 fn split(path: &str) -> (&str, &str) {
     let length: usize = path.split_inclusive('/').take_while(|part| !is_pattern(part)).map(str::len).sum();
     path.split_at(length)
 }
 
-/// Make a rule's path relative to the mount, if it leads there from the root or, with `is_typed`, from the
-/// working directory.
-pub(super) fn locate(rule: &mut Rule, mountpoint: &Path, is_typed: bool) -> Result<(), Failure> {
+/// Rewrites a rule's path relative to the mount's root, if it resolves to a place in the mount. Relative
+/// paths are resolved only with `is_from_command_line`, which marks a rule from the command line.
+pub(super) fn locate(rule: &mut Rule, mountpoint: &Path, is_from_command_line: bool) -> Result<(), Failure> {
     let (literal, pattern) = split(&rule.path);
     let is_absolute = literal.starts_with('/');
-    if literal.is_empty() || !(is_absolute || is_typed) {
+    if literal.is_empty() || !(is_absolute || is_from_command_line) {
         return Ok(());
     }
+
     let is_explicit = is_absolute || matches!(literal.split('/').next(), Some("." | ".."));
     match find(Path::new(literal))? {
         Some(Found { mountpoint: found, inside }) if found == mountpoint => {

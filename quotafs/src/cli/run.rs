@@ -44,7 +44,8 @@ pub(super) struct Run {
 pub(super) struct RunOptions {
     #[command(flatten)]
     disk: DiskOptions,
-    /// Cover this directory for the command only. Its content counts towards the quota, and changes to it stay
+    /// Cover this directory for the command only. Its content counts towards the quota, and changes to it
+    /// stay
     #[arg(long, value_name = "DIRECTORY")]
     over: Option<PathBuf>,
 }
@@ -66,8 +67,9 @@ impl Run {
         let over = self.options.over.as_deref().map(|over| mount::directory(over, "--over")).transpose()?;
         namespace::prepare_to_mount();
         let disk = self.options.disk.check(true)?;
-        disk.warn_of_idle_rules(over.as_deref().as_slice());
+        disk.warn_of_ineffective_rules(over.as_deref().as_slice());
         let mut signals = Signals::new([SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGHUP])?;
+
         let work = tempfile::Builder::new()
             .prefix("quotafs-run-")
             .tempdir()
@@ -82,6 +84,7 @@ impl Run {
         let backing = home.join("backing");
         let mountpoint = home.join("disk");
         [&backing, &mountpoint].into_iter().try_for_each(std::fs::create_dir)?;
+
         let volume = disk.open(over.as_ref().unwrap_or(&backing), &mut |_| ())?;
         let volume = if over.is_some() { volume } else { volume.disposable() };
         disk.faults.stay_off();
@@ -93,9 +96,10 @@ impl Run {
         command.args(words.iter().skip(1));
         watched.export(over.as_ref().unwrap_or(&mountpoint), &mut command);
         match &over {
-            Some(over) => namespace::cover(&mut command, &mountpoint, over)?,
+            Some(over) => namespace::bind_over(&mut command, &mountpoint, over)?,
             None => drop(command.current_dir(&mountpoint).env("PWD", &mountpoint)),
         }
+
         let sync_calls = watch_sync_calls(&mut command, &watched)?;
         let trace = printer.map(|printer| (watched.mount.trace(), printer));
         let mut run = || wait(&mut start(&mut command)?, &mut signals, &disk.faults);
@@ -103,6 +107,7 @@ impl Run {
             Some((trace, printer)) => printer.print_during(|timeout: Duration| trace.read(timeout), run)?,
             None => run()?,
         };
+
         if sync_calls.is_some_and(|calls| calls.is_unseen()) {
             warn(crate::sync_calls::UNSEEN.to_owned());
         }
@@ -111,7 +116,7 @@ impl Run {
     }
 }
 
-/// They matter only to a disk that tracks durability.
+/// Intercepts the command's `sync(2)` and `syncfs(2)`, if the disk tracks durability.
 fn watch_sync_calls(command: &mut Command, disk: &Watched) -> io::Result<Option<SyncCalls>> {
     if !disk.mount.volume().has_record() {
         return Ok(None);
@@ -130,7 +135,7 @@ fn watch_sync_calls(command: &mut Command, disk: &Watched) -> io::Result<Option<
 
 fn start(command: &mut Command) -> Result<Child, Failure> {
     command.spawn().map_err(|error| {
-        if error.raw_os_error() == Some(namespace::CANNOT_COVER.raw_os_error()) {
+        if error.raw_os_error() == Some(namespace::BIND_FAILED.raw_os_error()) {
             return Failure::Failed(anyhow::anyhow!("--over needs root, or unprivileged user namespaces"));
         }
         warn(format!("cannot start {}: {error}", command.get_program().display()));
@@ -146,7 +151,7 @@ fn wait(child: &mut Child, signals: &mut Signals, faults: &Faults) -> Result<u8,
             return Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(OWN_FAILURE));
         }
         for signal in signals.wait().filter(|signal| *signal != SIGCHLD) {
-            // A terminal sends its keys' signals to the command too.
+            // The terminal sends keyboard signals to the whole foreground process group.
             let is_delivered = matches!(signal, SIGINT | SIGQUIT) && is_in_foreground();
             if let Some(signal) = Signal::from_named_raw(signal).filter(|_| !is_delivered) {
                 // It may have exited meanwhile.

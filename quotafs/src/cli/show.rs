@@ -1,4 +1,4 @@
-//! Answers as tables, or as JSON.
+//! Prints responses as tables or as JSON.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -13,7 +13,7 @@ use crate::quota::{AtTheEdge, Limits, WhenFull};
 use crate::volume::{Directory, Status, Verification};
 
 /// Print a response.
-pub(super) fn answer<T: Serialize + ?Sized>(
+pub(super) fn print<T: Serialize + ?Sized>(
     json: bool,
     value: &T,
     table: fn(&T) -> String,
@@ -28,7 +28,7 @@ pub(super) fn answer<T: Serialize + ?Sized>(
     }
 }
 
-/// Lines of cells, each column as wide as it has to be; the first one is aligned to the left.
+/// Formats rows as aligned columns. The first column is left-aligned, the others right-aligned.
 fn table<const N: usize>(rows: &[[String; N]]) -> String {
     let width =
         |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();
@@ -64,6 +64,7 @@ pub(super) fn status(status: &Status) -> String {
             directory.refusals.to_string(),
         ]
     }));
+
     format!(
         "{}{} in {} deleted files that are open, {} open handles, {} operations, {:.0} a second\n",
         table(&rows),
@@ -140,7 +141,7 @@ pub(super) fn event(event: &Event) -> String {
     format!("{number} {rule}: {operation} /{path}{range} → {effect}\n")
 }
 
-/// As it is called in JSON, without the signs around it.
+/// A value's JSON form without quotes and braces.
 fn name<T: Serialize>(value: &T) -> String {
     serde_json::to_string(value).unwrap_or_default().replace(['"', '{', '}'], "").replace(':', " ")
 }

@@ -86,10 +86,12 @@ impl Sweep {
         let junit =
             self.junit.take().map(|path| File::create(&path).map_err(|error| unwritable(&path, error)));
         let junit = junit.transpose()?;
+
         let stop = Arc::new(AtomicBool::new(false));
         for signal in [SIGINT, SIGTERM, SIGHUP] {
             signal_hook::flag::register(signal, stop.clone())?;
         }
+
         let bar = progress_bar();
         let shown = bar.clone();
         let sweep = self.describe().stop_on(stop).on_progress(move |progress| {
@@ -103,10 +105,11 @@ impl Sweep {
             Error::Interrupted => Failure::Exit(130),
             error => Failure::Usage(error.to_string().trim_end().to_owned()),
         })?;
+
         if let Some(mut junit) = junit {
             junit.write_all(report.junit().as_bytes())?;
         }
-        show::answer(json, &report, ToString::to_string)?;
+        show::print(json, &report, ToString::to_string)?;
         match (report.interrupted, report.passed()) {
             (true, _) => Err(Failure::Exit(130)),
             (false, false) if report.is_inconclusive() => Err(Failure::Exit(3)),
@@ -123,12 +126,14 @@ impl Sweep {
         ) -> sweep::Sweep {
             value.into_iter().fold(sweep, set)
         }
+
         let mut sweep = sweep::Sweep::new(Step::command(self.command), Step::shell(self.check));
         // A name without a slash was found in PATH.
         let is_path = std::env::args_os().next().is_some_and(|name| name.as_encoded_bytes().contains(&b'/'));
         if let Some(program) = std::env::current_exe().ok().filter(|_| is_path) {
             sweep.program = program.to_string_lossy().into_owned();
         }
+
         sweep = with(sweep, self.setup.map(Step::shell), sweep::Sweep::setup);
         sweep = with(sweep, Some(self.faults).filter(|faults| !faults.is_empty()), sweep::Sweep::faults);
         sweep = with(sweep, self.quota.map(|size| size.0), sweep::Sweep::quota);
@@ -143,7 +148,7 @@ impl Sweep {
     }
 }
 
-/// It is drawn only on a terminal.
+/// The bar is drawn only on a terminal.
 fn progress_bar() -> ProgressBar {
     let style = ProgressStyle::with_template("{wide_bar} {pos}/{len} points, {msg}, {eta} left");
     let bar = ProgressBar::no_length().with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));

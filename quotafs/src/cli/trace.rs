@@ -13,7 +13,7 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 
 use super::run::{Run, RunOptions};
 use super::{Failure, Target, fault, warn};
-use crate::control::{ClientError, FurtherRequest};
+use crate::control::{ClientError, InternalRequest};
 use crate::fault::Operation;
 use crate::trace::Traced;
 
@@ -70,15 +70,15 @@ fn follow(mut target: Target, mut printer: Printer) -> Result<(), Failure> {
     for signal in [SIGINT, SIGTERM] {
         signal_hook::flag::register(signal, stop.clone())?;
     }
-    let mut operations: Vec<Traced> = target.client.send(&FurtherRequest::Trace { wait_ms: 0 })?;
+    let mut operations: Vec<Traced> = target.client.send(&InternalRequest::Trace { wait_ms: 0 })?;
     warn(format!("tracing {}", target.found.mountpoint.display()));
     let mut is_last = false;
     loop {
-        if !printer.print(&operations)? || is_last || !fault::is_read()? {
+        if !printer.print(&operations)? || is_last || !fault::stdout_has_reader()? {
             return Ok(());
         }
         is_last = stop.load(Ordering::Relaxed);
-        operations = match target.client.send(&FurtherRequest::Trace { wait_ms: WAIT_MS }) {
+        operations = match target.client.send(&InternalRequest::Trace { wait_ms: WAIT_MS }) {
             Err(ClientError::Gone { .. }) => return Ok(()),
             operations => operations?,
         };

@@ -1,4 +1,4 @@
-//! Asking a mount.
+//! Client of a mount's control socket.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
@@ -7,12 +7,12 @@ use std::path::Path;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Answer, Request, with_short_path};
+use super::{Request, Response, with_short_path};
 
-/// Why there is no response.
+/// A failed control request.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// Nobody listens: the process behind the mount is gone, or the socket is elsewhere.
+    /// The connection failed: the mount's process has exited, or its socket is elsewhere.
     #[error("no response at {socket}: {source}")]
     Gone {
         /// The socket.
@@ -20,10 +20,10 @@ pub enum ClientError {
         /// The underlying error.
         source: io::Error,
     },
-    /// The mount cannot do it; nothing was changed.
+    /// The mount rejected the request; nothing was changed.
     #[error("{0}")]
     Refused(String),
-    /// The response makes no sense: another version listens there.
+    /// The response cannot be parsed, probably because the server is of another version.
     #[error("cannot understand the response: {0}")]
     Answer(#[from] serde_json::Error),
 }
@@ -36,7 +36,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connect.
+    /// Connects to a control socket.
     pub fn connect(socket: &Path) -> Result<Self, ClientError> {
         let name = socket.display().to_string();
         match with_short_path(socket, |path| UnixStream::connect(path)) {
@@ -45,7 +45,7 @@ impl Client {
         }
     }
 
-    /// Ask, and wait for the response.
+    /// Sends a request and waits for the response.
     pub fn ask<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, ClientError> {
         self.send(request)
     }
@@ -53,16 +53,16 @@ impl Client {
     pub(crate) fn send<T: DeserializeOwned>(&mut self, request: &impl Serialize) -> Result<T, ClientError> {
         let mut line = serde_json::to_vec(request)?;
         line.push(b'\n');
-        let mut answer = Vec::new();
-        let asked = self.stream.get_mut().write_all(&line);
-        let heard = asked.and_then(|()| match self.stream.read_until(b'\n', &mut answer)? {
+        let mut response = Vec::new();
+        let sent = self.stream.get_mut().write_all(&line);
+        let received = sent.and_then(|()| match self.stream.read_until(b'\n', &mut response)? {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
             _ => Ok(()),
         });
-        heard.map_err(|source| ClientError::Gone { socket: self.socket.clone(), source })?;
-        match serde_json::from_slice(&answer)? {
-            Answer::Ok(value) => Ok(serde_json::from_value(value)?),
-            Answer::Error(reason) => Err(ClientError::Refused(reason)),
+        received.map_err(|source| ClientError::Gone { socket: self.socket.clone(), source })?;
+        match serde_json::from_slice(&response)? {
+            Response::Ok(value) => Ok(serde_json::from_value(value)?),
+            Response::Error(reason) => Err(ClientError::Refused(reason)),
         }
     }
 }

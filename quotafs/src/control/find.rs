@@ -12,7 +12,7 @@ use crate::mount::SUBTYPE;
 pub struct Found {
     /// Where the mount is.
     pub mountpoint: PathBuf,
-    /// The path in it, empty for the mount itself.
+    /// The path relative to the mount point; empty for the mount point itself.
     pub inside: PathBuf,
 }
 
@@ -39,8 +39,8 @@ fn table() -> io::Result<Vec<Entry>> {
     Ok(table.split(|byte| *byte == b'\n').filter_map(parse).collect())
 }
 
-/// See proc_pid_mountinfo(5): the mount point is the fifth field, type and source follow a single hyphen. A
-/// subtype can stand before the source, where libfuse puts it too.
+/// See proc_pid_mountinfo(5): the mount point is the fifth field, and the type and source follow a single
+/// hyphen. By libfuse's convention, the source may have a `subtype#` prefix.
 fn parse(line: &[u8]) -> Option<Entry> {
     let path = |bytes: &[u8]| PathBuf::from(OsStr::from_bytes(bytes));
     let mut fields = line.split(|byte| *byte == b' ');
@@ -78,12 +78,12 @@ fn unescape(field: &[u8]) -> Vec<u8> {
 pub fn find(path: &Path) -> io::Result<Option<Found>> {
     let table = table()?;
     let path = resolve(&table, &std::path::absolute(path)?)?;
-    Ok(holder(&table, &path)
+    Ok(containing_mount(&table, &path)
         .map(|(entry, inside)| Found { mountpoint: entry.mountpoint.clone(), inside: inside.to_owned() }))
 }
 
 /// The mount of quotafs that holds a resolved path, and the path in it.
-fn holder<'a>(table: &'a [Entry], path: &'a Path) -> Option<(&'a Entry, &'a Path)> {
+fn containing_mount<'a>(table: &'a [Entry], path: &'a Path) -> Option<(&'a Entry, &'a Path)> {
     let holding = table.iter().filter(|entry| path.starts_with(&entry.mountpoint));
     let entry = holding.max_by_key(|entry| entry.mountpoint.components().count())?;
     let inside = path.strip_prefix(&entry.mountpoint).ok()?;
@@ -96,6 +96,7 @@ fn resolve(table: &[Entry], path: &Path) -> io::Result<PathBuf> {
     let mut resolved = PathBuf::new();
     let mut rest = path.to_owned();
     let mut links = 0;
+
     loop {
         let mut components = rest.components();
         let Some(component) = components.next() else { return Ok(resolved) };
@@ -105,7 +106,7 @@ fn resolve(table: &[Entry], path: &Path) -> io::Result<PathBuf> {
             Component::ParentDir => drop(resolved.pop()),
             component => {
                 resolved.push(component);
-                let target = match holder(table, &resolved) {
+                let target = match containing_mount(table, &resolved) {
                     Some((_, inside)) if inside.as_os_str().is_empty() => None,
                     Some((entry, inside)) => std::fs::read_link(entry.source.join(inside)).ok(),
                     None => std::fs::read_link(&resolved).ok(),

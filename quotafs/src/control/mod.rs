@@ -1,7 +1,7 @@
 //! Changing a mount while programs run on it.
 //!
-//! A mount listens on a Unix socket beside it that only its owner can use. A [`Request`] is one line of JSON
-//! and so is its response; when the response is there, what was asked for is in effect.
+//! A mount listens on a Unix socket next to its mount point, which only its owner can use. A [`Request`] and
+//! its response are one line of JSON each. A change takes effect before the response is sent.
 
 mod client;
 mod find;
@@ -30,80 +30,80 @@ pub enum Request {
         /// The directory.
         path: PathBuf,
     },
-    /// Change them; `null` takes those of a directory away.
+    /// Sets the limits of the mount or of a directory; `null` removes a directory's limits.
     SetLimits {
         /// The directory.
         path: PathBuf,
         /// The new limits.
         limits: Option<Limits>,
     },
-    /// Compare all accounts with the disk.
+    /// Compares the accounted space with the backing directory.
     Verify,
-    /// Put a fault in effect.
+    /// Adds a fault rule.
     AddFault {
         /// The rule.
         rule: Box<Rule>,
     },
-    /// Put faults in effect, in the place of all that are; or none, if one of them cannot be.
+    /// Replaces all fault rules. Changes nothing if any rule is invalid.
     ReplaceFaults {
         /// The rules.
         rules: Vec<Rule>,
     },
-    /// Take a fault back.
+    /// Removes a fault rule.
     RemoveFault {
         /// The rule's name.
         name: String,
     },
-    /// Take all faults back.
+    /// Removes all fault rules.
     ClearFaults,
-    /// The faults in effect, with their hits.
+    /// Lists the fault rules and their hit counts.
     ListFaults,
-    /// The hits after the one numbered `after`; waits up to `wait_ms` for one.
+    /// Returns the fault events after number `after`, waiting up to `wait_ms` for one.
     Events {
-        /// The last event that is known.
+        /// The number of the last event that the client has seen.
         after: u64,
         /// The long-poll time.
         wait_ms: u64,
     },
-    /// Lose the power; answers the [`Loss`](crate::durability::Loss).
+    /// Simulates a power loss and returns the [`Loss`](crate::durability::Loss).
     Crash {
         /// The unsynced changes that survive.
         survives: Survives,
-        /// Only say what would be lost.
+        /// Only report what would be lost.
         dry_run: bool,
     },
-    /// Unmount, and end the process behind it.
+    /// Unmounts, and stops the process that serves the mount.
     Unmount {
-        /// Even if it is in use.
+        /// Unmount even if the mount is busy.
         force: bool,
     },
 }
 
-/// Further requests. They are apart from [`Request`], because programs match that exhaustively.
+/// Requests kept out of [`Request`], because new variants would break callers' exhaustive matches.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "snake_case", deny_unknown_fields)]
-pub(crate) enum FurtherRequest {
+pub(crate) enum InternalRequest {
     /// Make everything durable.
     Sync,
     /// The operations since this connection's last such request; waits up to `wait_ms` for one.
     Trace { wait_ms: u64 },
 }
 
-/// A response: what was asked for, or why not.
+/// A result or an error message.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Answer {
+enum Response {
     Ok(serde_json::Value),
     Error(String),
 }
 
-/// The socket of a mount, where no other was given: `.NAME.quotafs` beside it.
+/// A mount's default control socket: `.NAME.quotafs` next to the mount point.
 pub fn socket_of(mountpoint: &Path) -> PathBuf {
     let name = mountpoint.file_name().unwrap_or_default().to_string_lossy();
     mountpoint.with_file_name(format!(".{name}.quotafs"))
 }
 
-/// Reach a socket by a short path: the system takes no more than 107 bytes.
+/// Addresses a socket through `/proc/self/fd`, because `sun_path` holds at most 107 bytes.
 fn with_short_path<T>(
     socket: &Path,
     use_path: impl FnOnce(&Path) -> std::io::Result<T>,

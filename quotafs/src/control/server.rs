@@ -1,4 +1,4 @@
-//! Answering on a mount's socket.
+//! Server of a mount's control socket.
 
 use std::convert::Infallible;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -15,40 +15,40 @@ use rustix::net::{Shutdown, shutdown};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{Answer, FurtherRequest, Request, with_short_path};
+use super::{InternalRequest, Request, Response, with_short_path};
 use crate::Mount;
 use crate::fault::{Faults, Rule, explain};
 use crate::fuse::Kernel;
 use crate::trace::Trace;
 use crate::volume::{Status, Volume};
 
-/// The longest line that is taken for a request.
+/// The maximum length of a request line.
 const REQUEST_BYTES_MAX: u64 = 1 << 20;
 
 /// The time that clients have to read their last responses at unmount.
-const LAST_ANSWERS: Duration = Duration::from_secs(1);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The backoff when there is no descriptor for another connection.
-const RETRY: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Someone wants the mount to end.
+/// A request to unmount.
 #[derive(Debug)]
 pub struct Stop {
-    /// Even if it is in use.
+    /// Unmount even if the mount is busy.
     pub force: bool,
-    /// Where to say how it went; if it went well, the mount is gone.
+    /// Receives the result. `Ok` means that the unmount is complete.
     pub done: Sender<Result<(), String>>,
 }
 
 /// A mount's socket; closed and removed on drop.
 #[derive(Debug)]
 pub struct Server {
-    /// Until it is removed; then another mount can have it.
+    /// `None` once the socket file is removed, because another mount may then reuse the path.
     path: Option<PathBuf>,
     shared: Arc<Shared>,
     listening: Option<JoinHandle<()>>,
-    /// Closed once nobody is answered any more.
-    answering: Mutex<Receiver<Infallible>>,
+    /// Disconnects when the last connection thread has exited.
+    drained: Mutex<Receiver<Infallible>>,
 }
 
 #[derive(Debug)]
@@ -78,6 +78,7 @@ impl Server {
             std::fs::set_permissions(path, PermissionsExt::from_mode(0o600))?;
             Ok(listener)
         })?;
+
         let rate = Mutex::new((Instant::now(), 0));
         let stop = Mutex::new(stop);
         let connections = Mutex::default();
@@ -85,19 +86,20 @@ impl Server {
         let faults = mount.faults().clone();
         let kernel = mount.kernel().clone();
         let shared = Arc::new(Shared { listener, volume, faults, kernel, stop, rate, connections });
-        let (alive, answering) = channel();
+
+        let (alive, drained) = channel();
         let listening = {
             let shared = shared.clone();
             let listen = move || shared.listen(&alive);
             std::thread::Builder::new().name("quotafs-control".to_owned()).spawn(listen)?
         };
-        Ok(Self { path: Some(path), shared, listening: Some(listening), answering: Mutex::new(answering) })
+        Ok(Self { path: Some(path), shared, listening: Some(listening), drained: Mutex::new(drained) })
     }
 
-    /// Take the socket away; connections that are there continue.
+    /// Unlinks the socket file. Existing connections stay open.
     pub fn remove_socket(&mut self) {
         if let Some(path) = self.path.take() {
-            // Somebody may have cleaned up.
+            // The file may already have been removed.
             let _ = std::fs::remove_file(path);
         }
     }
@@ -116,7 +118,7 @@ impl Drop for Server {
         close(std::net::Shutdown::Read);
         // The client that requested the unmount gets its response, but one that does not read must not delay
         // it.
-        let _ = self.answering.get_mut().recv_timeout(LAST_ANSWERS);
+        let _ = self.drained.get_mut().recv_timeout(DRAIN_TIMEOUT);
         close(std::net::Shutdown::Both);
     }
 }
@@ -126,24 +128,25 @@ impl Shared {
         loop {
             let stream = match self.listener.accept() {
                 Ok((stream, _)) => stream,
-                // The response of a socket that was shut down.
+                // `accept` returns EINVAL once the socket is shut down.
                 Err(error) if error.raw_os_error() == Some(libc::EINVAL) => return,
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection to the control socket");
-                    std::thread::sleep(RETRY);
+                    std::thread::sleep(ACCEPT_BACKOFF);
                     continue;
                 }
             };
+
             let shared = self.clone();
             let alive = alive.clone();
             let handle = stream.try_clone();
-            let answer = move || {
-                // A client that goes away has ended its connection.
-                let _ = shared.answer(stream);
+            let serve = move || {
+                // An error only means that the client has disconnected.
+                let _ = shared.serve_connection(stream);
                 drop(alive);
             };
-            let answering = std::thread::Builder::new().name("quotafs-client".to_owned()).spawn(answer);
-            if let (Ok(handle), Ok(thread)) = (handle, answering) {
+            let spawned = std::thread::Builder::new().name("quotafs-client".to_owned()).spawn(serve);
+            if let (Ok(handle), Ok(thread)) = (handle, spawned) {
                 let mut connections = self.connections.lock();
                 connections.retain(|(_, thread)| !thread.is_finished());
                 connections.push((handle, thread));
@@ -151,7 +154,7 @@ impl Shared {
         }
     }
 
-    fn answer(&self, stream: UnixStream) -> io::Result<()> {
+    fn serve_connection(&self, stream: UnixStream) -> io::Result<()> {
         let mut stream = BufReader::new(stream);
         let mut trace = None;
         loop {
@@ -159,13 +162,13 @@ impl Shared {
             if stream.by_ref().take(REQUEST_BYTES_MAX).read_until(b'\n', &mut line)? == 0 {
                 return Ok(());
             }
-            let answer = match self.respond(&line, &mut trace) {
-                Ok(value) => Answer::Ok(value),
-                Err(reason) => Answer::Error(reason),
+            let response = match self.respond(&line, &mut trace) {
+                Ok(value) => Response::Ok(value),
+                Err(reason) => Response::Error(reason),
             };
-            let mut answer = serde_json::to_vec(&answer)?;
-            answer.push(b'\n');
-            stream.get_mut().write_all(&answer)?;
+            let mut response = serde_json::to_vec(&response)?;
+            response.push(b'\n');
+            stream.get_mut().write_all(&response)?;
         }
     }
 
@@ -174,19 +177,19 @@ impl Shared {
         let request: Value = serde_json::from_slice(line).map_err(invalid)?;
         match request.get("command").and_then(Value::as_str) {
             Some("sync" | "trace") => {}
-            Some(_) => return self.carry_out(serde_json::from_slice(line).map_err(invalid)?),
+            Some(_) => return self.dispatch(serde_json::from_slice(line).map_err(invalid)?),
             None => return Err(r#"no request: expected an object such as {"command": "status"}"#.to_owned()),
         }
         match serde_json::from_value(request).map_err(invalid)? {
-            FurtherRequest::Sync => json(self.kernel.sync()),
-            FurtherRequest::Trace { wait_ms } => {
+            InternalRequest::Sync => json(self.kernel.sync()),
+            InternalRequest::Trace { wait_ms } => {
                 let trace = trace.get_or_insert_with(|| self.kernel.trace());
                 json(Ok::<_, String>(trace.read(Duration::from_millis(wait_ms))))
             }
         }
     }
 
-    fn carry_out(&self, request: Request) -> Result<Value, String> {
+    fn dispatch(&self, request: Request) -> Result<Value, String> {
         match request {
             Request::Status => json(self.status()),
             Request::Limits { path } if path.as_os_str().is_empty() => {
@@ -215,17 +218,17 @@ impl Shared {
             Request::Crash { survives, dry_run: true } => json(self.volume.predict_crash(survives)),
             Request::Crash { survives, .. } => json(self.kernel.crash(survives)),
             Request::Unmount { force } => {
-                let (done, answer) = channel();
+                let (done, response) = channel();
                 self.stop
                     .lock()
                     .send(Stop { force, done })
                     .map_err(|_| "it is being unmounted".to_owned())?;
-                json(answer.recv().unwrap_or_else(|_| Err("it is being unmounted".to_owned())))
+                json(response.recv().unwrap_or_else(|_| Err("it is being unmounted".to_owned())))
             }
         }
     }
 
-    /// The rate is that since the status before, or since the start.
+    /// The operation rate covers the time since the previous status request, or since the mount.
     fn status(&self) -> rustix::io::Result<Status> {
         let mut status = self.volume.status()?;
         let mut rate = self.rate.lock();

@@ -19,10 +19,10 @@ use rustix::io::Errno;
 use super::Pin;
 use crate::volume::{InodeId, LIMITS_ATTRIBUTE, by_descriptor};
 
-/// The largest value, and list of names, that Linux has: `XATTR_SIZE_MAX`.
+/// Linux's size limit for an extended attribute's value and for the list of names (`XATTR_SIZE_MAX`).
 const EXTENDED_BYTES_MAX: usize = 64 << 10;
 
-/// By inode, the attributes that are durable. An inode that is not in here is durable as it is.
+/// The last synced attributes of each changed inode. An absent inode has no unsynced attributes.
 #[derive(Debug, Default)]
 pub(crate) struct Attributes {
     unsynced: Mutex<HashMap<InodeId, Unsynced>>,
@@ -31,19 +31,19 @@ pub(crate) struct Attributes {
 #[derive(Debug)]
 pub(crate) struct Unsynced {
     inode: Pin,
-    durable: Known,
+    durable: SavedAttributes,
 }
 
 /// The attributes of an inode that can be set, apart from its length.
 #[derive(Debug)]
-pub(crate) struct Known {
+pub(crate) struct SavedAttributes {
     stat: Stat,
     extended: HashMap<OsString, Vec<u8>>,
 }
 
 impl Attributes {
-    /// Attributes of an inode are about to change; those of a file do with its data, those of a directory
-    /// with its names.
+    /// Saves an inode's durable attributes before they change. Writing to a file or changing a directory's
+    /// entries also counts, because it updates timestamps.
     pub(crate) fn change(
         &self,
         id: InodeId,
@@ -51,17 +51,17 @@ impl Attributes {
     ) -> Result<(), Errno> {
         if let Entry::Vacant(unknown) = self.unsynced.lock().entry(id) {
             let inode = inode()?;
-            unknown.insert(Unsynced { durable: Known::of(&inode)?, inode: Pin::new(inode) });
+            unknown.insert(Unsynced { durable: SavedAttributes::of(&inode)?, inode: Pin::new(inode) });
         }
         Ok(())
     }
 
-    /// An inode is being synced, with its attributes.
+    /// Removes an inode's saved attributes at the start of a sync.
     pub(crate) fn take(&self, id: InodeId) -> Option<Unsynced> {
         self.unsynced.lock().remove(&id)
     }
 
-    /// That failed.
+    /// Undoes [`take`](Self::take) after a failed sync.
     pub(crate) fn put_back(&self, id: InodeId, unsynced: Option<Unsynced>) {
         if let Some(older) = unsynced {
             self.unsynced.lock().insert(id, older);
@@ -69,40 +69,39 @@ impl Attributes {
     }
 
     /// Each inode with its durable attributes.
-    pub(super) fn take_all(&self) -> Vec<(Pin, Known)> {
+    pub(super) fn take_all(&self) -> Vec<(Pin, SavedAttributes)> {
         self.unsynced.lock().drain().map(|(_, unsynced)| (unsynced.inode, unsynced.durable)).collect()
     }
 
-    /// Forget the inodes that are not left.
-    pub(crate) fn retain(&self, is_left: impl Fn(InodeId) -> bool) {
-        self.unsynced.lock().retain(|id, _| is_left(*id));
+    /// Drops the inodes that the predicate rejects.
+    pub(crate) fn retain(&self, is_live: impl Fn(InodeId) -> bool) {
+        self.unsynced.lock().retain(|id, _| is_live(*id));
     }
 
-    /// Every inode whose owner, permissions or extended attributes are not durable. Times change with
-    /// everything.
+    /// Visits every inode with an unsynced owner, mode or extended attribute. Timestamps are ignored, because
+    /// every operation changes them.
     pub(super) fn changed(&self, mut each: impl FnMut(InodeId, &OwnedFd)) -> Result<(), Errno> {
         for (id, Unsynced { inode, durable }) in self.unsynced.lock().iter() {
             let inode = inode.get()?;
-            if !Known::of(&inode)?.is_like(durable) {
+            if !SavedAttributes::of(&inode)?.eq_ignoring_times(durable) {
                 each(*id, &inode);
             }
         }
         Ok(())
     }
 
-    /// The power is lost: the attributes of those that `survives` picks are durable as they are now.
+    /// At a power loss, makes the current attributes durable for the inodes that `survives` selects.
     pub(crate) fn keep(&self, survives: impl Fn(&OwnedFd) -> bool) -> Result<(), Errno> {
         for Unsynced { inode, durable } in self.unsynced.lock().values_mut() {
             let inode = inode.get()?;
             if survives(&inode) {
-                *durable = Known::of(&inode)?;
+                *durable = SavedAttributes::of(&inode)?;
             }
         }
         Ok(())
     }
 
-    /// All attributes are as they were when they were last synced. To be called again after whatever changes
-    /// times.
+    /// Restores the last synced attributes. Call it again after any step that changes timestamps.
     pub(crate) fn restore(&self) -> Result<(), Errno> {
         self.unsynced
             .lock()
@@ -115,8 +114,8 @@ impl Attributes {
     }
 }
 
-impl Known {
-    /// Those of an inode that may have no name any more.
+impl SavedAttributes {
+    /// Reads an inode's attributes. The inode may be unlinked.
     pub(crate) fn of(inode: &OwnedFd) -> Result<Self, Errno> {
         Ok(Self { stat: fstat(inode)?, extended: extended(inode)? })
     }
@@ -126,24 +125,24 @@ impl Known {
             .hash(hasher);
     }
 
-    pub(super) fn is_like(&self, other: &Self) -> bool {
-        let whose = |stat: &Stat| (stat.st_uid, stat.st_gid, stat.st_mode);
-        whose(&self.stat) == whose(&other.stat) && self.extended == other.extended
+    pub(super) fn eq_ignoring_times(&self, other: &Self) -> bool {
+        let owner_and_mode = |stat: &Stat| (stat.st_uid, stat.st_gid, stat.st_mode);
+        owner_and_mode(&self.stat) == owner_and_mode(&other.stat) && self.extended == other.extended
     }
 
-    /// Give them to an inode.
+    /// Applies these attributes to an inode.
     pub(crate) fn restore(&self, inode: &OwnedFd) -> Result<(), Errno> {
         let path = by_descriptor(inode);
         let now = Self::of(inode)?;
-        if !now.is_like(self) {
+        if !now.eq_ignoring_times(self) {
             let uid = Uid::from_raw(self.stat.st_uid);
             let gid = Gid::from_raw(self.stat.st_gid);
             chownat(inode, OsStr::new(""), Some(uid), Some(gid), AtFlags::EMPTY_PATH)?;
             if FileType::from_raw_mode(self.stat.st_mode) != FileType::Symlink {
-                // After the owner, for a change of that takes bits away.
+                // This must follow `chown`, which clears the setuid and setgid bits.
                 chmod(&path, Mode::from_raw_mode(self.stat.st_mode))?;
             }
-            // After the permissions, for those change an access list.
+            // This must follow `chmod`, which modifies the ACL.
             for name in now.extended.keys().filter(|name| !self.extended.contains_key(*name)) {
                 removexattr(&path, name.as_os_str())?;
             }
@@ -151,6 +150,7 @@ impl Known {
                 setxattr(&path, name.as_os_str(), value, XattrFlags::empty())?;
             }
         }
+
         let time =
             |seconds, nanoseconds: u64| Timespec { tv_sec: seconds, tv_nsec: nanoseconds.cast_signed() };
         let times = Timestamps {
@@ -161,7 +161,7 @@ impl Known {
     }
 }
 
-/// All extended attributes but the one that is quotafs's own.
+/// Reads all extended attributes except the one in which quotafs stores limits.
 fn extended(inode: &OwnedFd) -> Result<HashMap<OsString, Vec<u8>>, Errno> {
     let path = by_descriptor(inode);
     let mut names = Vec::with_capacity(EXTENDED_BYTES_MAX);
@@ -175,7 +175,7 @@ fn extended(inode: &OwnedFd) -> Result<HashMap<OsString, Vec<u8>>, Errno> {
         let mut value = Vec::with_capacity(EXTENDED_BYTES_MAX);
         match getxattr(&path, name, spare_capacity(&mut value)) {
             Ok(_) => found.insert(name.to_owned(), value.as_slice().to_vec()),
-            // Some may only be read by others.
+            // Skip attributes that have vanished or that this process may not read.
             Err(Errno::NODATA | Errno::PERM | Errno::ACCESS) => None,
             Err(errno) => return Err(errno),
         };

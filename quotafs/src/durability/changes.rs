@@ -18,24 +18,24 @@ use super::snapshot::number;
 use super::{Loss, Model};
 
 /// An inode number of the backing filesystem.
-pub(super) type Number = u64;
+pub(super) type InodeNumber = u64;
 
-/// A directory entry, and the inode that it has if its change is lost.
+/// A changed directory entry, with the inode that it reverts to if the change is lost.
 #[derive(Debug)]
 struct Name {
-    directory: Number,
+    directory: InodeNumber,
     name: OsString,
     path: PathBuf,
-    previous: Option<Number>,
-    now: Option<Number>,
+    previous: Option<InodeNumber>,
+    now: Option<InodeNumber>,
 }
 
 #[derive(Debug)]
 enum Change {
-    /// Names that are durable together, as those of a rename are. Under ext4 that is the whole transaction, which
-    /// also has all lengths and attributes.
+    /// Directory entries that become durable atomically, like the two of a rename. Under ext4 this is the
+    /// whole journal transaction, which also holds all file lengths and attributes.
     Names { names: Vec<Name>, moves_directory: bool },
-    /// The blocks of one write, or the part of them that other writes cover in the same way.
+    /// The blocks of one write, split where an overlapping write begins or ends.
     Blocks { file: usize, blocks: Range<u64> },
     /// A file's length and attributes.
     Inode { file: usize },
@@ -44,7 +44,7 @@ enum Change {
 #[derive(Debug)]
 struct ChangedFile {
     path: PathBuf,
-    number: Number,
+    number: InodeNumber,
     has_data: bool,
     has_new_attributes: bool,
 }
@@ -59,7 +59,7 @@ pub(crate) struct Changes {
 /// What a crash state has lost of one file.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct FileOutcome {
-    /// In ascending order.
+    /// The lost blocks, in ascending order.
     blocks: Vec<Range<u64>>,
     is_inode_lost: bool,
     journal: Journal,
@@ -77,15 +77,15 @@ impl FileOutcome {
 /// The effect of a crash state.
 #[derive(Debug, Default)]
 pub(super) struct State<'a> {
-    /// By directory, the entries that are as they were.
-    pub(super) names: HashMap<Number, Vec<(&'a OsString, Option<Number>)>>,
+    /// The entries that revert to their previous inode, by directory.
+    pub(super) names: HashMap<InodeNumber, Vec<(&'a OsString, Option<InodeNumber>)>>,
     /// The files that lose anything.
-    pub(super) files: HashMap<Number, FileOutcome>,
+    pub(super) files: HashMap<InodeNumber, FileOutcome>,
 }
 
-/// Changes that belong together: those of one file, or one change of names.
+/// A group of changes: all of one file, or one atomic change of directory entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Subject {
+pub(crate) struct ChangeGroup {
     pub(crate) changes: Range<usize>,
     pub(crate) is_names: bool,
     /// The change of the file's length, without which appended data is not visible.
@@ -101,7 +101,7 @@ impl Changes {
         self.all.len()
     }
 
-    /// Adds a change of names. They come in the order in which they were made, and before all files.
+    /// Adds an atomic change of directory entries. These must be added in order, and before any file.
     pub(super) fn add_names(
         &mut self,
         group: &[UnsyncedName],
@@ -139,7 +139,7 @@ impl Changes {
     pub(super) fn add_file(
         &mut self,
         path: PathBuf,
-        number: Number,
+        number: InodeNumber,
         data: Option<&Unsynced>,
         has_new_attributes: bool,
     ) {
@@ -160,17 +160,17 @@ impl Changes {
         }
     }
 
-    pub(crate) fn subjects(&self) -> Vec<Subject> {
+    pub(crate) fn groups(&self) -> Vec<ChangeGroup> {
         let mut start = 0;
-        let subject = |changes: &[Change]| {
+        let group = |changes: &[Change]| {
             let range = start..start + changes.len();
             start = range.end;
             let inode = matches!(changes.last(), Some(Change::Inode { .. })).then(|| range.end - 1);
-            Subject { changes: range, is_names: matches!(changes, [Change::Names { .. }]), inode }
+            ChangeGroup { changes: range, is_names: matches!(changes, [Change::Names { .. }]), inode }
         };
         self.all
             .chunk_by(|one, other| one.file().is_some() && one.file() == other.file())
-            .map(subject)
+            .map(group)
             .collect()
     }
 
@@ -178,16 +178,18 @@ impl Changes {
     /// - a move into a directory whose creation is lost;
     /// - the removal of a directory that gets an entry back;
     /// - the move of a directory after a lost one, which could make a cycle.
-    pub(crate) fn close(&self, lost: &mut [bool]) {
+    pub(crate) fn lose_dependents(&self, lost: &mut [bool]) {
         let mut uncreated = HashSet::new();
         let mut refilled = HashSet::new();
         let mut has_lost_more = true;
+
         while std::mem::take(&mut has_lost_more) {
             let mut has_lost_move = false;
             for (change, is_lost) in self.all.iter().zip(lost.iter_mut()) {
                 let Change::Names { names, moves_directory } = change else { break };
-                let is_previous = |number: &Number| names.iter().any(|name| name.previous == Some(*number));
-                let is_now = |number: &Number| names.iter().any(|name| name.now == Some(*number));
+                let is_previous =
+                    |number: &InodeNumber| names.iter().any(|name| name.previous == Some(*number));
+                let is_now = |number: &InodeNumber| names.iter().any(|name| name.now == Some(*number));
                 let needs_lost = |name: &Name| {
                     (uncreated.contains(&name.directory) && name.now.as_ref().is_some_and(is_previous))
                         || name

@@ -1,4 +1,4 @@
-//! The durable content of files that have changed since.
+//! The last synced content of files that have unsynced changes.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap, hash_map};
@@ -18,12 +18,12 @@ use crate::volume::{InodeId, allocated_extents};
 
 const ZEROS: [u8; BLOCK_BYTES as usize] = [0; BLOCK_BYTES as usize];
 
-/// By inode, what is durable of it. A file that is not in here is durable as it is.
+/// The durable content of each changed file. An absent file has no unsynced data.
 #[derive(Debug, Default)]
 pub(crate) struct Files {
     unsynced: Mutex<HashMap<InodeId, Unsynced>>,
     /// Blocks that a failed sync marked clean. The next sync does not write them.
-    written_off: Mutex<HashMap<InodeId, Unsynced>>,
+    marked_clean: Mutex<HashMap<InodeId, Unsynced>>,
 }
 
 /// A file as of its last sync.
@@ -32,20 +32,20 @@ pub(crate) struct Unsynced {
     pub(super) file: Pin,
     pub(super) size: u64,
     pub(super) allocated: Extents,
-    /// The allocated blocks that have changed. Each continues with zeros.
+    /// The durable content of the allocated blocks that have changed, implicitly padded with zeros.
     pub(super) blocks: BTreeMap<u64, Vec<u8>>,
     /// The blocks that have changed, and the blocks at which a change began or ended.
     written: Extents,
     boundaries: BTreeSet<u64>,
-    /// The least length since the sync.
-    pub(super) shortest: u64,
+    /// The file's minimum length since the sync.
+    pub(super) min_size: u64,
     was_emptied: bool,
     /// It was emptied, rewritten and closed, so ext4 writes its data with the next commit.
     pub(super) is_flushed: bool,
 }
 
 impl Files {
-    /// Bytes of a file with these extents are about to change, or its length.
+    /// Saves the durable content of `bytes` before a write or resize. `extents` is the file's allocation.
     pub(crate) fn change(
         &self,
         id: InodeId,
@@ -60,16 +60,18 @@ impl Files {
         };
         unsynced.is_flushed = false;
         unsynced.note_write(&bytes);
+
         let end = bytes.end.min(unsynced.size.next_multiple_of(BLOCK_BYTES));
         if end <= bytes.start {
             return Ok(());
         }
-        let mut written_off = self.written_off.lock();
-        let mut written_off = written_off.get_mut(&id);
+
+        let mut marked_clean = self.marked_clean.lock();
+        let mut marked_clean = marked_clean.get_mut(&id);
         let file = unsynced.file.file()?;
         for block in within(&unsynced.allocated, blocks_of(bytes.start, end - bytes.start)).flatten() {
-            if let Some(data) = written_off.as_mut().and_then(|file| file.blocks.remove(&block)) {
-                // It is rewritten, so that a sync can make it durable after all.
+            if let Some(data) = marked_clean.as_mut().and_then(|file| file.blocks.remove(&block)) {
+                // Rewriting the block makes it dirty again, so the next sync can make it durable.
                 unsynced.blocks.insert(block, data);
             } else if let Entry::Vacant(unknown) = unsynced.blocks.entry(block) {
                 let mut data = vec![0; bytes_in(block, unsynced.size)];
@@ -81,10 +83,10 @@ impl Files {
         Ok(())
     }
 
-    /// The change just announced sets the file's length.
+    /// Records the file's new length. Must follow [`change`](Self::change).
     pub(crate) fn resize(&self, id: InodeId, size: u64) {
         if let Some(unsynced) = self.unsynced.lock().get_mut(&id) {
-            unsynced.shortest = unsynced.shortest.min(size);
+            unsynced.min_size = unsynced.min_size.min(size);
             unsynced.was_emptied |= size == 0;
         }
     }
@@ -108,7 +110,7 @@ impl Files {
         let Some(unsynced) = all.get_mut(&id) else { return Ok(false) };
         let size = fstat(unsynced.file.get()?)?.st_size.unsigned_abs();
         let durable_size = unsynced.size;
-        let is_truncated = unsynced.shortest < durable_size;
+        let is_truncated = unsynced.min_size < durable_size;
 
         unsynced.sync_range(bytes.start.min(size)..bytes.end.min(size), size);
         let is_resized = is_truncated || unsynced.size != durable_size;
@@ -118,17 +120,17 @@ impl Files {
         Ok(is_resized)
     }
 
-    /// All files are durable as they are, except for the blocks that a failed sync lost.
+    /// Marks all file data durable, except for the blocks that a failed sync lost.
     pub(super) fn sync_all(&self) {
         self.unsynced.lock().clear();
     }
 
     pub(super) fn clear(&self) {
         self.sync_all();
-        self.written_off.lock().clear();
+        self.marked_clean.lock().clear();
     }
 
-    /// Put what is durable over what was read at `offset`, and zeros where there was no data yet.
+    /// Replaces `data`, read at `offset`, with its durable content. Bytes that had none become zeros.
     pub(crate) fn overlay(&self, id: InodeId, offset: u64, data: &mut [u8]) {
         let all = self.unsynced.lock();
         let Some(Unsynced { size, blocks, allocated, .. }) = all.get(&id) else { return };
@@ -146,17 +148,17 @@ impl Files {
         self.unsynced.lock().drain().map(|(_, unsynced)| unsynced).collect()
     }
 
-    /// A file is being synced.
+    /// Removes a file's saved content at the start of a sync.
     pub(super) fn take(&self, id: InodeId) -> Option<Unsynced> {
         self.unsynced.lock().remove(&id)
     }
 
-    /// That failed: what was durable before still is.
+    /// Undoes [`take`](Self::take) after a failed sync, merging in the changes made meanwhile.
     pub(super) fn put_back(&self, id: InodeId, unsynced: Option<Unsynced>) {
         let Some(mut older) = unsynced else { return };
         let mut all = self.unsynced.lock();
         if let Some(newer) = all.remove(&id) {
-            older.shortest = older.shortest.min(newer.shortest);
+            older.min_size = older.min_size.min(newer.min_size);
             older.boundaries.extend(newer.boundaries);
             for run in newer.written.runs() {
                 older.written.insert(run.clone());
@@ -168,8 +170,8 @@ impl Files {
         all.insert(id, older);
     }
 
-    /// Unsynced data of a file passes for durable from now on.
-    pub(crate) fn write_off(&self, id: InodeId) -> Result<(), Errno> {
+    /// Marks a file's unsynced blocks clean without making them durable, as Linux does when `fsync` fails.
+    pub(crate) fn mark_clean(&self, id: InodeId) -> Result<(), Errno> {
         let Some(mut lost) = self.take(id) else { return Ok(()) };
         let file = lost.file.file()?;
         let extents = allocated_extents(&file)?;
@@ -181,14 +183,14 @@ impl Files {
         for block in filled.chain(within(&extents, appended..end)).flatten() {
             lost.blocks.entry(block).or_default();
         }
-        let mut all = self.written_off.lock();
+        let mut all = self.marked_clean.lock();
         let older = all.remove(&id).into_iter().flat_map(|older| older.blocks);
         lost.blocks.extend(older);
         all.insert(id, lost);
         Ok(())
     }
 
-    /// Unsynced data of a file is gone.
+    /// Discards a file's unsynced data.
     pub(crate) fn drop_unsynced(&self, id: InodeId) -> Result<(), Errno> {
         let Some(unsynced) = self.take(id) else { return Ok(()) };
         let mut undo = Undo::new(unsynced.file.file()?)?;
@@ -196,11 +198,11 @@ impl Files {
         undo.apply()
     }
 
-    /// Forget the files that are not `left`; answers how many are.
-    pub(super) fn retain(&self, is_left: impl Fn(InodeId) -> bool) -> usize {
+    /// Drops the files that the predicate rejects, and returns the number that remain.
+    pub(super) fn retain(&self, is_live: impl Fn(InodeId) -> bool) -> usize {
         let mut all = self.unsynced.lock();
-        all.retain(|id, _| is_left(*id));
-        self.written_off.lock().retain(|id, _| is_left(*id));
+        all.retain(|id, _| is_live(*id));
+        self.marked_clean.lock().retain(|id, _| is_live(*id));
         all.len()
     }
 
@@ -212,20 +214,20 @@ impl Files {
         self.unsynced.lock().len()
     }
 
-    /// Visit every changed file with the undo for its fate.
+    /// Visits every changed file with the [`Undo`] that discards what `fate` does not keep.
     pub(super) fn undo(
         &self,
         fate: impl Fn(&OwnedFd) -> Fate<'static>,
         mut each: impl FnMut(InodeId, &OwnedFd, &Undo<'_>) -> Result<(), Errno>,
     ) -> Result<(), Errno> {
         let unsynced = self.unsynced.lock();
-        let written_off = self.written_off.lock();
-        let only_written_off = written_off.iter().filter(|(id, _)| !unsynced.contains_key(id));
-        for (id, Unsynced { file, .. }) in unsynced.iter().chain(only_written_off) {
+        let marked_clean = self.marked_clean.lock();
+        let only_marked_clean = marked_clean.iter().filter(|(id, _)| !unsynced.contains_key(id));
+        for (id, Unsynced { file, .. }) in unsynced.iter().chain(only_marked_clean) {
             let file = file.file()?;
             let mut undo = Undo::new(file.clone())?;
-            if let Some(written_off) = written_off.get(id) {
-                undo.lose_blocks(&written_off.blocks);
+            if let Some(marked_clean) = marked_clean.get(id) {
+                undo.lose_blocks(&marked_clean.blocks);
             }
             if let Some(unsynced) = unsynced.get(id) {
                 undo.lose(unsynced, fate(&file))?;
@@ -246,14 +248,14 @@ impl Unsynced {
             blocks: BTreeMap::new(),
             written: Extents::default(),
             boundaries: BTreeSet::new(),
-            shortest: size,
+            min_size: size,
             was_emptied: false,
             is_flushed: false,
         })
     }
 
     fn note_write(&mut self, bytes: &Range<u64>) {
-        // A truncation changes the durable bytes behind it.
+        // A truncation affects everything from the new length to the durable length.
         let end = if bytes.end == u64::MAX { self.size } else { bytes.end };
         if bytes.start < end {
             let blocks = blocks_of(bytes.start, end - bytes.start);
@@ -263,7 +265,7 @@ impl Unsynced {
     }
 
     fn commit_truncation(&mut self) {
-        let size = self.shortest;
+        let size = self.min_size;
         if size < self.size {
             self.size = size;
             self.allocated.remove(size.div_ceil(BLOCK_BYTES)..u64::MAX);
@@ -274,8 +276,8 @@ impl Unsynced {
         }
     }
 
-    /// Makes `bytes` durable in a file of `size`. The length becomes durable too, unless unsynced data was appended
-    /// behind them.
+    /// Makes `bytes` durable in a file of `size`. The length becomes durable too, unless unsynced data was
+    /// appended behind them.
     fn sync_range(&mut self, bytes: Range<u64>, size: u64) {
         self.commit_truncation();
         self.written.remove(size.div_ceil(BLOCK_BYTES)..u64::MAX);
@@ -298,7 +300,7 @@ impl Unsynced {
             self.blocks.entry(block).or_default();
         }
         self.size = durable_size;
-        self.shortest = durable_size;
+        self.min_size = durable_size;
     }
 
     /// The changed blocks in ascending order, divided wherever a write began or ended.
@@ -310,6 +312,6 @@ impl Unsynced {
     /// Whether the length has changed since the sync.
     pub(super) fn is_resized(&self) -> bool {
         let size = self.file.get().and_then(fstat).map(|stat| stat.st_size.unsigned_abs());
-        self.shortest < self.size || size != Ok(self.size)
+        self.min_size < self.size || size != Ok(self.size)
     }
 }

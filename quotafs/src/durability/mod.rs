@@ -1,11 +1,11 @@
 //! Tracks the changes that a power loss would discard.
 //!
-//! A `Record` is kept only for mounts that ask for it. Before anything changes it takes down what is
-//! durable: of files the length and the blocks that are overwritten (`files`), of directories what a name
-//! stood for (`names`), of both their owners, permissions, times and extended attributes (`attributes`).
-//! A sync makes the present state the durable one, as far as the [`Model`] says. A
-//! [crash](crate::volume::Volume::crash) puts back what was taken down (`undo`, `reboot`). A sweep instead takes a
-//! `snapshot`, and makes a copy of it for each subset of the `changes` that it tries.
+//! Only mounts with durability tracking have a `Record`. Before each change it saves the durable state: a
+//! file's length and overwritten blocks (`files`), a directory entry's previous inode (`names`), and an
+//! inode's owner, mode, timestamps and extended attributes (`attributes`). A sync makes the current state
+//! durable, to the extent that the [`Model`] guarantees. A [crash](crate::volume::Volume::crash) restores the
+//! saved state (`undo`, `reboot`). A sweep instead takes a `snapshot`, and makes a copy of it for each subset
+//! of the `changes` that it tries.
 //!
 //! It costs one more read for each durable block that is overwritten, and the memory for these blocks.
 
@@ -30,8 +30,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::volume::InodeId;
 use attributes::Attributes;
-pub(crate) use attributes::Known;
-pub(crate) use changes::Subject;
+pub(crate) use attributes::SavedAttributes;
+pub(crate) use changes::ChangeGroup;
 pub(crate) use files::Files;
 pub(crate) use model::Survivors;
 pub use model::{Model, Survives};
@@ -40,7 +40,7 @@ pub(crate) use names::{Before, PreviousInode};
 pub(crate) use pin::Pin;
 pub(crate) use snapshot::Snapshot;
 
-/// Files that are not worth looking for those that are gone.
+/// Deleted files are not pruned until twice this many files are tracked.
 const FILES_MIN: usize = 64;
 
 /// The durable state of everything that has unsynced changes.
@@ -50,8 +50,8 @@ pub(crate) struct Record {
     pub(crate) files: Files,
     pub(crate) names: Names,
     pub(crate) attributes: Attributes,
-    /// Files that were left when it was last looked for those that are gone.
-    files_left: AtomicUsize,
+    /// The number of tracked files after the last pruning.
+    files_after_pruning: AtomicUsize,
 }
 
 impl Record {
@@ -59,16 +59,16 @@ impl Record {
         Self { model, ..Self::default() }
     }
 
-    /// Forget files that are gone, now and after a power loss; `exists` says whether one is there now. Looks
-    /// for them when there are twice as many files as the last time.
-    pub(crate) fn forget_gone(&self, exists: impl Fn(InodeId) -> bool) {
-        if self.files.len() < 2 * self.files_left.load(Ordering::Relaxed).max(FILES_MIN) {
+    /// Stops tracking deleted files that no power loss can bring back. To amortize the cost, it runs only
+    /// when the number of tracked files has doubled.
+    pub(crate) fn prune_deleted(&self, exists: impl Fn(InodeId) -> bool) {
+        if self.files.len() < 2 * self.files_after_pruning.load(Ordering::Relaxed).max(FILES_MIN) {
             return;
         }
         let durable = self.names.durable();
-        let is_left = |id| durable.contains(&id) || exists(id);
-        self.attributes.retain(is_left);
-        self.files_left.store(self.files.retain(is_left), Ordering::Relaxed);
+        let is_live = |id| durable.contains(&id) || exists(id);
+        self.attributes.retain(is_live);
+        self.files_after_pruning.store(self.files.retain(is_live), Ordering::Relaxed);
     }
 
     /// Make an inode durable if `sync` succeeds. Changes during it need not become durable.
@@ -150,6 +150,7 @@ impl Record {
         let returning = self.names.lost(self.model.names(survivors), |directory, name| {
             loss.names.push(path(directory).join(name));
         })?;
+
         let is_visible =
             |id, inode: &OwnedFd| returning.contains(&id) || fstat(inode).is_ok_and(|stat| stat.st_nlink > 0);
         self.files.undo(fate, |id, file, undo| {
@@ -162,6 +163,7 @@ impl Record {
                 loss.attributes.push(path(inode));
             }
         })?;
+
         loss.files.sort();
         loss.attributes.sort();
         loss.names.sort();
@@ -178,7 +180,7 @@ impl Record {
         let fate = |inode: &OwnedFd| self.model.fate(survivors, &path(inode));
         self.attributes.keep(|inode| fate(inode).keeps_inode())?;
         self.files.undo(fate, |_, _, undo| undo.apply())?;
-        // Files that are gone are recreated as they are now.
+        // Restore attributes first, because recreating a deleted file copies its current ones.
         self.attributes.restore()?;
         self.names.restore(root, self.model.names(survivors))?;
         self.attributes.restore()?;
@@ -193,7 +195,7 @@ impl Record {
     }
 }
 
-/// A change that a power loss discards.
+/// The changes that a power loss discards.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loss {
     /// Files whose data changes, and the number of bytes that change, appear or disappear.

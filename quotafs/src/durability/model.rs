@@ -29,13 +29,13 @@ impl std::fmt::Display for Model {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Survives {
-    /// Nothing.
+    /// No unsynced change survives.
     #[default]
     Nothing,
-    /// Each block that was written to a file with a chance of one half, in whatever order they came, and the
-    /// names that were changed before some moment; the seed decides.
+    /// Each written block survives with probability 0.5, regardless of write order. Directory changes survive
+    /// up to a random point in time. The value is the seed.
     SomeBlocks(u64),
-    /// Everything: the disk wrote all in order and at once. What is lost is what was about to be done.
+    /// Every completed change survives, as on a disk without a write cache.
     Everything,
 }
 
@@ -56,7 +56,9 @@ impl Model {
     /// The names that survive. ext4's running transaction commits as a whole or not at all.
     pub(super) fn names(self, survivors: Survivors) -> Survives {
         match (self, survivors.names) {
-            (Self::Ext4, Survives::SomeBlocks(seed)) if random::share(seed, 0) < 0.5 => Survives::Everything,
+            (Self::Ext4, Survives::SomeBlocks(seed)) if random::fraction(seed, 0) < 0.5 => {
+                Survives::Everything
+            }
             (Self::Ext4, Survives::SomeBlocks(_)) => Survives::Nothing,
             (_, names) => names,
         }
@@ -112,7 +114,7 @@ impl Fate<'_> {
     pub(super) fn keeps(self, block: u64) -> bool {
         match self.data {
             Data::Survives(Survives::Nothing) => false,
-            Data::Survives(Survives::SomeBlocks(seed)) => random::share(seed, block) < 0.5,
+            Data::Survives(Survives::SomeBlocks(seed)) => random::fraction(seed, block) < 0.5,
             Data::Survives(Survives::Everything) => true,
             Data::Except { blocks, .. } => {
                 let next = blocks.get(blocks.partition_point(|lost| lost.end <= block));

@@ -7,7 +7,7 @@ use std::os::fd::OwnedFd;
 use parking_lot::Mutex;
 use rustix::io::Errno;
 
-use super::reboot::{PutBack, put_back};
+use super::reboot::{EntryToRestore, restore_entries};
 use super::{Pin, Survives};
 use crate::fault::random;
 use crate::volume::InodeId;
@@ -15,21 +15,21 @@ use crate::volume::InodeId;
 /// A name in a directory.
 pub(super) type Name = (InodeId, OsString);
 
-/// An inode that a name stood for.
+/// The inode that a directory entry referred to before it changed.
 #[derive(Debug)]
 pub(crate) struct PreviousInode {
     pub(crate) id: InodeId,
     pub(crate) inode: Pin,
 }
 
-/// A name before it changed.
+/// The state of a directory entry before a change.
 #[derive(Debug)]
 pub(crate) struct Before {
     pub(crate) directory: Pin,
     pub(crate) previous: Option<PreviousInode>,
 }
 
-/// A name that is not durable, and the inode that it durably stands for.
+/// An unsynced directory entry, and the inode that it refers to on disk.
 #[derive(Debug)]
 pub(super) struct UnsyncedName {
     pub(super) directory: Pin,
@@ -42,44 +42,44 @@ struct Changed {
     before: Before,
     /// The entry's current inode.
     now: Option<InodeId>,
-    /// The numbers of its first and last change since.
+    /// The sequence numbers of the entry's first and last unsynced change.
     first: u64,
     last: u64,
-    /// The other names of renames: none is durable without the others.
+    /// The other entries of its renames, which become durable atomically with it.
     partners: HashSet<Name>,
-    /// Its directory was synced, but would not be there itself.
+    /// The entry's directory was synced, but the creation of that directory is not durable yet.
     awaits_directory: bool,
     /// A fault keeps it from ever being durable.
     is_lost: bool,
 }
 
-/// By name, what it durably stands for. A name that is not in here is durable as it is.
+/// The durable state of each changed directory entry. An absent entry has no unsynced change.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
-    all: Mutex<All>,
+    all: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
-struct All {
+struct State {
     changed: HashMap<Name, Changed>,
-    /// Changes so far.
+    /// The sequence number of the latest change.
     count: u64,
 }
 
 impl Names {
-    /// A name was changed; `before` says what it was, `now` what it is.
+    /// Records that a directory entry changed from `before` to `now`.
     pub(crate) fn change(&self, directory: InodeId, name: &OsStr, before: Before, now: Option<InodeId>) {
         let mut all = self.all.lock();
         all.count += 1;
         let name = (directory, name.to_owned());
         let changed = all.change(name.clone(), before, now);
         if now.is_none() && changed.before.previous.is_none() && changed.partners.is_empty() {
-            // It came and went.
+            // The entry was created and removed between syncs, so there is nothing to undo.
             all.changed.remove(&name);
         }
     }
 
-    /// A name was moved, over another one or against it; of each, what it was and what it is.
+    /// Records a rename or an exchange, with the old and new state of both entries.
     pub(crate) fn rename(
         &self,
         (from, from_before, from_now): (Name, Before, Option<InodeId>),
@@ -91,20 +91,20 @@ impl Names {
         all.change(to, to_before, to_now).partners.insert(from);
     }
 
-    /// No sync makes the last change of a name durable.
+    /// Prevents any sync from making the entry's last change durable.
     pub(crate) fn lose(&self, directory: InodeId, name: &OsStr) {
         if let Some(changed) = self.all.lock().changed.get_mut(&(directory, name.to_owned())) {
             changed.is_lost = true;
         }
     }
 
-    /// The names in a directory are durable as they are.
+    /// Makes a directory's entries durable.
     pub(crate) fn sync(&self, directory: InodeId) {
         let mut all = self.all.lock();
         all.sync(directory, |_| true);
     }
 
-    /// All names are durable as they are.
+    /// Makes all entries durable, except those that a fault excludes.
     pub(super) fn sync_all(&self) {
         let mut all = self.all.lock();
         let never = all.never_durable();
@@ -112,7 +112,7 @@ impl Names {
     }
 
     pub(super) fn clear(&self) {
-        *self.all.lock() = All::default();
+        *self.all.lock() = State::default();
     }
 
     /// Takes the changed names in the groups that are durable together, in the order of their last changes.
@@ -140,12 +140,12 @@ impl Names {
         self.all.lock().is_new(id)
     }
 
-    /// Inodes that have names after a power loss, though not all of these now.
+    /// The inodes that a power loss would link again under a previous name.
     pub(crate) fn durable(&self) -> HashSet<InodeId> {
         self.all.lock().changed.values().filter_map(Changed::previous).collect()
     }
 
-    /// Visit every name that a power loss changes, with its directory. Returns the inodes that get them back.
+    /// Visits every entry that a power loss reverts. Returns the inodes that regain a name.
     pub(super) fn lost(
         &self,
         survives: Survives,
@@ -160,18 +160,18 @@ impl Names {
         Ok(returning)
     }
 
-    /// All names stand for what they did when their directory was last synced, but for those that survive.
+    /// Reverts all unsynced directory entries, except for the changes that survive.
     pub(super) fn restore(&self, root: &OwnedFd, survives: Survives) -> Result<(), Errno> {
         let mut all = std::mem::take(&mut *self.all.lock());
         let lost = all.lost(survives);
         all.changed.retain(|name, _| lost.contains(name));
-        let names = all.changed.into_iter().map(|((directory, name), changed)| PutBack {
+        let names = all.changed.into_iter().map(|((directory, name), changed)| EntryToRestore {
             directory,
             name,
             descriptor: changed.before.directory,
             previous: changed.before.previous,
         });
-        put_back(root, names.collect())
+        restore_entries(root, names.collect())
     }
 }
 
@@ -181,7 +181,7 @@ impl Changed {
     }
 }
 
-impl All {
+impl State {
     fn change(&mut self, name: Name, before: Before, now: Option<InodeId>) -> &mut Changed {
         let count = self.count;
         let changed = self.changed.entry(name).or_insert_with(|| Changed {
@@ -198,7 +198,7 @@ impl All {
         changed
     }
 
-    /// These names with all others that are durable only together with one of them, by what belongs together.
+    /// Groups these entries with their transitive rename partners. Each group becomes durable atomically.
     fn groups(&self, names: impl Iterator<Item = Name>) -> Vec<Vec<Name>> {
         let mut seen = HashSet::new();
         let mut groups = Vec::new();
@@ -229,7 +229,7 @@ impl All {
     /// The names that a power loss changes.
     fn lost(&self, survives: Survives) -> HashSet<Name> {
         let never = self.never_durable();
-        let end = self.end(survives, &never);
+        let end = self.last_surviving_change(survives, &never);
         let lost = self.changed.iter().filter(|(name, changed)| changed.last > end || never.contains(name));
         lost.filter(|(_, changed)| changed.previous() != changed.now).map(|(name, _)| name.clone()).collect()
     }
@@ -244,12 +244,13 @@ impl All {
         group.iter().any(|name| self.changed.get(name).is_some_and(|changed| changed.is_lost))
     }
 
-    /// The names in a directory are durable, as far as `is_synced`.
+    /// Makes the directory's entries that `is_synced` selects durable.
     fn sync(&mut self, directory: InodeId, is_synced: fn(&Changed) -> bool) {
         let is_new = self.is_new(directory);
         let inside = |(name, changed): (&Name, &Changed)| {
             (name.0 == directory && is_synced(changed)).then(|| name.clone())
         };
+
         let mut durable = HashSet::new();
         for group in self.groups(self.changed.iter().filter_map(inside)) {
             if self.is_lost(&group) {
@@ -264,15 +265,16 @@ impl All {
             }
             durable.extend(group.iter().filter_map(|name| self.changed.remove(name)?.now));
         }
+
         let awaiting = self.changed.iter().filter(|(_, changed)| changed.awaits_directory);
         let durable: HashSet<_> =
             awaiting.map(|((parent, _), _)| *parent).filter(|id| durable.contains(id)).collect();
         durable.into_iter().for_each(|directory| self.sync(directory, |changed| changed.awaits_directory));
     }
 
-    /// The number of the last change that survives. Filesystems keep a journal of changes to names, so those
-    /// survive that came before some moment. It has to be one between the changes that belong together.
-    fn end(&self, survives: Survives, lost: &HashSet<Name>) -> u64 {
+    /// The sequence number of the last surviving change. Directory changes are journaled, so a prefix of them
+    /// survives. The cut must not fall between an entry's first and last change.
+    fn last_surviving_change(&self, survives: Survives, lost: &HashSet<Name>) -> u64 {
         let seed = match survives {
             Survives::Nothing => return 0,
             Survives::Everything => return u64::MAX,

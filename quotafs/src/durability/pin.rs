@@ -20,10 +20,10 @@ use crate::volume::{by_descriptor, reopen_as_owner};
 use crate::watchdog::close_descriptors;
 
 const PATH_ONLY: OFlags = OFlags::PATH.union(OFlags::CLOEXEC);
-/// The messages that can wait for a table's thread.
+/// The capacity of a table thread's message queue.
 const QUEUE: usize = 1024;
 
-/// The pins in the process's own table.
+/// The number of pins in the process's main descriptor table.
 static LOCAL: AtomicU64 = AtomicU64::new(0);
 static TABLES: Mutex<Vec<Arc<Table>>> = Mutex::new(Vec::new());
 
@@ -60,7 +60,7 @@ impl Pin {
         }
     }
 
-    /// A descriptor for reading and writing, of a file that was pinned by one.
+    /// A read-write descriptor. The pin must have been created from one.
     pub(super) fn file(&self) -> Result<Arc<OwnedFd>, Errno> {
         match &self.0 {
             Place::Local(descriptor) => Ok(descriptor.clone()),

@@ -1,4 +1,4 @@
-//! Putting names back after a power loss.
+//! Restores directory entries after a power loss.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
@@ -14,58 +14,61 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::Pin;
-use super::attributes::Known;
+use super::attributes::SavedAttributes;
 use super::names::PreviousInode;
 use crate::volume::{InodeId, by_descriptor, copy_sparse, reopen_as_owner};
 
-/// Where a power loss puts what has to make room, while it puts other things back.
-const HOLD: &str = ".quotafs-crash";
+/// A temporary directory that holds displaced entries while the durable ones are restored.
+const STAGING_DIRECTORY: &str = ".quotafs-crash";
 
-/// A name, and what it has to stand for.
+/// A directory entry, and the inode to restore it to.
 #[derive(Debug)]
-pub(super) struct PutBack {
+pub(super) struct EntryToRestore {
     pub(super) directory: InodeId,
     pub(super) name: OsString,
     pub(super) descriptor: Pin,
     pub(super) previous: Option<PreviousInode>,
 }
 
-/// Let names stand for what they did.
-pub(super) fn put_back(root: &OwnedFd, names: Vec<PutBack>) -> Result<(), Errno> {
+/// Points each entry at its previous inode, or removes it if it had none.
+pub(super) fn restore_entries(root: &OwnedFd, names: Vec<EntryToRestore>) -> Result<(), Errno> {
     if names.is_empty() {
         return Ok(());
     }
-    let hold = by_descriptor(root).join(HOLD);
-    remove(&hold)?;
-    mkdirat(root, HOLD, Mode::RWXU)?;
-    let held = openat(root, HOLD, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
-    for (index, PutBack { descriptor, name, .. }) in names.iter().enumerate() {
-        match renameat(descriptor.get()?, name, &held, index.to_string()) {
+
+    let staging_path = by_descriptor(root).join(STAGING_DIRECTORY);
+    remove(&staging_path)?;
+    mkdirat(root, STAGING_DIRECTORY, Mode::RWXU)?;
+    let staging = openat(root, STAGING_DIRECTORY, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
+    for (index, EntryToRestore { descriptor, name, .. }) in names.iter().enumerate() {
+        match renameat(descriptor.get()?, name, &staging, index.to_string()) {
             Ok(()) | Err(Errno::NOENT) => {}
             Err(errno) => return Err(errno),
         }
     }
-    let mut made = Made::default();
+
+    let mut recreated = Recreated::default();
     let mut left = names;
-    // A directory that was removed has to be back before what was in it.
+    // A removed directory must be recreated before its entries.
     loop {
-        let is_there = |put_back: &PutBack| {
-            made.0.contains_key(&put_back.directory)
-                || put_back.descriptor.get().is_ok_and(|found| exists(&found))
+        let is_there = |entry: &EntryToRestore| {
+            recreated.0.contains_key(&entry.directory)
+                || entry.descriptor.get().is_ok_and(|found| exists(&found))
         };
         let (ready, waiting): (Vec<_>, Vec<_>) = left.into_iter().partition(is_there);
         if ready.is_empty() {
             break;
         }
-        ready.into_iter().try_for_each(|put_back| made.put_back(put_back))?;
+        ready.into_iter().try_for_each(|entry| recreated.restore_entry(entry))?;
         left = waiting;
     }
-    made.0.values().try_for_each(|(inode, known)| known.restore(&*inode.get()?))?;
-    remove(&hold)
+
+    recreated.0.values().try_for_each(|(inode, attributes)| attributes.restore(&*inode.get()?))?;
+    remove(&staging_path)
 }
 
-fn remove(hold: &Path) -> Result<(), Errno> {
-    match std::fs::remove_dir_all(hold) {
+fn remove(staging_path: &Path) -> Result<(), Errno> {
+    match std::fs::remove_dir_all(staging_path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(errno(&error)),
         _ => Ok(()),
     }
@@ -79,18 +82,22 @@ fn exists(inode: &OwnedFd) -> bool {
     fstat(inode).is_ok_and(|stat| stat.st_nlink > 0)
 }
 
-/// Inodes that were gone and are recreated, by the number that they had, with their attributes.
+/// The recreated inodes and their attributes, by the number of the deleted original.
 #[derive(Debug, Default)]
-struct Made(HashMap<InodeId, (Pin, Known)>);
+struct Recreated(HashMap<InodeId, (Pin, SavedAttributes)>);
 
-impl Made {
-    fn put_back(&mut self, PutBack { directory, name, descriptor, previous }: PutBack) -> Result<(), Errno> {
+impl Recreated {
+    fn restore_entry(
+        &mut self,
+        EntryToRestore { directory, name, descriptor, previous }: EntryToRestore,
+    ) -> Result<(), Errno> {
         let Some(PreviousInode { id, inode }) = previous else { return Ok(()) };
-        let directory = self.0.get(&directory).map_or(&descriptor, |(made, _)| made).get()?;
-        if let Some((made, _)) = self.0.get(&id) {
-            let made = made.get()?;
-            return linkat(CWD, by_descriptor(&made), &*directory, &name, AtFlags::SYMLINK_FOLLOW);
+        let directory = self.0.get(&directory).map_or(&descriptor, |(recreated, _)| recreated).get()?;
+        if let Some((recreated, _)) = self.0.get(&id) {
+            let recreated = recreated.get()?;
+            return linkat(CWD, by_descriptor(&recreated), &*directory, &name, AtFlags::SYMLINK_FOLLOW);
         }
+
         let inode = inode.get()?;
         let path = by_descriptor(&inode);
         let stat = fstat(&inode)?;
@@ -102,21 +109,23 @@ impl Made {
             let now = std::fs::read_link(path).map_err(|error| errno(&error))?;
             return renameat(CWD, now, &*directory, &name);
         }
+
         // link(2) cannot bring back an inode without a name.
         match kind {
             FileType::Directory => mkdirat(&*directory, &name, Mode::RWXU)?,
             FileType::Symlink => symlinkat(readlinkat(&inode, "", Vec::new())?, &*directory, &name)?,
             FileType::RegularFile => {
                 let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
-                let made = File::from(openat(&*directory, &name, flags, Mode::RUSR | Mode::WUSR)?);
+                let recreated = File::from(openat(&*directory, &name, flags, Mode::RUSR | Mode::WUSR)?);
                 let old = File::from(reopen_as_owner(&inode, OFlags::RDONLY)?);
-                copy_sparse(&old, &made).map_err(|error| errno(&error))?;
+                copy_sparse(&old, &recreated).map_err(|error| errno(&error))?;
             }
             _ => mknodat(&*directory, &name, kind, Mode::RUSR | Mode::WUSR, stat.st_rdev)?,
         }
-        let made =
+
+        let recreated =
             openat(&*directory, &name, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?;
-        self.0.insert(id, (Pin::new(Arc::new(made)), Known::of(&inode)?));
+        self.0.insert(id, (Pin::new(Arc::new(recreated)), SavedAttributes::of(&inode)?));
         Ok(())
     }
 }

@@ -1,4 +1,5 @@
-//! A disk at the moment of a power loss, from which the state after any subset of its unsynced changes can be made.
+//! A disk at the moment of a power loss, from which the state after any subset of its unsynced changes can be
+//! made.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ffi::OsString;
@@ -15,8 +16,8 @@ use foldhash::quality::FixedState;
 use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, fstat, linkat, mknodat, open, readlinkat};
 
 use super::Record;
-use super::attributes::Known;
-use super::changes::{Changes, FileOutcome, Number};
+use super::attributes::SavedAttributes;
+use super::changes::{Changes, FileOutcome, InodeNumber};
 use super::files::Unsynced;
 use super::undo::Undo;
 use crate::quota::BLOCK_BYTES;
@@ -24,16 +25,16 @@ use crate::volume::{
     allocated_extents, by_descriptor, copy_limits, copy_sparse, read_limits, reopen_as_owner,
 };
 
-/// The blocks that are read at once.
+/// The number of blocks per read.
 const READ_BLOCKS: u64 = 64;
 
 #[derive(Debug)]
 enum Content {
     Directory {
-        entries: BTreeMap<OsString, Number>,
+        entries: BTreeMap<OsString, InodeNumber>,
         limits: Option<Vec<u8>>,
     },
-    /// Its data is in the snapshot's directory, under its number.
+    /// The data is in the snapshot's directory, in a file named after the inode number.
     File,
     Symlink(PathBuf),
     Special(FileType, u64),
@@ -42,25 +43,25 @@ enum Content {
 #[derive(Debug)]
 struct Node {
     content: Content,
-    attributes: Known,
+    attributes: SavedAttributes,
 }
 
 #[derive(Debug)]
 pub(crate) struct Snapshot {
     /// Holds a hard link to each file, so it outlasts the backing directory's content.
     directory: PathBuf,
-    root: Number,
-    nodes: HashMap<Number, Node>,
-    unsynced: HashMap<Number, Unsynced>,
-    durable_attributes: HashMap<Number, Known>,
+    root: InodeNumber,
+    nodes: HashMap<InodeNumber, Node>,
+    unsynced: HashMap<InodeNumber, Unsynced>,
+    durable_attributes: HashMap<InodeNumber, SavedAttributes>,
     pub(crate) changes: Changes,
-    /// The hashes of the file contents that have been made.
-    hashes: HashMap<(Number, Option<FileOutcome>), u64>,
+    /// Cached content hashes, by file and crash outcome.
+    hashes: HashMap<(InodeNumber, Option<FileOutcome>), u64>,
 }
 
 impl Record {
-    /// Empties the record into a snapshot. `directory` is empty, and on the filesystem of `root`. The caller must
-    /// then replace the files under `root`, and not change them.
+    /// Empties the record into a snapshot. `directory` is empty, and on the filesystem of `root`. The caller
+    /// must then replace the files under `root`, and not change them.
     pub(crate) fn take_snapshot(
         &self,
         root: &OwnedFd,
@@ -76,6 +77,7 @@ impl Record {
             changes: Changes::new(self.model),
             hashes: HashMap::new(),
         };
+
         snapshot.add(root)?;
         for group in self.names.take_groups() {
             for previous in group.iter().filter_map(|name| name.previous.as_ref()) {
@@ -89,13 +91,13 @@ impl Record {
         let names: HashMap<_, _> = names.into_iter().map(|(path, number, _)| (number, path)).collect();
         let path = |inode: &OwnedFd, number| names.get(&number).cloned().unwrap_or_else(|| path(inode));
 
-        // By path, so that a repeated run has the same order. A file that no state has is left out.
-        let mut changed = BTreeMap::<(PathBuf, Number), bool>::new();
+        // Sort by path for a reproducible order. Files that exist in no crash state are skipped.
+        let mut changed = BTreeMap::<(PathBuf, InodeNumber), bool>::new();
         for (inode, durable) in self.attributes.take_all() {
             let inode = inode.get()?;
             let number = number(&inode)?;
             if let Some(node) = snapshot.nodes.get(&number) {
-                changed.insert((path(&inode, number), number), !node.attributes.is_like(&durable));
+                changed.insert((path(&inode, number), number), !node.attributes.eq_ignoring_times(&durable));
                 snapshot.durable_attributes.insert(number, durable);
             }
         }
@@ -107,6 +109,7 @@ impl Record {
                 snapshot.unsynced.insert(number, unsynced);
             }
         }
+
         for ((path, number), has_new_attributes) in changed {
             snapshot.changes.add_file(path, number, snapshot.unsynced.get(&number), has_new_attributes);
         }
@@ -117,11 +120,12 @@ impl Record {
 
 impl Snapshot {
     /// Adds an inode and everything below it.
-    fn add(&mut self, inode: &OwnedFd) -> io::Result<Number> {
+    fn add(&mut self, inode: &OwnedFd) -> io::Result<InodeNumber> {
         let stat = fstat(inode)?;
         if self.nodes.contains_key(&stat.st_ino) {
             return Ok(stat.st_ino);
         }
+
         let content = match FileType::from_raw_mode(stat.st_mode) {
             FileType::Directory if stat.st_nlink == 0 => {
                 Content::Directory { entries: BTreeMap::new(), limits: None }
@@ -147,18 +151,19 @@ impl Snapshot {
             }
             kind => Content::Special(kind, stat.st_rdev),
         };
-        self.nodes.insert(stat.st_ino, Node { content, attributes: Known::of(inode)? });
+
+        self.nodes.insert(stat.st_ino, Node { content, attributes: SavedAttributes::of(inode)? });
         Ok(stat.st_ino)
     }
 
-    fn data_path(&self, number: Number) -> PathBuf {
+    fn data_path(&self, number: InodeNumber) -> PathBuf {
         self.directory.join(number.to_string())
     }
 
     /// Makes the state without the changes that are `lost` in the empty directory `to`.
     pub(crate) fn make(&self, lost: &[bool], to: &Path) -> io::Result<()> {
         let state = self.changes.state(lost);
-        let mut made = HashMap::<Number, PathBuf>::new();
+        let mut made = HashMap::<InodeNumber, PathBuf>::new();
         let mut attributes = Vec::new();
         for (relative, number, node) in self.walk(lost) {
             let path = to.join(&relative);
@@ -182,6 +187,7 @@ impl Snapshot {
             attributes.push((path.clone(), self.attributes(number, node, state.files.get(&number))));
             made.insert(number, path);
         }
+
         // A directory comes after its entries, because it may be read-only.
         attributes.iter().rev().try_for_each(|(path, attributes)| Ok(attributes.restore(&open_inode(path)?)?))
     }
@@ -192,6 +198,7 @@ impl Snapshot {
         let mut hashes = std::mem::take(&mut self.hashes);
         let mut first_names = HashMap::new();
         let mut hasher = FixedState::default().build_hasher();
+
         for (position, (path, number, node)) in self.walk(lost).into_iter().enumerate() {
             let outcome = state.files.get(&number);
             (path, first_names.entry(number).or_insert(position)).hash(&mut hasher);
@@ -207,16 +214,18 @@ impl Snapshot {
                 Content::Directory { .. } | Content::Special(..) => {}
             }
         }
+
         self.hashes = hashes;
         Ok(hasher.finish())
     }
 
-    /// Every name of a state, with each directory before its entries.
-    fn walk(&self, lost: &[bool]) -> Vec<(PathBuf, Number, &Node)> {
+    /// Lists every path of a crash state, with each directory before its entries.
+    fn walk(&self, lost: &[bool]) -> Vec<(PathBuf, InodeNumber, &Node)> {
         let restored = self.changes.state(lost).names;
         let mut found = Vec::new();
         let mut directories = HashSet::new();
         let mut pending = vec![(PathBuf::new(), self.root)];
+
         while let Some((path, number)) = pending.pop() {
             let Some(node) = self.nodes.get(&number) else { continue };
             if let Content::Directory { entries, .. } = &node.content {
@@ -236,16 +245,21 @@ impl Snapshot {
         found
     }
 
-    fn attributes<'a>(&'a self, number: Number, node: &'a Node, outcome: Option<&FileOutcome>) -> &'a Known {
+    fn attributes<'a>(
+        &'a self,
+        number: InodeNumber,
+        node: &'a Node,
+        outcome: Option<&FileOutcome>,
+    ) -> &'a SavedAttributes {
         let is_lost = outcome.is_some_and(|outcome| !outcome.fate().keeps_inode());
         self.durable_attributes.get(&number).filter(|_| is_lost).unwrap_or(&node.attributes)
     }
 
-    fn open_data(&self, number: Number) -> io::Result<File> {
+    fn open_data(&self, number: InodeNumber) -> io::Result<File> {
         Ok(reopen_as_owner(&open_inode(&self.data_path(number))?, OFlags::RDONLY)?.into())
     }
 
-    fn make_file(&self, number: Number, outcome: Option<&FileOutcome>, path: &Path) -> io::Result<File> {
+    fn make_file(&self, number: InodeNumber, outcome: Option<&FileOutcome>, path: &Path) -> io::Result<File> {
         let file = File::options().read(true).write(true).create_new(true).open(path)?;
         copy_sparse(&self.open_data(number)?, &file)?;
         if let Some((unsynced, outcome)) = self.unsynced.get(&number).zip(outcome) {
@@ -256,7 +270,7 @@ impl Snapshot {
         Ok(file)
     }
 
-    fn hash_file(&self, number: Number, outcome: Option<&FileOutcome>) -> io::Result<u64> {
+    fn hash_file(&self, number: InodeNumber, outcome: Option<&FileOutcome>) -> io::Result<u64> {
         if outcome.is_none() || !self.unsynced.contains_key(&number) {
             return hash_data(&self.open_data(number)?);
         }
@@ -267,7 +281,7 @@ impl Snapshot {
     }
 }
 
-/// A block of zeros counts as a hole.
+/// Hashes a file's content. A block of zeros hashes like a hole.
 fn hash_data(file: &File) -> io::Result<u64> {
     const ZEROS: [u8; BLOCK_BYTES as usize] = [0; BLOCK_BYTES as usize];
     let size = file.metadata()?.len();
@@ -290,7 +304,7 @@ fn hash_data(file: &File) -> io::Result<u64> {
     Ok(hasher.finish())
 }
 
-pub(super) fn number(inode: &OwnedFd) -> io::Result<Number> {
+pub(super) fn number(inode: &OwnedFd) -> io::Result<InodeNumber> {
     Ok(fstat(inode)?.st_ino)
 }
 

@@ -22,7 +22,7 @@ pub(super) struct Undo<'a> {
     file: Arc<OwnedFd>,
     current_size: u64,
     size: u64,
-    /// The content of blocks, which continues with zeros.
+    /// The content to restore in each block, implicitly padded with zeros.
     blocks: BTreeMap<u64, &'a [u8]>,
     /// Blocks that become holes again.
     holes: Extents,
@@ -49,15 +49,17 @@ impl<'a> Undo<'a> {
         if fate.keeps_inode() && (fate.keeps_all_blocks() || is_committed && unsynced.is_flushed) {
             return Ok(());
         }
-        let is_truncated = unsynced.shortest < unsynced.size;
-        let durable_size = if is_committed { unsynced.shortest } else { unsynced.size };
+
+        let is_truncated = unsynced.min_size < unsynced.size;
+        let durable_size = if is_committed { unsynced.min_size } else { unsynced.size };
         let mut allocated = unsynced.allocated.clone();
         if is_committed && is_truncated {
             allocated.remove(durable_size.div_ceil(BLOCK_BYTES)..u64::MAX);
         }
+
         // Data in newly allocated blocks is unreachable without the transaction that allocated them.
         let is_new =
-            |block| !allocated.contains(block) || is_truncated && block >= unsynced.shortest / BLOCK_BYTES;
+            |block| !allocated.contains(block) || is_truncated && block >= unsynced.min_size / BLOCK_BYTES;
         let is_lost = |block| !fate.keeps(block) || fate.journal == Journal::Lost && is_new(block);
 
         if is_committed {
@@ -68,6 +70,7 @@ impl<'a> Undo<'a> {
         } else if !fate.keeps_inode() {
             (self.size, self.allocated) = (durable_size, Some(&unsynced.allocated));
         }
+
         let end = self.size.div_ceil(BLOCK_BYTES);
         for (&block, data) in unsynced.blocks.range(..end) {
             if allocated.contains(block) && is_lost(block) {

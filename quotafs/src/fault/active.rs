@@ -1,4 +1,4 @@
-//! A rule in effect.
+//! The runtime state of an installed fault rule.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub(super) struct Active {
     is_read_only: AtomicBool,
     /// The power losses that it has caused.
     pub(super) outages: Mutex<Vec<Outage>>,
-    /// When a limited rate allows the next call to come back.
+    /// The time at which the latest rate-limited call may complete.
     next: Mutex<Instant>,
     released: Mutex<bool>,
     release: Condvar,
@@ -64,8 +64,8 @@ impl Active {
         self.is_read_only.load(Ordering::Acquire)
     }
 
-    /// Whether this call meets the rule; answers the number of the hit, from 1.
-    pub(super) fn take(
+    /// If the rule fires for this call, returns the number of the hit, starting at 1.
+    pub(super) fn try_hit(
         &self,
         call: &Call,
         (paths, roots): (&[PathBuf], &[PathBuf]),
@@ -76,19 +76,21 @@ impl Active {
         let is_found = |regex: &Regex| paths.iter().any(|path| is_match(regex, path, roots));
         // The page cache takes a short read for the end of the file, and does not complete a short write.
         let is_exempt = matches!(self.rule.effect, Effect::ShortBytes(_)) && subject.is_paging();
-        if !self.rule.is_about(call.operation)
+        if !self.rule.matches_operation(call.operation)
             || is_exempt
             || !self.path_regex.as_ref().is_none_or(is_found)
             || !only.holds(call, subject, age_ms)
         {
             return None;
         }
+
         if self.bytes.fetch_add(call.length, Ordering::AcqRel) < only.after_bytes.unwrap_or(0) {
             return None;
         }
         if !only.is_due(self.calls.fetch_add(1, Ordering::AcqRel) + 1, self.seed) {
             return None;
         }
+
         let most = only.hits.unwrap_or(u64::MAX);
         let taken = self
             .taken
@@ -96,13 +98,13 @@ impl Active {
         taken.ok().map(|taken| taken + 1)
     }
 
-    /// Let everyone continue who waits.
+    /// Wakes all calls that this rule is blocking or delaying.
     pub(super) fn release(&self) {
         *self.released.lock() = true;
         self.release.notify_all();
     }
 
-    /// Count a hit and tell of it.
+    /// Counts a hit and logs its event.
     pub(super) fn record(&self, call: &Call, path: &Path) {
         self.hits.fetch_add(1, Ordering::AcqRel);
         self.events.add(|number, time_ms| Event {
@@ -117,7 +119,7 @@ impl Active {
         });
     }
 
-    /// Do to a call what is not done to its data.
+    /// Applies the effects that do not alter data: errors, delays and kills.
     pub(super) fn act(&self, call: &Call, hit: u64) -> Result<(), Errno> {
         match &self.rule.effect {
             Effect::Errno(errno) => return Err(errno.0),
@@ -137,13 +139,13 @@ impl Active {
             }
             Effect::Kill => {
                 if let Some(caller) = i32::try_from(call.thread).ok().and_then(Pid::from_raw) {
-                    // It may have ended by itself.
+                    // The caller may already have exited.
                     let _ = kill_process(caller, Signal::KILL);
                 }
                 return Err(Errno::INTR);
             }
-            Effect::BytesPerSecond(rate) => self.wait_for_turn(call.length as f64 / *rate as f64),
-            Effect::OperationsPerSecond(rate) => self.wait_for_turn(1.0 / *rate as f64),
+            Effect::BytesPerSecond(rate) => self.throttle(call.length as f64 / *rate as f64),
+            Effect::OperationsPerSecond(rate) => self.throttle(1.0 / *rate as f64),
             _ => {
                 if let Some(delay_ms) = self.delay_ms(hit) {
                     self.wait_until(
@@ -155,7 +157,7 @@ impl Active {
         Ok(())
     }
 
-    /// One of these errors, as their weights say.
+    /// Picks a random error by weight.
     fn draw<'a>(&self, weights: impl Iterator<Item = (&'a ErrorNumber, &'a u32)> + Clone, hit: u64) -> Errno {
         let all: u64 = weights.clone().map(|(_, weight)| u64::from(*weight)).sum();
         let mut drawn = random::draw(self.seed, hit) % all.max(1);
@@ -170,12 +172,12 @@ impl Active {
 
     fn delay_ms(&self, hit: u64) -> Option<f64> {
         // Two draws for each hit.
-        let first = random::share(self.seed, 2 * hit);
-        let second = random::share(self.seed, 2 * hit + 1);
+        let first = random::fraction(self.seed, 2 * hit);
+        let second = random::fraction(self.seed, 2 * hit + 1);
         match self.rule.effect {
             Effect::DelayMs(delay_ms) => Some(delay_ms as f64),
             Effect::DelayUniformMs(least, most) => Some(least + first * (most - least)),
-            // Box and Muller's transform.
+            // The Box-Muller transform.
             Effect::DelayNormalMs(mean, deviation) => {
                 let radius = (-2.0 * (1.0 - first).ln()).sqrt();
                 Some(mean + deviation * radius * (std::f64::consts::TAU * second).cos())
@@ -185,7 +187,7 @@ impl Active {
         }
     }
 
-    fn wait_for_turn(&self, seconds: f64) {
+    fn throttle(&self, seconds: f64) {
         let turn = {
             let mut next = self.next.lock();
             *next = (*next).max(Instant::now()) + Duration::from_secs_f64(seconds.min(1e9));

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::volume::Attributes;
 
-/// Attributes that a file does not have; those that are not given are true.
+/// False attributes for `stat` to report. Fields that are `None` keep their real value.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AttributeOverride {
@@ -30,10 +30,10 @@ pub struct AttributeOverride {
     /// Last access, in seconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accessed_s: Option<i64>,
-    /// Last change of the data, in seconds since 1970.
+    /// The mtime, in seconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub modified_s: Option<i64>,
-    /// Last change of anything, in seconds since 1970.
+    /// The ctime, in seconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub changed_s: Option<i64>,
 }

@@ -1,4 +1,4 @@
-//! Which of the calls that a rule is about it takes.
+//! Conditions that restrict when a fault rule fires.
 
 use std::path::{Path, PathBuf};
 
@@ -25,8 +25,7 @@ pub enum Kind {
 pub trait Subject {
     /// The path in the mount.
     fn path(&self) -> PathBuf;
-    /// The other one, where there are two: the new name of what is renamed, the source of a copy or of a
-    /// link.
+    /// The second path, if any: the destination of a rename, or the source of a copy or link.
     fn other_path(&self) -> Option<PathBuf>;
     /// The file's type and size.
     fn file(&self) -> Option<(Kind, u64)>;
@@ -38,11 +37,11 @@ pub trait Subject {
     }
 }
 
-/// Conditions beside the operation and the path; all that are given have to hold.
+/// Conditions in addition to the operation and the path. All that are set must hold.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Only {
-    /// Paths in the mount in which this regular expression finds something, beside the rule's glob.
+    /// A regular expression that the path must match, in addition to the rule's glob.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path_regex: Option<String>,
     /// The file type.
@@ -54,13 +53,13 @@ pub struct Only {
     /// The name of the caller's thread or process, as in `/proc/PID/comm`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub program: Option<String>,
-    /// Calls that touch the bytes from the first number up to the second.
+    /// Calls that overlap this half-open byte range.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::pair_of_bytes")]
     pub bytes: Option<(u64, u64)>,
-    /// Files that are at least so long.
+    /// The minimum file size.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_bytes")]
     pub file_bytes_min: Option<u64>,
-    /// Files that are at most so long.
+    /// The maximum file size.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_bytes")]
     pub file_bytes_max: Option<u64>,
     /// While the mount has less free space than this.
@@ -69,32 +68,32 @@ pub struct Only {
     /// While the mount has at least this much free space.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_bytes")]
     pub free_bytes_from: Option<u64>,
-    /// For so long after the rule was put in effect.
+    /// For this many milliseconds after the rule is added.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_milliseconds")]
     pub for_ms: Option<u64>,
-    /// In turns: for the first number of milliseconds, then not for the second.
+    /// Alternately on and off, for `(on, off)` milliseconds.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::pair_of_milliseconds")]
     pub alternating_ms: Option<(u64, u64)>,
-    /// After calls that all the above holds for have carried so many bytes.
+    /// After calls that meet the conditions above have transferred this many bytes.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_bytes")]
     pub after_bytes: Option<u64>,
-    /// The nth of the calls that all the above holds for, from 1.
+    /// The nth call that meets the conditions above, counting from 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nth: Option<u64>,
-    /// Every nth of them.
+    /// Every nth matching call.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub every: Option<u64>,
-    /// Each of them with this probability, decided by the mount's seed.
+    /// Each matching call with this probability, using the mount's seed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probability: Option<f64>,
-    /// At most so many hits.
+    /// The maximum number of hits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hits: Option<u64>,
 }
 
 impl Only {
     /// The reason why the conditions are invalid, if they are.
-    pub(super) fn mistake(&self) -> Option<&'static str> {
+    pub(super) fn validation_error(&self) -> Option<&'static str> {
         let counts = |number: Option<u64>| number != Some(0);
         let is_range = |(start, end): (u64, u64)| start < end;
         let rules = [
@@ -127,7 +126,7 @@ impl Only {
             && self.file_holds(call, subject)
             && self.space_holds(subject)
             && self.process.is_none_or(|process| is_thread_of(call.thread, process))
-            && self.program.as_ref().is_none_or(|program| is_called(call.thread, program))
+            && self.program.as_ref().is_none_or(|program| has_program_name(call.thread, program))
     }
 
     fn file_holds(&self, call: &Call, subject: &dyn Subject) -> bool {
@@ -151,7 +150,7 @@ impl Only {
     pub(super) fn is_due(&self, number: u64, seed: u64) -> bool {
         self.nth.is_none_or(|nth| number == nth)
             && self.every.is_none_or(|every| number.is_multiple_of(every.max(1)))
-            && self.probability.is_none_or(|probability| random::share(seed, number) < probability)
+            && self.probability.is_none_or(|probability| random::fraction(seed, number) < probability)
     }
 }
 
@@ -162,7 +161,7 @@ fn is_thread_of(thread: u32, process: u32) -> bool {
 /// The kernel's limit on a process name.
 const COMM_BYTES_MAX: usize = 15;
 
-fn is_called(thread: u32, program: &str) -> bool {
+fn has_program_name(thread: u32, program: &str) -> bool {
     let file_name = program.rsplit('/').next().unwrap_or(program);
     let names =
         [program, file_name].map(|name| name.as_bytes().get(..COMM_BYTES_MAX).unwrap_or(name.as_bytes()));

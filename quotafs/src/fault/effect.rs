@@ -11,57 +11,56 @@ use crate::durability::Survives;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Effect {
-    /// It fails with this error.
+    /// Fails with this error.
     Errno(ErrorNumber),
-    /// It fails with one of these errors; one with twice the weight comes twice as often.
+    /// Fails with one of these errors, chosen at random by weight.
     Errnos(BTreeMap<ErrorNumber, u32>),
-    /// It fails with any of the errors that it can have.
+    /// Fails with a random error that is valid for the operation.
     AnyErrno,
-    /// It takes so many milliseconds longer.
+    /// Delays by this many milliseconds.
     DelayMs(#[serde(deserialize_with = "input::milliseconds")] u64),
-    /// It takes between the first and the second number of milliseconds longer, all equally likely.
+    /// A uniformly distributed delay: `(minimum, maximum)` in milliseconds.
     DelayUniformMs(f64, f64),
-    /// It takes longer by a normal distribution with this mean and deviation, in milliseconds.
+    /// A normally distributed delay: `(mean, standard deviation)` in milliseconds.
     DelayNormalMs(f64, f64),
-    /// It takes longer by a Pareto distribution: at least the first number of milliseconds, and rarely very
-    /// much longer; the smaller the second number (the shape), the longer.
+    /// A Pareto-distributed delay: `(minimum in milliseconds, shape)`. A smaller shape gives a longer tail.
     DelayParetoMs(f64, f64),
-    /// It does not come back until the rule is taken back.
+    /// Blocks until the rule is removed.
     Hang,
-    /// All calls together read or write no more than so many bytes a second.
+    /// Limits the combined throughput of the matching calls.
     BytesPerSecond(#[serde(deserialize_with = "input::bytes")] u64),
-    /// No more than so many calls come back in a second.
+    /// Limits the combined rate of the matching calls.
     OperationsPerSecond(u64),
-    /// It reads or writes at most so many bytes, and says so.
+    /// Reads or writes at most this many bytes, and returns the short count.
     ShortBytes(#[serde(deserialize_with = "input::bytes")] u64),
-    /// Only the first so many bytes reach the disk; the caller is told that all did.
+    /// Writes only this many leading bytes, but reports a complete write.
     TornBytes(#[serde(deserialize_with = "input::bytes")] u64),
-    /// Only these ranges of its bytes reach the disk; the caller is told that all did.
+    /// Writes only these ranges of the buffer, but reports a complete write.
     TornParts(Vec<(u64, u64)>),
-    /// Each sector of 512 bytes is lost with this probability; the caller is told that all were written.
+    /// Drops each 512-byte sector with this probability, but reports a complete write.
     TornSectors(f64),
-    /// Nothing reaches the disk; the caller is told that all did.
+    /// Writes nothing, but reports a complete write.
     Lost,
-    /// It lands so many bytes further on in the file; the caller is told that it did not.
+    /// Writes this many bytes past the requested offset, and reports success.
     MisdirectedBytes(#[serde(deserialize_with = "input::bytes")] u64),
     /// The data that is read or written is corrupted.
     Corrupt(Corruption),
-    /// A sync fails with `EIO`, and what was to be synced has this fate. Other fates than
-    /// [`Dirty`](Aftermath::Dirty) need a record of what is durable.
+    /// A sync fails with `EIO` and leaves the unsynced data in this state. States other than
+    /// [`Dirty`](Aftermath::Dirty) require durability tracking.
     FailedSync(Aftermath),
-    /// A sync that makes nothing durable, or a name that no sync makes durable; the caller is told that all
-    /// is well. Needs a record of what is durable.
+    /// A sync succeeds without making anything durable, or a directory change succeeds but never becomes
+    /// durable. Requires durability tracking.
     NotDurable,
-    /// The power is lost, with what was not synced. The call fails with `EIO`, as all do on what was open,
-    /// and the program cannot change the disk again until the rule is removed. Needs a record of what is durable.
+    /// Simulates a power loss. The call fails with `EIO`, as do all calls on files that were open, and the
+    /// program cannot change the disk again until the rule is removed. Requires durability tracking.
     PowerLoss(Survives),
     /// From the first hit on, everything that would change something fails with `EROFS`.
     ReadOnly,
     /// There is no free space: whatever needs a new block fails with `ENOSPC`, and `statfs` says so.
     Full,
-    /// `statfs` claims that so many bytes are free.
+    /// `statfs` reports this many free bytes.
     FreeBytes(#[serde(deserialize_with = "input::bytes")] u64),
-    /// `stat` claims this of a file.
+    /// `stat` reports these attributes.
     Attributes(AttributeOverride),
     /// The caller is killed (`SIGKILL`).
     Kill,
@@ -72,12 +71,12 @@ pub enum Effect {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Aftermath {
-    /// It is kept, and the next sync can make it durable.
+    /// The data stays dirty, and the next sync can make it durable.
     Dirty,
-    /// It is taken for durable though it is not: it can be read, the next sync succeeds, and a power loss
-    /// takes it.
+    /// The data is marked clean but not written: reads see it, the next sync succeeds, and a power loss
+    /// discards it.
     Clean,
-    /// It is gone at once: the file is as it was when it was last synced.
+    /// The data is discarded at once: the file reverts to its last synced content.
     Dropped,
 }
 
@@ -87,16 +86,16 @@ pub enum Aftermath {
 pub enum Corruption {
     /// One bit is flipped.
     Bit,
-    /// All of it is zeros.
+    /// The data is replaced with zeros.
     Zeros,
-    /// All of it is random.
+    /// The data is replaced with random bytes.
     Random,
-    /// All of it is what was there when the first such rule came into force.
+    /// The data is replaced with what the range held when the first stale-data rule was added.
     Stale,
 }
 
 impl Effect {
-    /// Whether a call can meet it.
+    /// Whether this effect can apply to the operation.
     pub fn suits(&self, operation: Operation) -> bool {
         use Operation::{CopyFileRange, Fallocate, Fdatasync, Fsync, Getattr, Lookup, Read, Statfs, Write};
         match self {
@@ -118,15 +117,15 @@ impl Effect {
         }
     }
 
-    /// Whether it is about what is durable, so that somebody has to know.
-    pub(crate) fn needs_record(&self) -> bool {
+    /// Whether this effect requires durability tracking.
+    pub(crate) fn needs_durability_tracking(&self) -> bool {
         matches!(
             self,
             Self::FailedSync(Aftermath::Clean | Aftermath::Dropped) | Self::NotDurable | Self::PowerLoss(_)
         )
     }
 
-    /// Whether a call can take long by it.
+    /// Whether this effect can delay or block a call.
     pub(crate) fn waits(&self) -> bool {
         matches!(
             self,
@@ -140,7 +139,7 @@ impl Effect {
         )
     }
 
-    /// Whether the kernel's copy of the data is not what is on the disk.
+    /// Whether this effect can make the page cache differ from the disk.
     pub(super) fn damages(&self) -> bool {
         matches!(
             self,
@@ -155,9 +154,9 @@ impl Effect {
     }
 
     /// The reason why the parameters are invalid, if they are.
-    pub(super) fn mistake(&self) -> Option<&'static str> {
+    pub(super) fn validation_error(&self) -> Option<&'static str> {
         let is_time = |ms: f64| ms.is_finite() && ms >= 0.0;
-        let (is_sound, allowed) = match self {
+        let (is_valid, allowed) = match self {
             Self::Errnos(errnos) => {
                 (errnos.values().any(|weight| *weight > 0), "`errnos` needs an error with a weight above 0")
             }
@@ -188,6 +187,6 @@ impl Effect {
             Self::MisdirectedBytes(distance) => (*distance > 0, "`misdirected_bytes` is at least 1"),
             _ => (true, ""),
         };
-        (!is_sound).then_some(allowed)
+        (!is_valid).then_some(allowed)
     }
 }

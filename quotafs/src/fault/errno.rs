@@ -1,4 +1,4 @@
-//! Error numbers by name, and who can answer them.
+//! Errno names, and the operations that can return each.
 
 use rustix::io::Errno;
 use serde::{Deserialize, Deserializer, Serialize, de};
@@ -38,10 +38,10 @@ const ON_PATHS: &[Operation] = {
     ]
 };
 
-/// Each with the operations that can answer it; none means all. After the manual pages of the system calls,
-/// and what the block layer makes of a disk's own errors.
+/// Each errno with the operations that can return it; an empty list means all. Based on the system calls' man
+/// pages and the block layer's mapping of device errors.
 ///
-/// `ENOSYS` is not among them: the kernel takes it for the end of the operation, and never asks again.
+/// `ENOSYS` is excluded: the kernel would treat the FUSE operation as unsupported and never send it again.
 const NAMES: &[(&str, i32, &[Operation])] = {
     use Operation::*;
     const ALLOCATING: &[Operation] = &[
@@ -131,13 +131,13 @@ const NAMES: &[(&str, i32, &[Operation])] = {
 };
 
 impl ErrorNumber {
-    /// Whether an operation can answer it.
+    /// Whether the operation can return this error.
     pub(super) fn suits(self, operation: Operation) -> bool {
         let known = NAMES.iter().find(|(_, number, _)| *number == self.0.raw_os_error());
         known.is_some_and(|(_, _, operations)| operations.is_empty() || operation.is_one_of(operations))
     }
 
-    /// All that an operation can answer.
+    /// All errors that the operation can return.
     pub(super) fn all_of(operation: Operation) -> impl Iterator<Item = Self> {
         let all = NAMES.iter().map(|(_, number, _)| Self(Errno::from_raw_os_error(*number)));
         all.filter(move |errno| errno.suits(operation))

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Effect, Operation};
 
-/// Events that are kept for those who have not read them yet.
+/// The maximum number of events retained for readers.
 const EVENTS_MAX: usize = 100_000;
 
 /// One hit of a rule.
@@ -17,7 +17,7 @@ const EVENTS_MAX: usize = 100_000;
 pub struct Event {
     /// Its number, from 1.
     pub number: u64,
-    /// When it was, in milliseconds since 1970.
+    /// The time of the hit, in milliseconds since 1970.
     pub time_ms: u64,
     /// The rule.
     pub rule: String,

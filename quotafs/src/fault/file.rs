@@ -1,4 +1,4 @@
-//! Files of rules.
+//! Reads fault rules from TOML files.
 //!
 //! ```toml
 //! [[fault]]
@@ -33,7 +33,7 @@ pub enum FileError {
         /// The underlying error.
         source: std::io::Error,
     },
-    /// It is not written as it has to be.
+    /// The file cannot be parsed.
     #[error("{path}: {}", super::explain(&reason.to_string()), path = path.display())]
     Syntax {
         /// The file.
@@ -41,7 +41,7 @@ pub enum FileError {
         /// The line, what was found and what is allowed.
         reason: toml::de::Error,
     },
-    /// A rule in it cannot be.
+    /// A rule in the file is invalid.
     #[error("{path}, line {line}: {reason}", path = path.display())]
     Rule {
         /// The file.

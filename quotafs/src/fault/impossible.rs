@@ -4,7 +4,7 @@ use super::{Kind, Only, Operation, Rule};
 
 /// The reason why a rule can never fire, if there is one.
 pub(super) fn reason(rule: &Rule) -> Option<&'static str> {
-    let operations = Operation::ALL.iter().copied().filter(|operation| rule.is_about(*operation));
+    let operations = Operation::ALL.iter().copied().filter(|operation| rule.matches_operation(*operation));
     let conflicts: Vec<_> = operations.map(|operation| conflict(&rule.only, operation)).collect();
     match conflicts.first() {
         None => Some("it can never fire: no operation can return all of these errors"),

@@ -1,10 +1,10 @@
-//! Reads the values of rules as people type them, and explains mistakes in their terms.
+//! Parses rule values with units, and rewords parser errors for users.
 
 use std::fmt;
 
 use serde::de::{self, Deserialize, Deserializer, Visitor};
 
-/// A whole number, or text that `parse` makes one of.
+/// Accepts an integer, or a string that `parse` converts to one.
 pub(super) struct Quantity {
     pub(super) expected: &'static str,
     pub(super) parse: fn(&str) -> Result<u64, String>,

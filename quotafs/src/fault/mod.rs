@@ -1,17 +1,16 @@
-//! Faults on purpose.
+//! Fault injection.
 //!
-//! Every request of the kernel passes [`Faults::plan`] before it is served (see `fuse::Server`). With no rule
-//! in effect that is one atomic load. Otherwise the rules that the [`Call`] hits make a [`Plan`], which then
-//! [runs](Plan::run) the operation: it may act before it, after it or in its stead, and damage the data on
-//! its way. A plan that [needs it](Plan::needs_thread) runs on a thread of its own, so that a disk that hangs
-//! blocks nobody but its callers.
+//! Every FUSE request goes through [`Faults::plan`] before it is served (see `fuse::Server`). Without rules,
+//! that costs one atomic load. Otherwise the rules that match the [`Call`] form a [`Plan`], which
+//! [runs](Plan::run) the operation: it may act before, after or instead of it, and may corrupt its data. A
+//! plan that [can block](Plan::needs_thread) runs on its own thread, so that a hang affects only the calls
+//! that hit it.
 //!
-//! - [`Rule`]: what a person writes: which [`Operation`]s, which paths, [`Only`] under which conditions,
-//!   and which [`Effect`] they have.
-//! - [`Faults`]: the rules in force and the [`Event`]s of their hits. Clones share them.
+//! - [`Rule`]: the [`Operation`]s, paths and conditions ([`Only`]) to match, and the [`Effect`] to inject.
+//! - [`Faults`]: the installed rules and the [`Event`]s of their hits. Clones share them.
 //!
-//! A further effect is a variant of [`Effect`] and what `Active::act` or [`Plan`] do for it; a further
-//! condition is a field of [`Only`] and a test there.
+//! To add an effect, add a variant to [`Effect`] and handle it in `Active::act` or [`Plan`]. To add a
+//! condition, add a field to [`Only`] and evaluate it there.
 
 mod active;
 mod attribute_override;
@@ -53,6 +52,9 @@ pub use plan::{Caching, Call, Damaged, Plan};
 pub use rule::{Rule, RuleError, When};
 use rules::Rules;
 
+#[expect(deprecated, reason = "keeps the released path")]
+pub use crate::deprecated::Pretence;
+
 /// A rule that is in effect.
 #[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct RuleStatus {
@@ -71,7 +73,7 @@ pub struct Faults {
 #[derive(Default)]
 struct Shared {
     seed: u64,
-    /// Whether somebody knows what is durable.
+    /// Whether durability tracking is on.
     has_record: bool,
     rules: RwLock<Rules>,
     in_force: AtomicBool,
@@ -80,7 +82,7 @@ struct Shared {
     /// Whether a power loss hits every process.
     stays_off: AtomicBool,
     events: Arc<Events>,
-    /// Held while the rules change; calls meet those from before until the new ones are ready.
+    /// Serializes rule changes. Calls keep using the old rules until the new set is built.
     changing: Mutex<()>,
     changed: Mutex<Option<Box<Changed>>>,
 }
@@ -95,8 +97,8 @@ impl std::fmt::Debug for Shared {
 }
 
 impl Faults {
-    /// No faults yet. `seed` decides whatever is left to chance in them. They can be about what is durable
-    /// where there is a record of that.
+    /// Creates an empty rule set. `seed` determines all random choices. `has_record` says whether the volume
+    /// tracks durability, which some effects require.
     pub fn new(seed: u64, has_record: bool) -> Self {
         Self { shared: Arc::new(Shared { seed, has_record, ..Shared::default() }) }
     }
@@ -118,7 +120,7 @@ impl Faults {
         }
     }
 
-    /// Put a rule in effect, in the place of one with the same name. It holds for the next system call.
+    /// Adds a rule, replacing any with the same name. It applies from the next system call.
     pub fn add(&self, rule: Rule) -> Result<(), RuleError> {
         let active = self.activate(rule)?;
         self.change(|all| match all.iter_mut().find(|other| other.rule.name == active.rule.name) {
@@ -144,10 +146,10 @@ impl Faults {
         is_there && self.change(|all| all.retain(|active| active.rule.name != name)).is_ok()
     }
 
-    /// Take all rules back.
+    /// Removes all rules.
     pub fn clear(&self) {
         if self.in_force() {
-            // Without rules there is nothing that could be wrong.
+            // An empty rule set is always valid.
             let _ = self.change(Vec::clear);
         }
     }
@@ -157,7 +159,7 @@ impl Faults {
         if let Err(error) = rule.check_can_fire() {
             tracing::warn!("{error}");
         }
-        if rule.effect.needs_record() && !self.shared.has_record {
+        if rule.effect.needs_durability_tracking() && !self.shared.has_record {
             return Err(RuleError::NoRecord(rule.name));
         }
         Ok(Arc::new(Active::new(rule, self.shared.seed, self.shared.events.clone())?))
@@ -178,9 +180,9 @@ impl Faults {
         let gone = before.all.iter().filter(|active| !all.iter().any(|other| Arc::ptr_eq(active, other)));
         gone.for_each(|active| active.release());
         drop(changing);
-        // The last of several that change the rules tells how they are.
+        // Read the state under the listener's lock, so that the last notification is current.
         if let Some(changed) = &*self.shared.changed.lock() {
-            changed(self.wants_past());
+            changed(self.needs_stale_data());
         }
         Ok(())
     }
@@ -191,12 +193,12 @@ impl Faults {
         rules.all.iter().map(|active| RuleStatus { rule: active.rule.clone(), hits: active.hits() }).collect()
     }
 
-    /// The hits after the one numbered `last`, waiting up to `timeout` for one. Old ones are dropped.
+    /// The events after number `last`, waiting up to `timeout` for one. Only recent events are retained.
     pub fn events_after(&self, last: u64, timeout: Duration) -> Vec<Event> {
         self.shared.events.after(last, timeout)
     }
 
-    /// Wait until a rule has hit `hits` times. False if the time is over, or there is no such rule.
+    /// Waits until a rule has fired `hits` times. Returns false on timeout, or if there is no such rule.
     pub fn wait_for_hits(&self, name: &str, hits: u64, timeout: Duration) -> bool {
         let active = self.shared.rules.read().all.iter().find(|active| active.rule.name == name).cloned();
         active.is_some_and(|active| self.shared.events.wait_until(timeout, || active.hits() >= hits))
@@ -216,32 +218,38 @@ impl Faults {
             return (None, Caching::Nothing);
         }
         let rules = self.shared.rules.read();
-        if !rules.concern(call) {
+        if !rules.may_affect(call) {
             return (None, Caching::Everything);
         }
+
         let paths: Vec<_> = std::iter::once(subject.path()).chain(subject.other_path()).collect();
         let at_path: Vec<_> = rules.at(&paths).collect();
-        let is_about = |operation| at_path.iter().any(|active| active.rule.is_about(operation));
+        let matches_operation =
+            |operation| at_path.iter().any(|active| active.rule.matches_operation(operation));
         let caching = match at_path.is_empty() {
             true => Caching::Everything,
-            false if is_about(Operation::Read) || is_about(Operation::Write) => Caching::Nothing,
+            false if matches_operation(Operation::Read) || matches_operation(Operation::Write) => {
+                Caching::Nothing
+            }
             false => Caching::Data,
         };
-        let take = |active: &&Arc<Active>| {
-            Some(((*active).clone(), active.take(call, (&paths, &rules.roots), subject)?))
+
+        let try_hit = |active: &&Arc<Active>| {
+            Some(((*active).clone(), active.try_hit(call, (&paths, &rules.roots), subject)?))
         };
-        let mut hits: Vec<_> = at_path.iter().filter_map(take).collect();
+        let mut hits: Vec<_> = at_path.iter().filter_map(try_hit).collect();
         if call.changes {
             let is_hit = |active: &Arc<Active>| hits.iter().any(|(hit, _)| Arc::ptr_eq(hit, active));
             let read_only = rules.read_only.iter().filter(|active| active.is_read_only() && !is_hit(active));
             let read_only: Vec<_> = read_only.map(|active| (active.clone(), 0)).collect();
             hits.extend(read_only);
         }
+
         let path = paths.into_iter().next().unwrap_or_default();
         ((!hits.is_empty()).then(|| Plan::new(hits, *call, path)), caching)
     }
 
-    /// A plan for effects that no rule asked for.
+    /// A plan for effects that a sweep injects directly, without an installed rule.
     pub(crate) fn plan_effects(&self, call: &Call, path: PathBuf, effects: Vec<(Effect, When)>) -> Plan {
         let rules = effects.into_iter().map(|(effect, when)| Rule { when, ..Rule::new("sweep", effect) });
         let hits = rules.filter_map(|rule| Active::new(rule, self.shared.seed, Arc::default()).ok());
@@ -267,7 +275,7 @@ impl Faults {
         self.shared.has_outage.load(Ordering::Acquire)
     }
 
-    /// Whether a call would change or sync the disk for a process that has lost its power.
+    /// Whether a call would change or sync the disk for a process that a simulated power loss has hit.
     pub(crate) fn has_no_power(&self, call: &Call) -> bool {
         let covers =
             |active: &Arc<Active>| active.outages.lock().iter().any(|outage| outage.covers(call.thread));
@@ -276,24 +284,19 @@ impl Faults {
             && self.shared.rules.read().all.iter().any(covers)
     }
 
-    /// Whether a copy within the mount has to be made of reads and writes, which meet faults of their own.
+    /// Whether `copy_file_range` must fall back to reads and writes, so that rules on those apply to it.
     pub fn splits_copies(&self) -> bool {
         self.in_force() && self.shared.rules.read().splits_copies
     }
 
-    /// Tell of each change from now on, and of how things are. The kernel then has to ask again for
-    /// everything that it knows.
+    /// Calls `changed` now and after each rule change, so that the mount can invalidate the kernel's caches.
     pub(crate) fn on_change(&self, changed: impl Fn(bool) + Send + Sync + 'static) {
         let mut listener = self.shared.changed.lock();
-        changed(self.wants_past());
+        changed(self.needs_stale_data());
         *listener = Some(Box::new(changed));
     }
 
-    fn wants_past(&self) -> bool {
-        self.shared.rules.read().wants_past
+    fn needs_stale_data(&self) -> bool {
+        self.shared.rules.read().needs_stale_data
     }
 }
-
-/// The former name of [`AttributeOverride`].
-#[deprecated(note = "renamed to `AttributeOverride`")]
-pub type Pretence = AttributeOverride;

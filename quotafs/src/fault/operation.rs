@@ -16,7 +16,7 @@ macro_rules! operations {
         }
 
         impl Operation {
-            /// All of them.
+            /// All operations.
             pub const ALL: &[Self] = &[$(Self::$name),*];
         }
     };
@@ -108,7 +108,7 @@ impl Operation {
         self.is_in("sync")
     }
 
-    /// Whether it makes, removes or moves a name.
+    /// Whether it creates, removes or renames a directory entry.
     pub fn is_about_names(self) -> bool {
         self.is_in("names")
     }
@@ -135,13 +135,13 @@ impl Operation {
     }
 
     /// Whether the response describes an inode, which the kernel may cache.
-    pub(super) fn tells_of_inode(self) -> bool {
+    pub(super) fn returns_inode(self) -> bool {
         use Operation::{
             Create, Getattr, Link, Lookup, Mkdir, Mknod, Open, Opendir, Setattr, Symlink, Truncate,
         };
-        let telling =
+        let returning =
             [Create, Getattr, Link, Lookup, Mkdir, Mknod, Open, Opendir, Setattr, Symlink, Truncate];
-        self.is_one_of(&telling)
+        self.is_one_of(&returning)
     }
 
     fn is_in(self, group: &str) -> bool {
@@ -159,7 +159,7 @@ impl std::fmt::Display for Operation {
     }
 }
 
-/// A list in which groups can stand too, or one string with commas.
+/// Deserializes operation and group names from a list or a comma-separated string.
 pub(super) fn list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Operation>, D::Error> {
     struct List;
 

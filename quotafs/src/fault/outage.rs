@@ -1,4 +1,4 @@
-//! Keeps a program that has lost its power from changing the disk again.
+//! Keeps a program from changing the disk after a simulated power loss.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -9,7 +9,7 @@ use crate::process::{self, Process};
 #[derive(Debug)]
 pub(super) enum Outage {
     Everyone,
-    /// These, by id and start time, and their descendants.
+    /// These processes, identified by PID and start time, and their descendants.
     Processes(HashSet<(u32, u64)>),
 }
 

@@ -7,7 +7,7 @@ pub(crate) fn is_pattern(component: &str) -> bool {
     component.contains(['*', '?', '[', '{', '\\'])
 }
 
-/// The globs for `path` in a mount that is reached at `roots`; none if it leads out of the mount.
+/// The globs for `path`, where `roots` are the mount's absolute paths. Empty if it escapes the mount.
 pub(super) fn globs(path: &str, roots: &[PathBuf]) -> Vec<String> {
     if path.is_empty() {
         return vec![String::new()];

@@ -10,7 +10,7 @@ use super::{Aftermath, Corruption, Effect, Operation, When, random};
 use crate::durability::Survives;
 use crate::volume::Attributes;
 
-/// The sector of a disk: what it writes as a whole or not at all.
+/// The size of a sector, which a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
 
 /// The properties of a request that rules can match.
@@ -31,11 +31,11 @@ pub struct Call {
 /// The caching that the kernel is allowed for a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Caching {
-    /// All: whatever changes the files comes through the kernel.
+    /// Data, entries and attributes. This is safe because all changes go through the kernel.
     Everything,
-    /// Data, but neither names nor attributes: each call on these has to come to meet its fault.
+    /// Data only. Lookups and `stat` must reach the filesystem, so that rules can match them.
     Data,
-    /// Nothing.
+    /// No caching.
     Nothing,
 }
 
@@ -45,7 +45,7 @@ pub struct Plan {
     hits: Vec<(Arc<Active>, u64)>,
     call: Call,
     path: PathBuf,
-    /// Set when a hit takes the power away.
+    /// Set when a hit triggers a power loss.
     power_loss: OnceLock<Survives>,
 }
 
@@ -63,14 +63,14 @@ impl Plan {
         Self { hits, call, path, power_loss: OnceLock::new() }
     }
 
-    /// Whether the threads of a session are too few for it: it may take long, or change what the kernel
-    /// knows.
+    /// Whether the plan must run off the FUSE session threads, because it may block or invalidate kernel
+    /// caches.
     pub fn needs_thread(&self) -> bool {
         self.damages()
             || self.effects().any(|(effect, ..)| effect.waits() || matches!(effect, Effect::PowerLoss(_)))
     }
 
-    /// Whether the kernel's copy of the data is not what is on the disk.
+    /// Whether the plan can make the page cache differ from the disk.
     pub fn damages(&self) -> bool {
         self.effects().any(|(effect, ..)| effect.damages())
     }
@@ -86,7 +86,7 @@ impl Plan {
         self
     }
 
-    /// The rules that take the power away.
+    /// The matched rules that trigger a power loss.
     pub(super) fn power_loss_rules(&self) -> impl Iterator<Item = &Arc<Active>> {
         let rules = self.hits.iter().map(|(active, _)| active);
         rules.filter(|active| matches!(active.rule.effect, Effect::PowerLoss(_)))
@@ -105,7 +105,7 @@ impl Plan {
         hits.into_iter().try_for_each(|(active, hit)| {
             active.record(&self.call, &self.path);
             if let Effect::PowerLoss(survives) = active.rule.effect {
-                // There is only one power to lose.
+                // The first power loss wins.
                 let _ = self.power_loss.set(survives);
             }
             active.act(&self.call, *hit)
@@ -122,7 +122,7 @@ impl Plan {
         self.effects().any(|(effect, ..)| *effect == Effect::NotDurable)
     }
 
-    /// Make `stat` claim what it has to.
+    /// Applies the plan's attribute overrides to a `stat` result.
     pub fn pretend(&self, attributes: &mut Attributes) {
         for (effect, ..) in self.effects() {
             if let Effect::Attributes(attribute_override) = effect {
@@ -148,12 +148,12 @@ impl Plan {
         })
     }
 
-    /// Each with the seed of its rule and the number of its hit.
+    /// Each effect, with its rule's seed and hit number.
     fn effects(&self) -> impl Iterator<Item = (&Effect, u64, u64)> {
         self.hits.iter().map(|(active, hit)| (&active.rule.effect, active.seed, *hit))
     }
 
-    /// Damage what was read. `past` reads what the range held before.
+    /// Applies the faults to the data of a read. `past` returns the range's stale content.
     pub fn damage_read(
         &self,
         data: &mut Vec<u8>,
@@ -162,7 +162,7 @@ impl Plan {
         for (effect, seed, hit) in self.effects() {
             match effect {
                 Effect::ShortBytes(most) => data.truncate(usize::try_from(*most).unwrap_or(usize::MAX)),
-                Effect::Corrupt(Corruption::Stale) => keep(data, &past()?, |_| false),
+                Effect::Corrupt(Corruption::Stale) => revert_unwritten(data, &past()?, |_| false),
                 Effect::Corrupt(corruption) => corrupt(data, *corruption, random::draw(seed, hit)),
                 _ => {}
             }
@@ -170,8 +170,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Damage what is to be written. `old` reads what the range holds, zeros where it holds nothing; `past`
-    /// what it held before.
+    /// Applies the faults to the data of a write. `old` returns the range's current content, with zeros for
+    /// holes, and `past` its stale content.
     pub fn damage_write(
         &self,
         mut data: Vec<u8>,
@@ -182,34 +182,37 @@ impl Plan {
         for (effect, seed, hit) in self.effects() {
             match effect {
                 Effect::ShortBytes(most) => data.truncate(usize::try_from(*most).unwrap_or(usize::MAX)),
-                Effect::Corrupt(Corruption::Stale) => keep(&mut data, &past()?, |_| false),
+                Effect::Corrupt(Corruption::Stale) => revert_unwritten(&mut data, &past()?, |_| false),
                 Effect::Corrupt(corruption) => corrupt(&mut data, *corruption, random::draw(seed, hit)),
-                Effect::Lost => keep(&mut data, &old()?, |_| false),
-                Effect::TornBytes(first) => keep(&mut data, &old()?, |index| (index as u64) < *first),
-                Effect::TornParts(parts) => keep(&mut data, &old()?, |index| {
+                Effect::Lost => revert_unwritten(&mut data, &old()?, |_| false),
+                Effect::TornBytes(first) => {
+                    revert_unwritten(&mut data, &old()?, |index| (index as u64) < *first)
+                }
+                Effect::TornParts(parts) => revert_unwritten(&mut data, &old()?, |index| {
                     parts.iter().any(|(start, end)| (*start..*end).contains(&(index as u64)))
                 }),
                 Effect::TornSectors(lost) => {
                     let seed = random::draw(seed, hit);
-                    keep(&mut data, &old()?, |index| {
-                        random::share(seed, (index / SECTOR_BYTES) as u64) >= *lost
+                    revert_unwritten(&mut data, &old()?, |index| {
+                        random::fraction(seed, (index / SECTOR_BYTES) as u64) >= *lost
                     });
                 }
                 Effect::MisdirectedBytes(distance) => {
                     elsewhere.push((self.call.offset.saturating_add(*distance), data.clone()));
-                    keep(&mut data, &old()?, |_| false);
+                    revert_unwritten(&mut data, &old()?, |_| false);
                 }
                 _ => {}
             }
         }
+
         let length = data.len();
         let parts = std::iter::once((self.call.offset, data)).chain(elsewhere).collect();
         Ok(Damaged { parts, length })
     }
 }
 
-/// Put back what was there before, but for the bytes that `is_written`.
-fn keep(data: &mut [u8], old: &[u8], is_written: impl Fn(usize) -> bool) {
+/// Reverts `data` to `old`, except at the indices that `is_written` selects.
+fn revert_unwritten(data: &mut [u8], old: &[u8], is_written: impl Fn(usize) -> bool) {
     let bytes = data.iter_mut().zip(old).enumerate();
     bytes.filter(|(index, _)| !is_written(*index)).for_each(|(_, (new, old))| *new = *old);
 }

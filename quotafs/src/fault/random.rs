@@ -1,7 +1,7 @@
-//! Chance that a seed decides.
+//! Seeded random numbers.
 //!
-//! Each draw is a function of the seed and of its number, so what one rule draws depends neither on other
-//! rules nor on the order in which threads come.
+//! Each draw is a pure function of the seed and an index, so a rule's draws depend neither on other rules nor
+//! on thread scheduling.
 
 /// The `number`th draw: SplitMix64 (Steele, Lea and Flood, 2014).
 pub(crate) fn draw(seed: u64, number: u64) -> u64 {
@@ -12,11 +12,11 @@ pub(crate) fn draw(seed: u64, number: u64) -> u64 {
 }
 
 /// The `number`th draw as a number from 0 to just below 1.
-pub(crate) fn share(seed: u64, number: u64) -> f64 {
+pub(crate) fn fraction(seed: u64, number: u64) -> f64 {
     (draw(seed, number) >> 11) as f64 / (1_u64 << 53) as f64
 }
 
-/// A seed of its own for whatever has a name: FNV-1a.
+/// Derives a seed from a name, using FNV-1a.
 pub(crate) fn seed_of(seed: u64, name: &str) -> u64 {
     name.bytes()
         .fold(draw(seed, 0), |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3))

@@ -12,20 +12,20 @@ use super::{Effect, Only, Operation, impossible, operation, path};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum When {
-    /// An operation that fails does not take place.
+    /// The effect comes first, so an injected error prevents the operation.
     #[default]
     Before,
-    /// It takes place, and then seems to have failed.
+    /// The operation takes effect, even if the caller then gets an injected error.
     After,
 }
 
-/// Which calls meet which effect.
+/// A fault rule: the calls to match, and the effect to inject.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rule {
     /// The name, used in events and for removal.
     pub name: String,
-    /// The operations, or groups of them; all that can have the effect if there is none.
+    /// The operations to match. Empty means all that support the effect.
     #[serde(default, deserialize_with = "operation::list")]
     pub operations: Vec<Operation>,
     /// A path or glob, absolute or relative to the mount: `*` stays within a directory, `**` does not. A
@@ -46,7 +46,7 @@ fn everywhere() -> String {
     "**".to_owned()
 }
 
-/// A rule that cannot be.
+/// An invalid rule.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RuleError {
     /// The glob is malformed.
@@ -66,7 +66,7 @@ pub enum RuleError {
         name: String,
         /// The rejected operation.
         operation: Operation,
-        /// The operations that can.
+        /// The operations that support the effect.
         allowed: String,
     },
     /// A value is invalid, or keeps the rule from ever firing.
@@ -85,12 +85,12 @@ pub enum RuleError {
         /// The problem.
         reason: String,
     },
-    /// The effect is about what is durable.
+    /// The effect requires durability tracking, which is off.
     #[error(
         "rule `{0}`: nobody knows what is durable: mount with --power-loss, or build with `.power_loss()`"
     )]
     NoRecord(String),
-    /// Two rules have one name.
+    /// Two rules have the same name.
     #[error("rule `{0}`: there is another of this name in the file")]
     Twice(String),
 }
@@ -122,7 +122,7 @@ impl Rule {
         self
     }
 
-    /// Let the operation take place first.
+    /// Injects the effect after the operation has run.
     #[must_use]
     pub fn after(mut self) -> Self {
         self.when = When::After;
@@ -136,7 +136,7 @@ impl Rule {
         self
     }
 
-    /// The check of fault files and the control socket. They accept `probability = 0`, which turns a rule off.
+    /// Validates a rule from a fault file or the control socket, where `probability = 0` turns a rule off.
     pub(crate) fn check_to_load(&self) -> Result<(), RuleError> {
         if self.is_turned_off() { self.check() } else { self.check_can_fire() }
     }
@@ -146,7 +146,8 @@ impl Rule {
     }
 
     /// Check that it is valid, and that some call can meet all of its conditions. Fault files and the control
-    /// socket refuse other rules, unless their probability is 0. [`Faults::add`](super::Faults::add) only warns.
+    /// socket refuse other rules, unless their probability is 0. [`Faults::add`](super::Faults::add) only
+    /// warns.
     pub fn check_can_fire(&self) -> Result<(), RuleError> {
         self.check()?;
         impossible::reason(self)
@@ -154,7 +155,7 @@ impl Rule {
     }
 
     pub(super) fn check(&self) -> Result<(), RuleError> {
-        if let Some(allowed) = self.effect.mistake().or(self.only.mistake()) {
+        if let Some(allowed) = self.effect.validation_error().or(self.only.validation_error()) {
             return Err(RuleError::Number { name: self.name.clone(), allowed });
         }
         self.regex()?;
@@ -176,7 +177,7 @@ impl Rule {
         self.globs(&[]).map(drop)
     }
 
-    /// Its globs, in a mount that is reached at `roots`.
+    /// Compiles the rule's path into globs. `roots` are the mount's absolute paths.
     pub(super) fn globs(&self, roots: &[PathBuf]) -> Result<Vec<Glob>, RuleError> {
         let invalid = |reason| RuleError::Glob { name: self.name.clone(), path: self.path.clone(), reason };
         let globs = path::globs(&self.path, roots);
@@ -197,7 +198,7 @@ impl Rule {
             .map_err(|error| RuleError::Regex { name: self.name.clone(), reason: error.to_string() })
     }
 
-    pub(super) fn is_about(&self, operation: Operation) -> bool {
+    pub(super) fn matches_operation(&self, operation: Operation) -> bool {
         self.effect.suits(operation) && (self.operations.is_empty() || operation.is_one_of(&self.operations))
     }
 }

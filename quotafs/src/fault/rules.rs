@@ -10,10 +10,10 @@ use quick_cache::sync::Cache;
 use super::active::Active;
 use super::{Call, Corruption, Effect, Operation, Rule, RuleError};
 
-/// Paths whose rules are remembered.
+/// The capacity of the path cache.
 const PATHS_MAX: usize = 100_000;
 
-/// The rules of a moment: a change makes new ones.
+/// An immutable set of rules, rebuilt on every change.
 #[derive(Debug, Default)]
 pub(super) struct Rules {
     pub(super) all: Vec<Arc<Active>>,
@@ -22,22 +22,22 @@ pub(super) struct Rules {
     owners: Vec<usize>,
     /// The absolute paths at which the mount's files are reached.
     pub(super) roots: Vec<PathBuf>,
-    at: Remembered,
+    at: PathCache,
     /// The operations that any rule matches.
     operations: Vec<Operation>,
-    /// Those that can make the mount read-only.
+    /// The rules that can make the mount read-only.
     pub(super) read_only: Vec<Arc<Active>>,
-    /// Whether one of them is about reads or writes, but not about copies within the mount.
+    /// Whether any rule matches reads or writes but not `copy_file_range`.
     pub(super) splits_copies: bool,
-    /// Whether one of them asks for what was there before.
-    pub(super) wants_past: bool,
+    /// Whether any rule injects stale data.
+    pub(super) needs_stale_data: bool,
 }
 
-/// Which rules are about a path: a thousand globs can take longer than most calls.
+/// Caches the rules that match each path, because matching a thousand globs can cost more than the call.
 #[derive(Debug)]
-struct Remembered(Cache<OsString, Arc<[usize]>>);
+struct PathCache(Cache<OsString, Arc<[usize]>>);
 
-impl Default for Remembered {
+impl Default for PathCache {
     fn default() -> Self {
         Self(Cache::new(PATHS_MAX))
     }
@@ -58,7 +58,8 @@ impl Rules {
             path: error.glob().unwrap_or_default().to_owned(),
             reason: error.kind().to_string(),
         })?;
-        let any = |is_so: fn(&Rule) -> bool| all.iter().any(|active| is_so(&active.rule));
+
+        let any = |predicate: fn(&Rule) -> bool| all.iter().any(|active| predicate(&active.rule));
         Ok(Self {
             globs,
             owners,
@@ -66,27 +67,27 @@ impl Rules {
             operations: Operation::ALL
                 .iter()
                 .copied()
-                .filter(|operation| all.iter().any(|active| active.rule.is_about(*operation)))
+                .filter(|operation| all.iter().any(|active| active.rule.matches_operation(*operation)))
                 .collect(),
-            at: Remembered::default(),
+            at: PathCache::default(),
             read_only: all.iter().filter(|active| active.rule.effect == Effect::ReadOnly).cloned().collect(),
             splits_copies: any(|rule| {
-                (rule.is_about(Operation::Read) || rule.is_about(Operation::Write))
-                    && !rule.is_about(Operation::CopyFileRange)
+                (rule.matches_operation(Operation::Read) || rule.matches_operation(Operation::Write))
+                    && !rule.matches_operation(Operation::CopyFileRange)
             }),
-            wants_past: any(|rule| rule.effect == Effect::Corrupt(Corruption::Stale)),
+            needs_stale_data: any(|rule| rule.effect == Effect::Corrupt(Corruption::Stale)),
             all,
         })
     }
 
-    /// Whether a call has to be looked at, wherever it goes.
-    pub(super) fn concern(&self, call: &Call) -> bool {
-        call.operation.tells_of_inode()
+    /// Whether any rule could affect this call or the caching of its reply, regardless of the path.
+    pub(super) fn may_affect(&self, call: &Call) -> bool {
+        call.operation.returns_inode()
             || call.operation.is_one_of(&self.operations)
             || (call.changes && !self.read_only.is_empty())
     }
 
-    /// The rules that are about one of these paths, in their order.
+    /// The rules that match any of these paths, in rule order.
     pub(super) fn at(&self, paths: &[PathBuf]) -> impl Iterator<Item = &Arc<Active>> {
         let mut indices: Vec<usize> = Vec::new();
         for path in paths {
@@ -100,7 +101,7 @@ impl Rules {
     }
 
     fn indices_at(&self, path: &Path) -> Arc<[usize]> {
-        let Remembered(known) = &self.at;
+        let PathCache(known) = &self.at;
         if let Some(found) = known.get(path.as_os_str()) {
             return found;
         }

@@ -1,18 +1,18 @@
-//! Data that a fault damages on its way.
+//! Applies a fault plan to data, attributes and free space.
 
 use rustix::io::Errno;
 
 use crate::fault::Plan;
 use crate::volume::{Attributes, HandleId, InodeId, Result, Volume};
 
-/// Let `stat` claim what a plan wants.
-pub(super) fn pretend(plan: Option<&Plan>, attributes: &mut Attributes) {
+/// Applies the plan's attribute overrides, if any.
+pub(super) fn override_attributes(plan: Option<&Plan>, attributes: &mut Attributes) {
     if let Some(plan) = plan {
         plan.pretend(attributes);
     }
 }
 
-/// A disk that a fault makes seem full has no new blocks to give.
+/// Fails with `ENOSPC` if the plan simulates a full disk and the range needs new blocks.
 pub(super) fn refuse_if_full(
     plan: Option<&Plan>,
     volume: &Volume,
@@ -24,7 +24,7 @@ pub(super) fn refuse_if_full(
     }
 }
 
-/// Write what a plan leaves of `data`; answers what the caller is to believe.
+/// Writes `data` with the plan's faults applied. Returns the byte count to report to the caller.
 pub(super) fn write(
     plan: &Plan,
     volume: &Volume,
@@ -35,13 +35,13 @@ pub(super) fn write(
     let old = || volume.peek(id, offset, length);
     let past = || volume.past(id, offset, length);
     let damaged = plan.damage_write(data, old, past)?;
-    let mut believed = damaged.length;
+    let mut reported = damaged.length;
     for (offset, part) in damaged.parts.iter().filter(|(_, part)| !part.is_empty()) {
         let written = write(*offset, part)?;
-        // Where the disk had no room for all, even a broken one says so.
+        // A real short write is reported even under a fault.
         if written < part.len() {
-            believed = believed.min(written);
+            reported = reported.min(written);
         }
     }
-    Ok(believed)
+    Ok(reported)
 }

@@ -12,8 +12,8 @@ use crate::durability::{Loss, Survives, Survivors};
 use crate::trace::{Observers, Trace};
 use crate::volume::{CrashError, InodeId, Volume};
 
-/// When the kernel takes longer to forget an inode, a call hangs on it.
-pub(super) const FORGET_WAIT: Duration = Duration::from_secs(2);
+/// An invalidation that takes longer than this is assumed to be blocked by a hung call on the inode.
+pub(super) const INVALIDATE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The kernel's side of a mount.
 #[derive(Debug, Clone)]
@@ -32,25 +32,25 @@ impl Kernel {
         &self.volume
     }
 
-    /// The session is there.
+    /// Sets the notifier once the FUSE session has started.
     pub(crate) fn connect(&self, notifier: Notifier) {
         // There is one session for each mount.
         let _ = self.notifier.set(notifier);
     }
 
-    /// Make it ask again for everything. Not to be called while one of its requests is served: it may wait
-    /// for the response.
-    pub(crate) fn forget_all(&self) {
-        self.forget_these(self.volume.known_inodes());
+    /// Invalidates all cached entries, attributes and data. Must not be called while serving a request,
+    /// because invalidation may wait for that request's reply.
+    pub(crate) fn invalidate_all(&self) {
+        self.invalidate_inodes(self.volume.known_inodes());
     }
 
-    fn forget_these(&self, inodes: Vec<InodeId>) {
+    fn invalidate_inodes(&self, inodes: Vec<InodeId>) {
         let Some(notifier) = self.notifier.get() else { return };
-        // A kernel before 6.16 has no epochs; there a name that was looked up before stays known.
+        // Kernels before 6.16 have no FUSE epochs, so their cached dentries stay valid.
         let _ = notifier.inc_epoch();
-        // The kernel locks data that a call is about, so an inode on which one hangs is forgotten only when
-        // that continues. It must block neither the others nor the caller, who may be the one to end the
-        // hang.
+
+        // The kernel locks pages during a call, so invalidating an inode blocks while a call hangs on it.
+        // That must block neither the other inodes nor the caller, which may be the one to end the hang.
         let left = Arc::new(Mutex::new(inodes.into_iter()));
         let (done, ended) = channel();
         let mut running = 0;
@@ -58,17 +58,19 @@ impl Kernel {
             let kernel = self.clone();
             let left_to_do = left.clone();
             let done = done.clone();
-            let forget = move || {
+            let invalidate = move || {
                 let next = || left_to_do.lock().next();
-                std::iter::from_fn(next).for_each(|inode| kernel.forget(inode));
-                // The caller may have gone on.
+                std::iter::from_fn(next).for_each(|inode| kernel.invalidate(inode));
+                // The caller may have stopped waiting.
                 let _ = done.send(());
             };
-            if let Err(error) = std::thread::Builder::new().name("quotafs-forget".to_owned()).spawn(forget) {
+            if let Err(error) =
+                std::thread::Builder::new().name("quotafs-forget".to_owned()).spawn(invalidate)
+            {
                 return tracing::error!(%error, "cannot start a thread to invalidate the kernel's cache");
             }
             running += 1;
-            while running > 0 && ended.recv_timeout(FORGET_WAIT).is_ok() {
+            while running > 0 && ended.recv_timeout(INVALIDATE_TIMEOUT).is_ok() {
                 running -= 1;
             }
             if running == 0 || left.lock().len() == 0 {
@@ -77,60 +79,60 @@ impl Kernel {
         }
     }
 
-    /// Lose the power, with all that the kernel had in memory.
+    /// Simulates a power loss and invalidates the kernel's caches.
     pub(crate) fn crash(&self, survivors: impl Into<Survivors>) -> Result<Loss, CrashError> {
         let known = self.volume.known_inodes();
         let loss = self.volume.crash_with(survivors.into())?;
-        self.forget_these(known);
+        self.invalidate_inodes(known);
         Ok(loss)
     }
 
-    /// Let `replace` change the backing directory, and forget its former content.
+    /// Lets `replace` change the backing directory, then invalidates the kernel's caches.
     pub(crate) fn reload(&self, replace: impl FnOnce() -> std::io::Result<()>) -> std::io::Result<()> {
         let known = self.volume.known_inodes();
         self.volume.reload(replace)?;
-        self.forget_these(known);
+        self.invalidate_inodes(known);
         Ok(())
     }
 
     /// Make everything durable, including the pages that were changed through mappings.
     pub(crate) fn sync(&self) -> rustix::io::Result<()> {
-        // The kernel writes dirty pages back before it forgets them.
-        self.forget_all();
+        // The kernel writes dirty pages back before it invalidates them.
+        self.invalidate_all();
         self.volume.sync_all()
     }
 
     /// Start a trace. The caches are emptied, so that it sees each file's next read.
     pub(crate) fn trace(&self) -> Trace {
         let trace = Trace::start(&self.observers);
-        self.forget_all();
+        self.invalidate_all();
         trace
     }
 
-    /// Lose the power while a call on an inode is served, which holds what the kernel knows of that: it is to
-    /// be forgotten when the call has its response.
+    /// Simulates a power loss while serving a call on inode `id`. That call holds kernel locks on the inode,
+    /// so the caller must invalidate it after replying.
     pub(crate) fn crash_in_call(&self, id: InodeId, survives: Survives) {
         let known = self.volume.known_inodes().into_iter().filter(|known| *known != id).collect();
         match self.volume.crash(survives) {
-            Ok(_) => self.forget_these(known),
+            Ok(_) => self.invalidate_inodes(known),
             Err(error) => tracing::error!(%error, "the simulated power loss failed"),
         }
     }
 
-    /// Make it ask again for the pages of a file that these bytes are in.
-    pub(super) fn forget_range(&self, inode: InodeId, bytes: Range<u64>) {
+    /// Invalidates the cached pages that overlap `bytes`.
+    pub(super) fn invalidate_range(&self, inode: InodeId, bytes: Range<u64>) {
         if let Some(notifier) = self.notifier.get().filter(|_| !bytes.is_empty()) {
             let offset = bytes.start.cast_signed();
             let length = (bytes.end - bytes.start).cast_signed();
-            // ENOENT: it has forgotten the inode by itself.
+            // ENOENT means that the kernel has already evicted the inode.
             let _ = notifier.inval_inode(INodeNo(inode.0), offset, length);
         }
     }
 
-    /// Make it ask again for the data and attributes of an inode.
-    pub(crate) fn forget(&self, inode: InodeId) {
+    /// Invalidates an inode's cached data and attributes.
+    pub(crate) fn invalidate(&self, inode: InodeId) {
         if let Some(notifier) = self.notifier.get() {
-            // ENOENT: it has forgotten the inode by itself.
+            // ENOENT means that the kernel has already evicted the inode.
             let _ = notifier.inval_inode(INodeNo(inode.0), 0, 0);
         }
     }

@@ -1,20 +1,20 @@
-//! The entries of a directory, as many as a reply has room for.
+//! Fills the replies to `readdir` and `readdirplus`.
 
 use fuser::{Generation, INodeNo, ReplyDirectory, ReplyDirectoryPlus};
 use rustix::io::Errno;
 
-use super::answer::{attributes, kind, lifetime};
+use super::reply::{attributes, kind, ttl};
 use crate::fault::Caching;
 use crate::volume::{HandleId, InodeId, Result, Volume};
 
-/// Names and types.
+/// Lists names and types, for `readdir`.
 pub(super) fn names(volume: &Volume, open: HandleId, offset: u64, reply: &mut ReplyDirectory) -> Result<()> {
     volume.read_directory(open, offset, reply.remaining_capacity(), &mut |entry| {
         Ok(!reply.add(INodeNo(entry.number), entry.next, kind(entry.kind), entry.name))
     })
 }
 
-/// Names and attributes: the kernel knows each inode afterwards as if it had looked it up.
+/// Lists names and attributes, for `readdirplus`. Each entry returned counts as a lookup.
 pub(super) fn entries(
     volume: &Volume,
     (id, open): (InodeId, HandleId),
@@ -22,19 +22,19 @@ pub(super) fn entries(
     caching: Caching,
     reply: &mut ReplyDirectoryPlus,
 ) -> Result<()> {
-    let lifetime = lifetime(caching);
+    let ttl = ttl(caching);
     volume.read_directory(open, offset, reply.remaining_capacity(), &mut |entry| {
         if entry.name == "." || entry.name == ".." {
             let mut found = attributes(&volume.attributes(id)?);
             found.ino = INodeNo(entry.number);
-            return Ok(!reply.add(found.ino, entry.next, entry.name, &lifetime, &found, Generation(0)));
+            return Ok(!reply.add(found.ino, entry.next, entry.name, &ttl, &found, Generation(0)));
         }
         let found = match volume.lookup(id, entry.name) {
             Err(Errno::NOENT) => return Ok(true),
             found => found?,
         };
         let attributes = attributes(&found.attributes);
-        let full = reply.add(attributes.ino, entry.next, entry.name, &lifetime, &attributes, Generation(0));
+        let full = reply.add(attributes.ino, entry.next, entry.name, &ttl, &attributes, Generation(0));
         if full {
             volume.forget(found.attributes.id, 1);
         }

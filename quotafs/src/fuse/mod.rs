@@ -1,13 +1,12 @@
-//! The kernel's requests, answered from a [`Volume`].
+//! Serves FUSE requests from a [`Volume`].
 //!
-//! [`Server`] has one method for each request, which says in which [`Call`] it results, what the volume
-//! does for it, and no more: how a result goes back is in `answer`, and `Server::plan` is the one place that
-//! every request passes, where faults may act on it.
+//! [`Server`] has one method per request, which only builds the [`Call`] and names the volume operation.
+//! `reply` sends the result. Every request goes through `Server::plan`, where faults are injected.
 
-mod answer;
 mod damage;
 mod kernel;
 mod listing;
+mod reply;
 mod requests;
 mod sync_scope;
 mod turns;
@@ -26,21 +25,21 @@ use rustix::io::Errno;
 use crate::fault::{self, Caching, Call, Faults, Operation, Plan};
 use crate::trace::Observation;
 use crate::volume::{InodeId, Result, Volume};
-use answer::Answer;
 pub(crate) use kernel::Kernel;
+use reply::SendReply;
 pub(crate) use turns::Turns;
 use workers::Workers;
 
 /// The largest write that comes in one request: what the kernel's default for `max_pages_limit` allows.
 const WRITE_BYTES_MAX: u32 = 1 << 20;
-/// Requests that the kernel sends without a caller waiting for each: reads ahead and asynchronous I/O.
+/// The maximum number of pending background requests: readahead and asynchronous I/O.
 const BACKGROUND_MAX: u16 = 64;
 
 /// The FUSE capabilities to request, where the kernel has them.
 ///
-/// Not among it: the writeback cache, for with it `write(2)` succeeds before the quota is asked; the
-/// forwarding of locks, which the kernel does right by itself for a filesystem with one mount; and
-/// `FUSE_ATOMIC_O_TRUNC`, with which a file is emptied before the kernel has decided that it may be.
+/// Deliberately omitted: the writeback cache, with which `write(2)` succeeds before the quota is checked;
+/// lock forwarding, because the kernel's local locks suffice for a single mount; and `FUSE_ATOMIC_O_TRUNC`,
+/// which truncates a file before the kernel has finished checking that this is allowed.
 const CAPABILITIES: [InitFlags; 9] = [
     InitFlags::FUSE_ASYNC_DIO,
     InitFlags::FUSE_CACHE_SYMLINKS,
@@ -70,7 +69,7 @@ pub(crate) struct Server {
 /// A call with its faults and observers.
 struct Planned {
     call: Call,
-    /// The inode that it is about.
+    /// The target inode.
     id: InodeId,
     plan: Option<Plan>,
     caching: Caching,
@@ -80,7 +79,7 @@ struct Planned {
 /// The target of a request: an inode, and optionally a name in it.
 type Subject<'a> = (InodeId, Option<&'a OsStr>);
 
-/// A subject, and the other one where there are two.
+/// A request's target, and the second target of a rename, link or copy.
 struct Subjects<'a>(Subject<'a>, Option<Subject<'a>>);
 
 impl<'a> From<Subject<'a>> for Subjects<'a> {
@@ -90,13 +89,13 @@ impl<'a> From<Subject<'a>> for Subjects<'a> {
 }
 
 /// The lookups that fault conditions need for a target.
-struct Look<'a> {
+struct CallTarget<'a> {
     volume: &'a Volume,
     subjects: Subjects<'a>,
     is_paging: bool,
 }
 
-impl Look<'_> {
+impl CallTarget<'_> {
     fn path_of(&self, (id, name): Subject<'_>) -> PathBuf {
         let path = self.volume.path_of(id).unwrap_or_else(|_| Path::new("").into());
         match name {
@@ -106,7 +105,7 @@ impl Look<'_> {
     }
 }
 
-impl fault::Subject for Look<'_> {
+impl fault::Subject for CallTarget<'_> {
     fn path(&self) -> PathBuf {
         self.path_of(self.subjects.0)
     }
@@ -142,7 +141,7 @@ impl fault::Subject for Look<'_> {
 }
 
 impl Server {
-    /// A server that so many threads call, alternately.
+    /// Creates a server for `threads` session threads.
     pub(crate) fn new(
         faults: Faults,
         kernel: Kernel,
@@ -167,24 +166,24 @@ impl Server {
                 tracing::debug!(?missing, "the kernel lacks FUSE capabilities that quotafs uses");
             }
         }
-        // Both answer with the nearest value that they take, which is then the kernel's own.
+        // A rejected value leaves the default in place.
         let _ = config.set_max_write(WRITE_BYTES_MAX);
         let _ = config.set_max_background(BACKGROUND_MAX);
     }
 
     /// Serve a request.
-    fn serve<'a, T, R: Answer<T>>(
+    fn serve<'a, T, R: SendReply<T>>(
         &self,
         call: Call,
         subject: impl Into<Subjects<'a>>,
         reply: R,
         operation: impl FnOnce(&Volume) -> Result<T> + Send + 'static,
     ) {
-        self.fill(call, subject, reply, move |volume, _, _| operation(volume));
+        self.serve_with_plan(call, subject, reply, move |volume, _, _| operation(volume));
     }
 
-    /// Serve a request that makes, removes or moves names.
-    fn change_name<'a, T, R: Answer<T>>(
+    /// Serves a request that creates, removes or renames directory entries.
+    fn change_name<'a, T, R: SendReply<T>>(
         &self,
         call: Call,
         subject: impl Into<Subjects<'a>>,
@@ -194,9 +193,9 @@ impl Server {
         let subjects = subject.into();
         let names = [Some(subjects.0), subjects.1].into_iter().flatten();
         let names = names.filter_map(|(id, name)| Some((id, name?.to_owned())));
-        // Only a fault asks for them.
+        // Only faults need the names, so skip the allocation otherwise.
         let names: Vec<_> = if self.faults.in_force() { names.collect() } else { Vec::new() };
-        self.fill(call, subjects, reply, move |volume, _, plan| {
+        self.serve_with_plan(call, subjects, reply, move |volume, _, plan| {
             let done = operation(volume)?;
             if plan.is_some_and(Plan::is_not_durable) {
                 names.iter().for_each(|(directory, name)| volume.never_sync_name(*directory, name));
@@ -205,8 +204,8 @@ impl Server {
         });
     }
 
-    /// Serve a request whose operation fills the reply itself, or wants to know of faults.
-    fn fill<'a, T, R: Answer<T>>(
+    /// Serves a request whose operation needs access to the reply or to the fault plan.
+    fn serve_with_plan<'a, T, R: SendReply<T>>(
         &self,
         call: Call,
         subject: impl Into<Subjects<'a>>,
@@ -214,11 +213,16 @@ impl Server {
         operation: impl FnOnce(&Volume, &mut R, Option<&Plan>) -> Result<T> + Send + 'static,
     ) {
         let _turn = self.turns.take();
-        self.carry_out(self.waits(call.operation), self.plan(call, subject.into(), false), reply, operation);
+        self.dispatch(
+            self.may_block(call.operation),
+            self.plan(call, subject.into(), false),
+            reply,
+            operation,
+        );
     }
 
-    /// Whether a call can take so long that others must not wait for it.
-    fn waits(&self, operation: Operation) -> bool {
+    /// Whether the operation may block for long enough to stall other requests.
+    fn may_block(&self, operation: Operation) -> bool {
         use Operation::{
             CopyFileRange, Create, Fallocate, Fdatasync, Fsync, Fsyncdir, Mkdir, Mknod, Statfs, Symlink,
         };
@@ -234,14 +238,14 @@ impl Server {
     /// Find a call's faults, and announce it to the observers.
     fn plan(&self, call: Call, subjects: Subjects<'_>, is_paging: bool) -> Planned {
         let id = subjects.0.0;
-        let look = Look { volume: &self.volume, subjects, is_paging };
-        let (plan, caching) = self.faults.plan(&call, &look);
+        let target = CallTarget { volume: &self.volume, subjects, is_paging };
+        let (plan, caching) = self.faults.plan(&call, &target);
         let mut planned = Planned { call, id, plan, caching, observation: None };
         if self.kernel.observers.is_observed() {
-            let (observation, effects) = self.kernel.observers.begin(&call, &look);
+            let (observation, effects) = self.kernel.observers.begin(&call, &target);
             planned.observation = Some(observation);
             if !effects.is_empty() {
-                let injected = self.faults.plan_effects(&call, fault::Subject::path(&look), effects);
+                let injected = self.faults.plan_effects(&call, fault::Subject::path(&target), effects);
                 planned.plan = planned.plan.into_iter().chain([injected]).reduce(Plan::and);
             }
             // Observers see a program's own reads, not those of the page cache.
@@ -252,16 +256,17 @@ impl Server {
         planned
     }
 
-    /// Serve a request; beside the others if it `waits`, or a fault makes it wait.
-    fn carry_out<T, R: Answer<T>>(
+    /// Serves a request inline, or on a worker thread if its faults require one or it would block the last
+    /// session thread.
+    fn dispatch<T, R: SendReply<T>>(
         &self,
-        waits: bool,
+        may_block: bool,
         planned: Planned,
         reply: R,
         operation: impl FnOnce(&Volume, &mut R, Option<&Plan>) -> Result<T> + Send + 'static,
     ) {
         let needs_thread = planned.plan.as_ref().is_some_and(Plan::needs_thread);
-        if !needs_thread && let Some(_leave) = self.workers.leave(waits) {
+        if !needs_thread && let Some(_permit) = self.workers.inline_permit(may_block) {
             return serve_now(&self.kernel, &self.faults, planned, reply, operation);
         }
         let kernel = self.kernel.clone();
@@ -270,15 +275,15 @@ impl Server {
     }
 }
 
-/// Do what was asked for, and answer.
-fn serve_now<T, R: Answer<T>>(
+/// Runs the operation with its faults, and sends the reply.
+fn serve_now<T, R: SendReply<T>>(
     kernel: &Kernel,
     faults: &Faults,
     Planned { call, id, plan, caching, observation }: Planned,
     mut reply: R,
     operation: impl FnOnce(&Volume, &mut R, Option<&Plan>) -> Result<T>,
 ) {
-    // The power is checked while no crash can intervene.
+    // Check for an outage under the volume's lock, so that no crash can intervene.
     let work = || {
         run(kernel.volume(), |volume| match faults.has_no_power(&call) {
             true => Err(Errno::IO),
@@ -289,21 +294,23 @@ fn serve_now<T, R: Answer<T>>(
         Some(plan) => plan.run(work),
         None => work(),
     };
+
     let power_loss = plan.as_ref().and_then(Plan::power_loss);
     if let Some((plan, survives)) = plan.as_ref().zip(power_loss) {
         faults.cut_power(plan, &call);
         kernel.crash_in_call(id, survives);
     }
+
     if let Some(observation) = observation {
         observation.end(result.as_ref().map(R::bytes).map_err(|errno| *errno));
     }
-    reply.answer(result, caching);
+    reply.send_reply(result, caching);
     if power_loss.is_some() || plan.is_some_and(|plan| plan.damages()) {
-        kernel.forget(id);
+        kernel.invalidate(id);
     }
 }
 
-/// Run an operation; a defect in it must fail the call, not the mount.
+/// Runs an operation, turning a panic into `EIO` so that the mount survives.
 fn run<T>(volume: &Volume, operation: impl FnOnce(&Volume) -> Result<T>) -> Result<T> {
     let _running = volume.running();
     catch_unwind(AssertUnwindSafe(|| operation(volume))).unwrap_or_else(|_| {
@@ -322,7 +329,8 @@ fn ranged(operation: Operation, request: &Request, offset: u64, length: u64) -> 
     Call { operation, offset, length, thread: request.pid(), changes: operation.changes() }
 }
 
-/// Whether the caller may use what is reserved. The kernel itself writes back what was promised before.
+/// Whether the caller may use the reserved blocks. Kernel writeback may, because its data was already
+/// accepted.
 fn is_privileged(request: &Request) -> bool {
     request.uid().is_none_or(|uid| uid == 0)
 }

@@ -13,8 +13,8 @@ use fuser::{
 };
 use rustix::io::Errno;
 
-use super::answer::{Answer, attributes};
-use super::damage::{self, pretend, refuse_if_full};
+use super::damage::{self, override_attributes, refuse_if_full};
+use super::reply::{SendReply, attributes};
 use super::sync_scope::{self, Scope};
 use super::unwritten::WriteReply;
 use super::{Server, Subjects, call, is_privileged, listing, ranged, run};
@@ -48,30 +48,35 @@ impl Filesystem for Server {
     }
 
     fn destroy(&mut self) {
-        // Nobody may be waiting for it.
+        // The receiver may have been dropped.
         let _ = self.ended.send(());
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let parent = inode(parent);
         let wanted = name.to_owned();
-        self.fill(call(Operation::Lookup, request), (parent, Some(name)), reply, move |volume, _, plan| {
-            let mut found = volume.lookup(parent, &wanted)?;
-            pretend(plan, &mut found.attributes);
-            Ok(found)
-        });
+        self.serve_with_plan(
+            call(Operation::Lookup, request),
+            (parent, Some(name)),
+            reply,
+            move |volume, _, plan| {
+                let mut found = volume.lookup(parent, &wanted)?;
+                override_attributes(plan, &mut found.attributes);
+                Ok(found)
+            },
+        );
     }
 
     fn forget(&self, request: &Request, number: INodeNo, lookups: u64) {
         self.volume.forget(inode(number), lookups);
-        self.turns.end_part(request.unique().0);
+        self.turns.after_forget(request.unique().0);
     }
 
     fn getattr(&self, request: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
         let id = inode(number);
-        self.fill(call(Operation::Getattr, request), (id, None), reply, move |volume, _, plan| {
+        self.serve_with_plan(call(Operation::Getattr, request), (id, None), reply, move |volume, _, plan| {
             let mut found = volume.attributes(id)?;
-            pretend(plan, &mut found);
+            override_attributes(plan, &mut found);
             Ok(found)
         });
     }
@@ -86,9 +91,9 @@ impl Filesystem for Server {
         reply: ReplyStatx,
     ) {
         let id = inode(number);
-        self.fill(call(Operation::Getattr, request), (id, None), reply, move |volume, _, plan| {
+        self.serve_with_plan(call(Operation::Getattr, request), (id, None), reply, move |volume, _, plan| {
             let mut found = volume.attributes(id)?;
-            pretend(plan, &mut found);
+            override_attributes(plan, &mut found);
             Ok(StatxAttr { btime: volume.created(id)?, ..attributes(&found).into() })
         });
     }
@@ -137,13 +142,13 @@ impl Filesystem for Server {
         mode: u32,
         umask: u32,
         rdev: u32,
-        whose: fuser::Owner,
+        caller: fuser::Owner,
         reply: ReplyEntry,
     ) {
         let parent = inode(parent);
         let new = name.to_owned();
         self.change_name(call(Operation::Mknod, request), (parent, Some(name)), reply, move |volume| {
-            volume.make(parent, &new, &New::Node(mode, rdev.into()), owner(whose, umask))
+            volume.make(parent, &new, &New::Node(mode, rdev.into()), owner(caller, umask))
         });
     }
 
@@ -154,13 +159,13 @@ impl Filesystem for Server {
         name: &OsStr,
         mode: u32,
         umask: u32,
-        whose: fuser::Owner,
+        caller: fuser::Owner,
         reply: ReplyEntry,
     ) {
         let parent = inode(parent);
         let new = name.to_owned();
         self.change_name(call(Operation::Mkdir, request), (parent, Some(name)), reply, move |volume| {
-            volume.make(parent, &new, &New::Directory(mode), owner(whose, umask))
+            volume.make(parent, &new, &New::Directory(mode), owner(caller, umask))
         });
     }
 
@@ -186,14 +191,14 @@ impl Filesystem for Server {
         parent: INodeNo,
         name: &OsStr,
         target: &Path,
-        whose: fuser::Owner,
+        caller: fuser::Owner,
         reply: ReplyEntry,
     ) {
         let parent = inode(parent);
         let new = name.to_owned();
         let target = target.to_owned();
         self.change_name(call(Operation::Symlink, request), (parent, Some(name)), reply, move |volume| {
-            volume.make(parent, &new, &New::Symlink(target), owner(whose, 0))
+            volume.make(parent, &new, &New::Symlink(target), owner(caller, 0))
         });
     }
 
@@ -256,13 +261,13 @@ impl Filesystem for Server {
         umask: u32,
         flags: i32,
         _kills_privileges: bool,
-        whose: fuser::Owner,
+        caller: fuser::Owner,
         reply: ReplyCreate,
     ) {
         let parent = inode(parent);
         let new = name.to_owned();
         self.change_name(call(Operation::Create, request), (parent, Some(name)), reply, move |volume| {
-            let (entry, open) = volume.create(parent, &new, mode, flags, owner(whose, umask))?;
+            let (entry, open) = volume.create(parent, &new, mode, flags, owner(caller, umask))?;
             Ok((entry, open, OpenFlags(flags).acc_mode()))
         });
     }
@@ -275,12 +280,12 @@ impl Filesystem for Server {
         umask: u32,
         flags: i32,
         _kills_privileges: bool,
-        whose: fuser::Owner,
+        caller: fuser::Owner,
         reply: ReplyCreate,
     ) {
         let parent = inode(parent);
         self.serve(call(Operation::Create, request), (parent, None), reply, move |volume| {
-            let (entry, open) = volume.create_unnamed(parent, mode, flags, owner(whose, umask))?;
+            let (entry, open) = volume.create_unnamed(parent, mode, flags, owner(caller, umask))?;
             Ok((entry, open, OpenFlags(flags).acc_mode()))
         });
     }
@@ -301,9 +306,9 @@ impl Filesystem for Server {
         let size = size as usize;
         let call = ranged(Operation::Read, request, offset, size as u64);
         let _turn = self.turns.take();
-        // Only a read that bypasses the page cache has an owner.
+        // Only a read that bypasses the page cache has a lock owner.
         let planned = self.plan(call, (id, None).into(), lock_owner.is_none());
-        self.carry_out(false, planned, reply, move |volume, _, plan| {
+        self.dispatch(false, planned, reply, move |volume, _, plan| {
             let mut data = volume.read(open, offset, size)?;
             if let Some(plan) = plan {
                 let length = data.len();
@@ -330,11 +335,13 @@ impl Filesystem for Server {
         let privileged = is_privileged(request);
         let kills_privileges = write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID);
         let _turn = self.turns.take();
+
         // Pages written back from a mapping stay in the cache.
         let is_paging = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let is_cached = flags.acc_mode() == OpenAccMode::O_RDWR && !is_paging;
         let kernel = is_cached.then(|| self.kernel.clone());
         let reply = WriteReply { reply, kernel, id, range: offset..offset + data.len() as u64 };
+
         let write = move |volume: &Volume, offset: u64, data: &[u8]| {
             let written = volume.write(open, offset, data, privileged)?;
             volume.sync_write(open, offset..offset + written as u64, flags.0)?;
@@ -343,19 +350,22 @@ impl Filesystem for Server {
             }
             Ok(written)
         };
+
         let call = ranged(Operation::Write, request, offset, data.len() as u64);
         let planned = self.plan(call, (id, None).into(), is_paging);
-        let waits = flags.0 & libc::O_DSYNC != 0 || self.waits(Operation::Write);
+        let may_block = flags.0 & libc::O_DSYNC != 0 || self.may_block(Operation::Write);
         if planned.plan.is_none()
             && planned.observation.is_none()
             && !self.faults.has_no_power(&call)
-            && let Some(_leave) = self.workers.leave(waits)
+            && let Some(_permit) = self.workers.inline_permit(may_block)
         {
-            // Only here the data, which is lent, need not be copied.
-            return reply.answer(run(&self.volume, |volume| write(volume, offset, data)), planned.caching);
+            // Fast path: serving the write inline avoids copying the borrowed data.
+            return reply
+                .send_reply(run(&self.volume, |volume| write(volume, offset, data)), planned.caching);
         }
+
         let data = data.to_vec();
-        self.carry_out(waits, planned, reply, move |volume, _, plan| {
+        self.dispatch(may_block, planned, reply, move |volume, _, plan| {
             let Some(plan) = plan else { return write(volume, offset, &data) };
             refuse_if_full(Some(plan), volume, (open, offset, data.len() as u64))?;
             damage::write(plan, volume, (id, offset, data), |offset, data| write(volume, offset, data))
@@ -364,13 +374,18 @@ impl Filesystem for Server {
 
     fn flush(&self, request: &Request, number: INodeNo, fh: FileHandle, _: LockOwner, reply: ReplyEmpty) {
         let open = handle(fh);
-        self.fill(call(Operation::Flush, request), (inode(number), None), reply, move |volume, _, plan| {
-            // Only a sweep fails the writeback of a close.
-            match plan.and_then(Plan::failed_sync) {
-                Some(aftermath) => volume.fail_sync(open, aftermath),
-                None => volume.flush(open),
-            }
-        });
+        self.serve_with_plan(
+            call(Operation::Flush, request),
+            (inode(number), None),
+            reply,
+            move |volume, _, plan| {
+                // Only a sweep fails the writeback of a close.
+                match plan.and_then(Plan::failed_sync) {
+                    Some(aftermath) => volume.fail_sync(open, aftermath),
+                    None => volume.flush(open),
+                }
+            },
+        );
     }
 
     fn release(
@@ -393,18 +408,21 @@ impl Filesystem for Server {
         let open = handle(fh);
         let operation = if data_only { Operation::Fdatasync } else { Operation::Fsync };
         let thread = request.pid();
-        self.fill(call(operation, request), (inode(number), None), reply, move |volume, _, plan| match plan
-            .and_then(Plan::failed_sync)
-        {
-            Some(aftermath) => volume.fail_sync(open, aftermath),
-            None if plan.is_some_and(Plan::is_not_durable) => Ok(()),
-            None if !volume.has_unsynced_data(inode(number)) => volume.sync(open, data_only),
-            None => match sync_scope::of_thread(thread) {
-                Scope::File => volume.sync(open, data_only),
-                Scope::Written => volume.sync_ranges(open, &[], data_only),
-                Scope::Mapped(ranges) => volume.sync_ranges(open, &ranges, data_only),
+        self.serve_with_plan(
+            call(operation, request),
+            (inode(number), None),
+            reply,
+            move |volume, _, plan| match plan.and_then(Plan::failed_sync) {
+                Some(aftermath) => volume.fail_sync(open, aftermath),
+                None if plan.is_some_and(Plan::is_not_durable) => Ok(()),
+                None if !volume.has_unsynced_data(inode(number)) => volume.sync(open, data_only),
+                None => match sync_scope::of_thread(thread) {
+                    Scope::File => volume.sync(open, data_only),
+                    Scope::Written => volume.sync_ranges(open, &[], data_only),
+                    Scope::Mapped(ranges) => volume.sync_ranges(open, &ranges, data_only),
+                },
             },
-        });
+        );
     }
 
     fn fallocate(
@@ -420,7 +438,7 @@ impl Filesystem for Server {
         let open = handle(fh);
         let privileged = is_privileged(request);
         let call = ranged(Operation::Fallocate, request, offset, length);
-        self.fill(call, (inode(number), None), reply, move |volume, _, plan| {
+        self.serve_with_plan(call, (inode(number), None), reply, move |volume, _, plan| {
             refuse_if_full(plan, volume, (open, offset, length))?;
             volume.allocate(open, offset, length, mode, privileged)
         });
@@ -460,9 +478,9 @@ impl Filesystem for Server {
         let call = ranged(Operation::CopyFileRange, request, offset_out, length);
         let subjects = Subjects((inode(ino_out), None), Some((inode(ino_in), None)));
         let is_split = self.faults.splits_copies();
-        self.fill(call, subjects, reply, move |volume, _, plan| {
+        self.serve_with_plan(call, subjects, reply, move |volume, _, plan| {
             if is_split {
-                // The kernel then reads and writes.
+                // The kernel falls back to reads and writes.
                 return Err(Errno::OPNOTSUPP);
             }
             refuse_if_full(plan, volume, (to.0, to.1, length))?;
@@ -486,7 +504,7 @@ impl Filesystem for Server {
         reply: ReplyDirectory,
     ) {
         let open = handle(fh);
-        self.fill(
+        self.serve_with_plan(
             call(Operation::Readdir, request),
             (inode(number), None),
             reply,
@@ -502,13 +520,16 @@ impl Filesystem for Server {
         offset: u64,
         reply: ReplyDirectoryPlus,
     ) {
-        // A rule can be about an entry and not about its directory.
+        // A rule can match an entry without matching its directory.
         let caching = if self.faults.in_force() { Caching::Nothing } else { Caching::Everything };
         let id = inode(number);
         let open = handle(fh);
-        self.fill(call(Operation::Readdir, request), (id, None), reply, move |volume, reply, _| {
-            listing::entries(volume, (id, open), offset, caching, reply)
-        });
+        self.serve_with_plan(
+            call(Operation::Readdir, request),
+            (id, None),
+            reply,
+            move |volume, reply, _| listing::entries(volume, (id, open), offset, caching, reply),
+        );
     }
 
     fn releasedir(&self, _: &Request, _: INodeNo, fh: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
@@ -527,24 +548,24 @@ impl Filesystem for Server {
     ) {
         let open = handle(fh);
         let call = call(Operation::Fsyncdir, request);
-        self.fill(call, (inode(number), None), reply, move |volume, _, plan| {
+        self.serve_with_plan(call, (inode(number), None), reply, move |volume, _, plan| {
             if plan.is_some_and(Plan::is_not_durable) { Ok(()) } else { volume.sync(open, data_only) }
         });
     }
 
     fn syncfs(&self, request: &Request, _: INodeNo, reply: ReplyEmpty) {
-        // Linux sends this only to some FUSE mounts. It takes the volume's lock itself.
+        // Linux sends this only to some FUSE mounts. `sync_all` takes the volume's lock itself.
         let volume = self.volume.clone();
         let call = call(Operation::Fsyncdir, request);
         let has_power = !self.faults.has_no_power(&call);
         self.workers.run(move || {
-            reply.answer(if has_power { volume.sync_all() } else { Err(Errno::IO) }, Caching::Everything);
+            reply.send_reply(if has_power { volume.sync_all() } else { Err(Errno::IO) }, Caching::Everything);
         });
     }
 
     fn statfs(&self, request: &Request, number: INodeNo, reply: ReplyStatfs) {
         let id = inode(number);
-        self.fill(call(Operation::Statfs, request), (id, None), reply, move |volume, _, plan| {
+        self.serve_with_plan(call(Operation::Statfs, request), (id, None), reply, move |volume, _, plan| {
             let mut space = volume.statfs(id)?;
             if let Some(free) = plan.and_then(Plan::free_bytes) {
                 (space.free_blocks, space.available_blocks) = (free / BLOCK_BYTES, free / BLOCK_BYTES);

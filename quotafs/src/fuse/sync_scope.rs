@@ -1,7 +1,8 @@
 //! Finds out which part of a file a sync request is for.
 //!
-//! FUSE's request has no range. The kernel also sends it for `msync(2)`, and after a synchronous write through the
-//! page cache, and neither promises anything for the rest of the file. The caller's system call tells them apart.
+//! FUSE's request has no range. The kernel also sends it for `msync(2)`, and after a synchronous write
+//! through the page cache, and neither promises anything for the rest of the file. The caller's system call
+//! tells them apart.
 
 use std::ops::Range;
 
@@ -16,18 +17,19 @@ const WRITES: [libc::c_long; 7] = [
     libc::SYS_sendfile,
 ];
 
-/// The caller sleeps as soon as it has queued its request. The limit is for one that a signal has woken.
+/// Limits the retries while the calling thread is still running. It normally sleeps as soon as it has queued
+/// its request, but a signal may have woken it.
 const READS_MAX: usize = 10_000;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Scope {
     File,
-    /// The bytes of a write, which were made durable with it.
+    /// The range of a synchronous write, which the write itself has already made durable.
     Written,
     Mapped(Vec<Range<u64>>),
 }
 
-/// The whole file, unless the thread is known to ask for less. Seeing that needs the permission to trace it.
+/// The scope of the thread's sync. Defaults to the whole file, for example without ptrace permission.
 pub(super) fn of_thread(thread: u32) -> Scope {
     let maps = || std::fs::read(format!("/proc/{thread}/maps")).ok();
     system_call(thread).and_then(|call| parse(&call, maps)).unwrap_or(Scope::File)
@@ -63,7 +65,7 @@ fn parse(call: &str, maps: impl FnOnce() -> Option<Vec<u8>>) -> Option<Scope> {
     (!mapped.is_empty()).then_some(Scope::Mapped(mapped))
 }
 
-/// The bytes of a file that a line of `/proc/ID/maps` has at these addresses, if the mapping is shared.
+/// Translates `addresses` to a file range using one line of `/proc/ID/maps`, if that mapping is shared.
 fn file_bytes(mapping: &str, addresses: &Range<u64>) -> Option<Range<u64>> {
     let mut fields = mapping.split_whitespace();
     let (start, end) = fields.next()?.split_once('-')?;

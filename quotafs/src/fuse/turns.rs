@@ -16,8 +16,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// The busy-poll time: slightly longer than a program takes between a reply and its next call.
 const POLL: Duration = Duration::from_micros(30);
-/// The limit by which the last request's duration extends the poll. A program needs about as long to prepare
-/// the next one.
+/// The maximum busy-poll time. A poll is extended by the last request's duration, because a program needs
+/// about as long to prepare the next one.
 const POLL_MAX: Duration = Duration::from_micros(100);
 /// The spin hints between two polls, which yield the core to a sibling thread.
 const PAUSES: usize = 16;
@@ -26,38 +26,38 @@ const POLL_HITS_MIN: u32 = 8;
 /// The time without progress after which a parked thread reads too: the active one is blocked on a disk, or
 /// the mount is idle.
 const STALL_TIMEOUT: Duration = Duration::from_micros(500);
-/// A request that takes longer than this takes longer than to wake another thread for the next.
-const LONG: Duration = Duration::from_micros(15);
-/// Of the last 32 requests so many took long while another waited: one thread is not enough.
+/// A request counts as long above this, which is about the cost of waking another thread.
+const LONG_REQUEST: Duration = Duration::from_micros(15);
+/// One thread is not enough if this many of the last 32 requests were long and kept another waiting.
 const BACKLOG: u32 = 8;
-/// Where it does not pay, every so-manieth time is a trial.
-const TRIAL: u64 = 16;
+/// While polling does not pay off, it is still tried once in this many requests.
+const POLL_TRIAL_INTERVAL: u64 = 16;
 
-/// The turns that the session's threads take.
+/// Coordinates which session threads read, poll or park.
 #[derive(Debug)]
 pub(crate) struct Turns {
     /// The FUSE device.
     device: OnceLock<OwnedFd>,
     /// The threads that are reading or polling for a request.
-    listening: AtomicUsize,
+    readers: AtomicUsize,
     served: AtomicU64,
-    /// The last request that may have several parts.
-    in_parts: AtomicU64,
+    /// The ID of the last forget request, which may be a batch.
+    last_forget: AtomicU64,
     /// Whether a request took long and another waited for it.
     backlogs: History,
     /// Whether recent polls found a request.
     poll_hits: History,
-    aside: Mutex<Parked>,
-    called: Condvar,
+    parked: Mutex<Parked>,
+    unparked: Condvar,
 }
 
-/// The threads that stand aside.
+/// The state of the parked threads.
 #[derive(Debug, Default)]
 struct Parked {
-    /// One of them sees to it that somebody listens.
-    has_watch: bool,
-    /// Changes when all are called.
-    calls: u64,
+    /// Whether one parked thread is watching for a stall.
+    has_stall_watcher: bool,
+    /// Incremented each time that all parked threads are woken.
+    wakeups: u64,
 }
 
 /// A thread's next step after a request.
@@ -69,7 +69,7 @@ enum Next {
     Park,
 }
 
-/// The service of one request, by a thread that does not listen meanwhile.
+/// Held while a thread serves a request and so is not reading the device.
 #[derive(Debug)]
 pub(super) struct Turn<'a> {
     turns: &'a Turns,
@@ -77,65 +77,64 @@ pub(super) struct Turn<'a> {
 }
 
 impl Turns {
-    /// Turns for so many threads, all of which listen.
+    /// All `threads` start as readers.
     pub(crate) fn new(threads: usize) -> Self {
         Self {
             device: OnceLock::new(),
-            listening: AtomicUsize::new(threads),
+            readers: AtomicUsize::new(threads),
             served: AtomicU64::new(0),
-            in_parts: AtomicU64::new(0),
+            last_forget: AtomicU64::new(0),
             backlogs: History::default(),
             poll_hits: History::default(),
-            aside: Mutex::default(),
-            called: Condvar::new(),
+            parked: Mutex::default(),
+            unparked: Condvar::new(),
         }
     }
 
     /// Set the device to poll. There is no polling before this.
     pub(crate) fn connect(&self, device: OwnedFd) {
-        // It is called once.
+        // There is one device for each mount.
         let _ = self.device.set(device);
     }
 
-    /// A thread has read a request. When the turn is dropped, after the response, it listens again.
+    /// Marks the thread as busy with a request. Drop the guard after replying.
     pub(super) fn take(&self) -> Turn<'_> {
-        self.listening.fetch_sub(1, Ordering::AcqRel);
+        self.readers.fetch_sub(1, Ordering::AcqRel);
         Turn { turns: self, began: Instant::now() }
     }
 
     /// A thread has served part of a batched forget, and cannot know whether it was the last. Usually there
     /// is one part, for a file just removed, so the thread polls after the first and never parks.
-    pub(super) fn end_part(&self, request: u64) {
-        let is_first = self.in_parts.swap(request, Ordering::Relaxed) != request;
-        if is_first && self.poll_hits.count() >= POLL_HITS_MIN && self.listening.load(Ordering::Acquire) == 1
-        {
-            self.poll_hits.note(self.busy_poll(POLL));
+    pub(super) fn after_forget(&self, request: u64) {
+        let is_first = self.last_forget.swap(request, Ordering::Relaxed) != request;
+        if is_first && self.poll_hits.count() >= POLL_HITS_MIN && self.readers.load(Ordering::Acquire) == 1 {
+            self.poll_hits.record(self.busy_poll(POLL));
         }
     }
 
     fn end(&self, took: Duration) {
         let is_pending = self.is_pending();
         let was_busy = self.is_busy();
-        self.backlogs.note(is_pending && took > LONG);
+        self.backlogs.record(is_pending && took > LONG_REQUEST);
         if self.is_busy() && !was_busy {
-            self.call();
+            self.unpark_all();
         }
         let next = self.next(is_pending);
         if next == Next::Park && !self.park() {
-            // A poll would have found nothing.
-            self.poll_hits.note(false);
+            // No request arrived while parked, so count that as a failed poll.
+            self.poll_hits.record(false);
         }
-        self.listening.fetch_add(1, Ordering::AcqRel);
+        self.readers.fetch_add(1, Ordering::AcqRel);
         if next == Next::BusyPoll {
-            self.poll_hits.note(self.busy_poll(POLL_MAX.min(POLL + took)));
+            self.poll_hits.record(self.busy_poll(POLL_MAX.min(POLL + took)));
         }
     }
 
     fn next(&self, is_pending: bool) -> Next {
-        let is_trial = self.served.fetch_add(1, Ordering::Relaxed).is_multiple_of(TRIAL);
+        let is_trial = self.served.fetch_add(1, Ordering::Relaxed).is_multiple_of(POLL_TRIAL_INTERVAL);
         if is_pending || self.is_busy() || !(is_trial || self.poll_hits.count() >= POLL_HITS_MIN) {
             Next::Read
-        } else if self.listening.load(Ordering::Acquire) > 0 {
+        } else if self.readers.load(Ordering::Acquire) > 0 {
             Next::Park
         } else {
             Next::BusyPoll
@@ -146,7 +145,7 @@ impl Turns {
         self.backlogs.count() >= BACKLOG
     }
 
-    /// Whether reading the device would not wait, also because it is gone.
+    /// Whether a read of the device would return at once, with a request or an error.
     fn is_pending(&self) -> bool {
         let Some(device) = self.device.get() else { return true };
         let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
@@ -164,36 +163,37 @@ impl Turns {
         false
     }
 
-    /// Wait until one thread is not enough any more, or nothing was served for a while. Returns whether
-    /// anything was.
+    /// Parks until a backlog builds up or progress stalls. Returns whether any request was served meanwhile.
     fn park(&self) -> bool {
-        let mut aside = self.aside.lock();
-        let calls = aside.calls;
+        let mut parked = self.parked.lock();
+        let wakeups = parked.wakeups;
         let first = self.served.load(Ordering::Relaxed);
-        while aside.has_watch {
-            self.called.wait(&mut aside);
-            if aside.calls != calls {
+        while parked.has_stall_watcher {
+            self.unparked.wait(&mut parked);
+            if parked.wakeups != wakeups {
                 return true;
             }
         }
-        aside.has_watch = true;
+
+        parked.has_stall_watcher = true;
         let mut served = first;
-        while aside.calls == calls {
-            let is_over = self.called.wait_for(&mut aside, STALL_TIMEOUT).timed_out();
+        while parked.wakeups == wakeups {
+            let timed_out = self.unparked.wait_for(&mut parked, STALL_TIMEOUT).timed_out();
             let before = std::mem::replace(&mut served, self.served.load(Ordering::Relaxed));
-            if is_over && before == served {
+            if timed_out && before == served {
                 break;
             }
         }
-        aside.has_watch = false;
-        // The next one keeps watch.
-        self.called.notify_one();
+
+        parked.has_stall_watcher = false;
+        // Hand the stall watch to the next parked thread.
+        self.unparked.notify_one();
         served != first
     }
 
-    fn call(&self) {
-        self.aside.lock().calls += 1;
-        self.called.notify_all();
+    fn unpark_all(&self) {
+        self.parked.lock().wakeups += 1;
+        self.unparked.notify_all();
     }
 }
 
@@ -208,8 +208,8 @@ impl Drop for Turn<'_> {
 struct History(AtomicU32);
 
 impl History {
-    fn note(&self, went_well: bool) {
-        self.0.store(self.0.load(Ordering::Relaxed) << 1 | u32::from(went_well), Ordering::Relaxed);
+    fn record(&self, outcome: bool) {
+        self.0.store(self.0.load(Ordering::Relaxed) << 1 | u32::from(outcome), Ordering::Relaxed);
     }
 
     fn count(&self) -> u32 {
@@ -228,12 +228,12 @@ mod tests {
     fn eager(device: OwnedFd) -> Turns {
         let turns = Turns::new(2);
         turns.connect(device);
-        (0..POLL_HITS_MIN).for_each(|_| turns.poll_hits.note(true));
+        (0..POLL_HITS_MIN).for_each(|_| turns.poll_hits.record(true));
         turns
     }
 
     #[test]
-    fn one_looks_out_and_the_other_stands_aside_until_one_is_not_enough() {
+    fn one_thread_polls_and_the_other_parks_until_there_is_a_backlog() {
         let (reader, _writer) = rustix::pipe::pipe().unwrap();
         let turns = eager(reader);
         let first = turns.take();
@@ -241,47 +241,47 @@ mod tests {
         let second = turns.take();
         assert_eq!(turns.next(false), Next::BusyPoll);
         assert_eq!(turns.next(true), Next::Read);
-        (0..BACKLOG).for_each(|_| turns.backlogs.note(true));
+        (0..BACKLOG).for_each(|_| turns.backlogs.record(true));
         assert_eq!(turns.next(false), Next::Read);
         drop((first, second));
-        assert_eq!(turns.listening.load(Ordering::Relaxed), 2);
+        assert_eq!(turns.readers.load(Ordering::Relaxed), 2);
     }
 
     #[test]
-    fn looking_out_in_vain_is_left_to_a_trial_now_and_then() {
+    fn unsuccessful_polling_is_retried_only_occasionally() {
         let (reader, _writer) = rustix::pipe::pipe().unwrap();
         let turns = eager(reader);
         let _turns = (turns.take(), turns.take());
-        (0..32).for_each(|_| turns.poll_hits.note(false));
-        let tries = (0..10 * TRIAL).filter(|_| turns.next(false) == Next::BusyPoll);
+        (0..32).for_each(|_| turns.poll_hits.record(false));
+        let tries = (0..10 * POLL_TRIAL_INTERVAL).filter(|_| turns.next(false) == Next::BusyPoll);
         assert_eq!(tries.count(), 10);
     }
 
     #[test]
-    fn a_request_of_many_parts_is_looked_out_after_once() {
+    fn a_batched_forget_polls_only_once() {
         let (reader, _writer) = rustix::pipe::pipe().unwrap();
         let turns = eager(reader);
         turns.poll_hits.0.store(u32::MAX, Ordering::Relaxed);
         let _other = turns.take();
-        [2, 2, 2, 4].into_iter().for_each(|request| turns.end_part(request));
+        [2, 2, 2, 4].into_iter().for_each(|request| turns.after_forget(request));
         assert_eq!(turns.poll_hits.count(), 30);
     }
 
     #[test]
-    fn those_aside_listen_too_when_nothing_is_served() {
+    fn parked_threads_resume_reading_after_a_stall() {
         let (reader, _writer) = rustix::pipe::pipe().unwrap();
         let turns = eager(reader);
         scope(|threads| {
-            // The third is taken for one that listens, and never does.
-            turns.listening.fetch_add(1, Ordering::Relaxed);
+            // Simulate a third thread that counts as a reader but never reads.
+            turns.readers.fetch_add(1, Ordering::Relaxed);
             (0..2).for_each(|_| drop(threads.spawn(|| drop(turns.take()))));
         });
-        assert_eq!(turns.listening.load(Ordering::Relaxed), 3);
-        assert!(!turns.aside.lock().has_watch);
+        assert_eq!(turns.readers.load(Ordering::Relaxed), 3);
+        assert!(!turns.parked.lock().has_stall_watcher);
     }
 
     #[test]
-    fn to_stand_aside_for_nothing_counts_as_looking_out_in_vain() {
+    fn parking_on_an_idle_mount_counts_as_a_failed_poll() {
         let (reader, _writer) = rustix::pipe::pipe().unwrap();
         let turns = eager(reader);
         drop(turns.take());

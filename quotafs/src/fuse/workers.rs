@@ -1,4 +1,4 @@
-//! Threads for calls that wait: for the disk, or for a fault to be taken back.
+//! Worker threads for calls that block on the disk or on a fault.
 //!
 //! There are few session threads, because the kernel wakes them in turn and each one slows all requests. They
 //! may block only while one is left to read requests.
@@ -15,22 +15,22 @@ const IDLE: Duration = Duration::from_secs(10);
 
 type Work = Box<dyn FnOnce() + Send>;
 
-/// As many threads as there are calls that wait.
+/// A thread pool that grows to one thread per blocked call.
 #[derive(Debug)]
 pub(super) struct Workers {
     shared: Arc<Shared>,
     /// The number of session threads that may still block.
-    leaves: AtomicUsize,
+    permits: AtomicUsize,
 }
 
-/// Leave for a thread of the session to serve a call itself.
+/// Permission for a session thread to serve a call inline.
 #[derive(Debug)]
-pub(super) struct Leave<'a>(Option<&'a AtomicUsize>);
+pub(super) struct InlinePermit<'a>(Option<&'a AtomicUsize>);
 
-impl Drop for Leave<'_> {
+impl Drop for InlinePermit<'_> {
     fn drop(&mut self) {
-        if let Some(leaves) = self.0 {
-            leaves.fetch_add(1, Ordering::AcqRel);
+        if let Some(permits) = self.0 {
+            permits.fetch_add(1, Ordering::AcqRel);
         }
     }
 }
@@ -55,20 +55,20 @@ impl std::fmt::Debug for Shared {
 
 impl Workers {
     pub(super) fn new(session_threads: usize) -> Self {
-        Self { shared: Arc::default(), leaves: AtomicUsize::new(session_threads - 1) }
+        Self { shared: Arc::default(), permits: AtomicUsize::new(session_threads - 1) }
     }
 
-    /// Ask whether a call can be served at once; if it `waits`, only some can.
-    pub(super) fn leave(&self, waits: bool) -> Option<Leave<'_>> {
-        if !waits {
-            return Some(Leave(None));
+    /// Returns a permit to serve a call inline, unless the call would block the last session thread.
+    pub(super) fn inline_permit(&self, may_block: bool) -> Option<InlinePermit<'_>> {
+        if !may_block {
+            return Some(InlinePermit(None));
         }
         let taken =
-            self.leaves.fetch_update(Ordering::AcqRel, Ordering::Acquire, |leaves| leaves.checked_sub(1));
-        taken.is_ok().then_some(Leave(Some(&self.leaves)))
+            self.permits.fetch_update(Ordering::AcqRel, Ordering::Acquire, |permits| permits.checked_sub(1));
+        taken.is_ok().then_some(InlinePermit(Some(&self.permits)))
     }
 
-    /// Do `work` beside everything else.
+    /// Runs `work` on an idle worker, or on a new one.
     pub(super) fn run(&self, work: impl FnOnce() + Send + 'static) {
         {
             let mut waiting = self.shared.waiting.lock();

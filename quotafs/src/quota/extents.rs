@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use smallvec::{SmallVec, smallvec};
 
-/// Bytes in a block: what quotafs charges by, and what a page of tmpfs holds.
+/// The unit of quota accounting, equal to a tmpfs page.
 pub const BLOCK_BYTES: u64 = 4096;
 
 /// The blocks that hold a byte range.
@@ -15,7 +15,7 @@ pub fn blocks_of(offset: u64, length: u64) -> Range<u64> {
     offset / BLOCK_BYTES..offset.saturating_add(length).div_ceil(BLOCK_BYTES)
 }
 
-/// The blocks that a byte range covers from their first byte to their last.
+/// The blocks that a byte range covers completely.
 pub fn blocks_within(offset: u64, length: u64) -> Range<u64> {
     let end = offset.saturating_add(length) / BLOCK_BYTES;
     offset.div_ceil(BLOCK_BYTES).min(end)..end
@@ -23,7 +23,7 @@ pub fn blocks_within(offset: u64, length: u64) -> Range<u64> {
 
 /// The allocated blocks of one file, as sorted runs that neither touch nor overlap.
 ///
-/// A file without holes has one run, which is in here: that keeps a million such files small.
+/// A file without holes has one run, which is stored inline to save memory with many files.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Extents {
     runs: SmallVec<[Range<u64>; 1]>,
@@ -59,11 +59,12 @@ impl Extents {
         .filter(|gap| !gap.is_empty())
     }
 
-    /// Allocate `blocks`; answers how many of them are new.
+    /// Allocates `blocks`, and returns how many of them are new.
     pub fn insert(&mut self, blocks: Range<u64>) -> u64 {
         if blocks.is_empty() {
             return 0;
         }
+
         let first = self.runs.partition_point(|run| run.end < blocks.start);
         let last = self.runs.partition_point(|run| run.start <= blocks.end);
         let mut merged = blocks;
@@ -72,6 +73,7 @@ impl Extents {
             held += run.end - run.start;
             merged = merged.start.min(run.start)..merged.end.max(run.end);
         }
+
         let added = merged.end - merged.start - held;
         match self.runs.get_mut(first) {
             Some(run) if last == first + 1 => *run = merged,
@@ -84,7 +86,7 @@ impl Extents {
         added
     }
 
-    /// Free `blocks`; answers how many of them were allocated.
+    /// Frees `blocks`, and returns how many of them were allocated.
     pub fn remove(&mut self, blocks: Range<u64>) -> u64 {
         if blocks.is_empty() {
             return 0;

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::BLOCK_BYTES;
 
-/// The error that a full quota answers with.
+/// The error returned when a quota is full.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum WhenFull {
@@ -19,7 +19,7 @@ pub enum WhenFull {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum AtTheEdge {
-    /// It writes the blocks that fit and answers their length, as XFS and tmpfs do.
+    /// Write the blocks that fit and return a short count, as XFS and tmpfs do.
     #[default]
     Short,
     /// It fails and writes nothing, as ext4 does.
@@ -30,9 +30,9 @@ pub enum AtTheEdge {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
-    /// Bytes that can be allocated, counted in whole blocks; without it, what the levels above have.
+    /// The byte limit, rounded down to whole blocks. With `None`, only the enclosing limits apply.
     pub bytes: Option<u64>,
-    /// Files, directories, links and special files that can exist.
+    /// The maximum number of inodes.
     pub inodes: Option<u64>,
     /// Bytes of the limit that only root can use: they are free but not available.
     pub reserved_bytes: u64,
@@ -42,17 +42,17 @@ pub struct Limits {
     pub at_the_edge: AtTheEdge,
 }
 
-/// Limits that cannot be.
+/// Invalid limits.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LimitsError {
-    /// Less than one block, or more than a file offset can say.
+    /// The byte limit is below one block or above the maximum file offset.
     #[error("a quota of {0} bytes is invalid: allowed are 4KiB to {max} bytes (8 EiB less one block). To \
              fill a disk, set its quota to what is used", max = Limits::BYTES_MAX)]
     Bytes(u64),
-    /// The root directory is an inode too.
+    /// The inode limit is 0, but the root directory needs an inode.
     #[error("an inode quota of 0 cannot be: the root directory is an inode itself, so the least is 1")]
     Inodes,
-    /// More reserved than there is.
+    /// The reserve exceeds the quota.
     #[error("{reserved} bytes cannot be reserved of a quota of {bytes} bytes")]
     Reserved {
         /// The requested reserve.
@@ -66,7 +66,7 @@ impl Limits {
     /// The largest quota: the whole blocks that a file offset can address.
     pub const BYTES_MAX: u64 = i64::MAX as u64 / BLOCK_BYTES * BLOCK_BYTES;
 
-    /// Check what a person gave.
+    /// Validates the limits.
     pub fn check(&self) -> Result<(), LimitsError> {
         match *self {
             Self { bytes: Some(bytes), .. } if !(BLOCK_BYTES..=Self::BYTES_MAX).contains(&bytes) => {

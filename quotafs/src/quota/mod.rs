@@ -1,8 +1,7 @@
 //! Quota limits and usage accounting.
 //!
-//! [`Limits`] are what a person sets on the mount or on a directory in it; the [`Tree`] holds them
-//! and charges each block and inode at every level above it at once; [`Extents`] are the blocks that
-//! one file is charged for.
+//! [`Limits`] are set on the mount or on a directory in it. The [`Tree`] holds them, and charges each block
+//! and inode to all enclosing quotas atomically. [`Extents`] are the blocks that one file is charged for.
 
 mod extents;
 mod limits;

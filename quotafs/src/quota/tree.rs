@@ -18,9 +18,9 @@ pub struct QuotaId(u32);
 /// The result of a request for blocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Grant {
-    /// All are charged.
+    /// All requested blocks were charged.
     All,
-    /// Only so many are charged, perhaps none; the quota allows short writes.
+    /// Only this many blocks were charged, possibly none, and the quota allows a short write.
     Part(u64, Errno),
     /// None is charged, and the whole call has to fail.
     Refused(Errno),
@@ -29,17 +29,17 @@ pub enum Grant {
 /// The usage of a quota, limited by its ancestors.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Space {
-    /// Allocated here, in bytes.
+    /// The bytes charged to this quota.
     pub used_bytes: u64,
-    /// The nearest limit, here or above.
+    /// The byte limit of this quota, or of the nearest ancestor that has one.
     pub limit_bytes: Option<u64>,
     /// The bytes that root can allocate; `None` if no quota applies.
     pub free_bytes: Option<u64>,
     /// The bytes that any user can allocate.
     pub available_bytes: Option<u64>,
-    /// Inodes here.
+    /// The inodes charged to this quota.
     pub used_inodes: u64,
-    /// The nearest limit of inodes, here or above.
+    /// The inode limit of this quota, or of the nearest ancestor that has one.
     pub limit_inodes: Option<u64>,
     /// Inodes that can still be made.
     pub free_inodes: Option<u64>,
@@ -88,7 +88,7 @@ struct Quotas {
 }
 
 impl Quotas {
-    /// The quota and those above it.
+    /// The quota and its ancestors.
     fn chain(&self, id: QuotaId) -> impl Iterator<Item = (QuotaId, &Quota)> {
         let entry = |id: QuotaId| self.by_id.get(&id).map(|quota| (id, quota));
         std::iter::successors(entry(id), move |(_, quota)| quota.above.and_then(entry))
@@ -111,7 +111,7 @@ impl Tree {
     /// The mount's own quota.
     pub const ROOT: QuotaId = QuotaId(0);
 
-    /// A mount in which nothing is stored.
+    /// Creates a tree with only the root quota and no usage.
     pub fn new(limits: Limits) -> Self {
         let root = Quota { above: None, limits, blocks: 0, inodes: 0, refusals: 0 };
         Self { quotas: Mutex::new(Quotas { by_id: BTreeMap::from([(Self::ROOT, root)]), next: 1 }) }
@@ -147,14 +147,14 @@ impl Tree {
         }
     }
 
-    /// Nothing is stored any more, and only the mount has limits.
+    /// Resets the usage and removes all directory quotas.
     pub fn clear(&self) {
         let mut quotas = self.quotas.lock();
         quotas.by_id.retain(|id, _| *id == Self::ROOT);
         quotas.for_chain(Self::ROOT, |root| (root.blocks, root.inodes) = (0, 0));
     }
 
-    /// Give blocks back.
+    /// Releases charged blocks.
     pub fn release_blocks(&self, id: QuotaId, blocks: u64) {
         if blocks > 0 {
             self.quotas.lock().for_chain(id, |quota| quota.blocks = quota.blocks.saturating_sub(blocks));
@@ -172,12 +172,12 @@ impl Tree {
         Ok(())
     }
 
-    /// Give an inode back.
+    /// Releases a charged inode.
     pub fn release_inode(&self, id: QuotaId) {
         self.quotas.lock().for_chain(id, |quota| quota.inodes = quota.inodes.saturating_sub(1));
     }
 
-    /// Charge what exists already, whatever the limits say.
+    /// Charges existing blocks and inodes without checking the limits.
     pub fn adopt(&self, id: QuotaId, blocks: u64, inodes: u64) {
         self.quotas.lock().for_chain(id, |quota| {
             quota.blocks += blocks;
@@ -185,7 +185,7 @@ impl Tree {
         });
     }
 
-    /// Put a quota below `above`, in which `blocks` and `inodes` that are charged above already lie.
+    /// Adds a child quota of `above`. Its initial `blocks` and `inodes` must already be charged to `above`.
     pub fn add(&self, above: QuotaId, limits: Limits, blocks: u64, inodes: u64) -> QuotaId {
         let mut quotas = self.quotas.lock();
         let id = QuotaId(quotas.next);
@@ -194,24 +194,24 @@ impl Tree {
         id
     }
 
-    /// The quota above.
+    /// The parent quota.
     pub fn above(&self, id: QuotaId) -> Option<QuotaId> {
         self.quotas.lock().by_id.get(&id)?.above
     }
 
-    /// Whether what is charged to `id` is charged to `above` too.
+    /// Whether `id` is `above` or one of its descendants.
     pub fn is_within(&self, id: QuotaId, above: QuotaId) -> bool {
         self.quotas.lock().chain(id).any(|(id, _)| id == above)
     }
 
-    /// Put a quota between `id` and the quota above it.
+    /// Makes `above` the parent of `id`.
     pub fn set_above(&self, id: QuotaId, above: QuotaId) {
         if let Some(quota) = self.quotas.lock().by_id.get_mut(&id) {
             quota.above = Some(above);
         }
     }
 
-    /// Take a quota away; those below it come under the one above it, which is answered.
+    /// Removes a quota and moves its children to its parent. Returns the parent.
     pub fn remove(&self, id: QuotaId) -> Option<QuotaId> {
         let mut quotas = self.quotas.lock();
         let above = quotas.by_id.get(&id)?.above?;
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_charge_takes_place_at_every_level_or_at_none() {
+    fn a_charge_applies_to_all_enclosing_quotas_or_to_none() {
         let tree = Tree::new(blocks(10));
         let inner = tree.add(Tree::ROOT, blocks(20), 0, 0);
         assert_eq!(tree.charge_blocks(inner, 8, true), Grant::All);

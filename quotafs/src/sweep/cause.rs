@@ -22,7 +22,7 @@ fn cause(path: impl Into<String>, text: impl Into<String>) -> Cause {
     Cause { path: path.into(), text: text.into() }
 }
 
-/// The cause of a failed trial. After a power loss, the trial has lost as few changes as the failure needs.
+/// The cause of a failed trial. For a power loss, the trial's lost changes are already minimized.
 pub(super) fn of(point: Point, trial: &Trial) -> Cause {
     let history = trial.recovery.as_ref().unwrap_or(&trial.history);
     let calls = &history.calls;
@@ -33,9 +33,10 @@ pub(super) fn of(point: Point, trial: &Trial) -> Cause {
             hit.map(|hit| (hit.path.clone(), format!(" in {}", hit.operation))).unwrap_or_default();
         return cause(path, format!("the workload hangs after the fault `{}`{operation}", point.fault()));
     }
+
     match (point.fault(), hit) {
         (Fault::PowerLoss, _) if trial.recovery.is_some() => {
-            // A check acknowledges nothing.
+            // A check's output is not an acknowledgement, so the next call is irrelevant.
             let Cause { path, text } = power_loss(trial, before, None);
             cause(path, format!("in the recovery, {text}"))
         }
@@ -116,7 +117,8 @@ fn not_atomic(before: &[Observed], next: Option<&Observed>) -> Cause {
     cause(&last.path, text)
 }
 
-/// The lost file that was renamed with unsynced data, or else the one with the oldest unsynced change.
+/// Blames a lost file, preferring one that was renamed with unsynced data, and then the one with the oldest
+/// unsynced change.
 fn unsynced_data<'a>(done: &[&Traced], lost: impl Iterator<Item = &'a PathBuf>) -> Option<Cause> {
     let files = lost.map(|path| (history_of(done, path), path));
     let ((is_renamed, _), path) = files.min_by_key(|((is_renamed, oldest), _)| (!is_renamed, *oldest))?;
@@ -124,12 +126,13 @@ fn unsynced_data<'a>(done: &[&Traced], lost: impl Iterator<Item = &'a PathBuf>) 
     Some(cause(path.to_string_lossy(), text))
 }
 
-/// Follows a file back to its last sync. Returns whether it was renamed after an unsynced change, and the
-/// number of its oldest one.
+/// Traces a file back to its last sync. Returns whether it was renamed with unsynced data, and the call
+/// number of its oldest unsynced change.
 fn history_of(done: &[&Traced], path: &Path) -> (bool, u64) {
     let mut path = path.to_owned();
     let mut has_moved = false;
     let mut found = (false, u64::MAX);
+
     for call in done.iter().rev() {
         let inside = call.other_path.as_ref().and_then(|target| path.strip_prefix(target).ok());
         if let (Operation::Rename, Some(inside)) = (call.operation, inside) {
@@ -150,7 +153,7 @@ fn history_of(done: &[&Traced], path: &Path) -> (bool, u64) {
     found
 }
 
-/// The lost name whose change is the oldest.
+/// Blames the lost directory entry whose last change is the oldest.
 fn unsynced_name(done: &[&Traced], lost: &[PathBuf]) -> Option<Cause> {
     let last_change = |name: &PathBuf| {
         let is_about =

@@ -28,7 +28,7 @@ pub(super) enum Exit {
 impl Exit {
     pub(super) const SUCCESS: Self = Self::Code(0);
 
-    /// As a shell reports it.
+    /// The exit status as a shell reports it.
     pub(super) fn status(self) -> i32 {
         match self {
             Self::Code(code) => code,
@@ -50,7 +50,8 @@ impl fmt::Display for Exit {
     }
 }
 
-/// Run a command in a process group of its own, which `watch` is told. Fails with `Interrupted` once `stop` is set.
+/// Runs a command in a new process group, and passes the group's ID to `watch`. Fails with `Interrupted` once
+/// `stop` is set.
 pub(super) fn run(
     command: &mut Command,
     (timeout, stop): (Duration, &AtomicBool),

@@ -10,16 +10,16 @@ use super::job::{Crash, Job, Trial};
 use super::{Error, Fault, Point, Sweep, states};
 use crate::fault::random;
 
-/// Whether the check has passed, by all that it gets: the disk, the workload's output and exit status, and whether
-/// an earlier check was cut short on that disk.
+/// Cached check results, keyed by the disk's fingerprint, the workload's output hash and exit status, and
+/// whether the recovery is interrupted too.
 pub(super) type Verdicts = Mutex<HashMap<(u64, u64, i32, bool), bool>>;
 
-/// The work on the crash states of some points.
+/// Counters of check runs and crash states.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Counts {
     pub(super) checks: usize,
     pub(super) tried: u64,
-    /// It saturates.
+    /// The number of possible crash states, saturating at `u64::MAX`.
     pub(super) possible: u64,
 }
 
@@ -51,15 +51,15 @@ impl Explorer<'_, '_> {
 
     /// Returns whether every state passes. `trial` gets the result.
     fn explore(&mut self, trial: &mut Trial, mut crash: Crash) -> Result<bool, Error> {
-        let subjects = crash.snapshot.changes.subjects();
+        let groups = crash.snapshot.changes.groups();
         let seed = random::draw(self.sweep.seed, self.point.call);
-        let chosen = states::choose(&subjects, seed, self.sweep.states);
+        let chosen = states::choose(&groups, seed, self.sweep.states);
         let changes = u32::try_from(crash.snapshot.changes.len()).unwrap_or(u32::MAX);
         self.counts.possible = self.counts.possible.saturating_add(2u64.saturating_pow(changes));
 
         for mut lost in chosen {
             self.counts.tried += 1;
-            crash.snapshot.changes.close(&mut lost);
+            crash.snapshot.changes.lose_dependents(&mut lost);
             if self.passes(trial, &mut crash, &lost)? {
                 continue;
             }
@@ -72,11 +72,11 @@ impl Explorer<'_, '_> {
             self.counts.checks += 1;
             let (exit, _) = self.job.check_state(self.point, trial, &crash, &minimal, None)?;
             self.job.keep_state(&crash, &minimal)?;
-            // A check that is not deterministic has failed all the same.
+            // A flaky check that passes on this rerun still counts as a failure.
             trial.check = Some(if exit == Exit::SUCCESS { Exit::Unrepeatable } else { exit });
             trial.lost = crash.snapshot.changes.loss(&minimal);
-            trial.is_reordered = subjects.iter().any(|subject| {
-                let own = minimal.get(subject.changes.clone()).unwrap_or_default();
+            trial.is_reordered = groups.iter().any(|group| {
+                let own = minimal.get(group.changes.clone()).unwrap_or_default();
                 own.contains(&true) && own.contains(&false)
             });
             return Ok(false);
@@ -85,8 +85,9 @@ impl Explorer<'_, '_> {
         Ok(true)
     }
 
-    /// Keeps the changes of one file or name after the other, for as long as the check still fails. Then it loses
-    /// whole files if that fails too, because the order of their writes is then not the cause.
+    /// Minimizes a failing crash state. The first pass restores each file's or entry's changes if the check
+    /// still fails with them. The second loses whole files if that fails too, which rules out write
+    /// reordering as the cause.
     fn minimize(
         &mut self,
         trial: &mut Trial,
@@ -94,12 +95,12 @@ impl Explorer<'_, '_> {
         mut lost: Vec<bool>,
     ) -> Result<Vec<bool>, Error> {
         for is_lost in [false, true] {
-            for subject in crash.snapshot.changes.subjects() {
+            for group in crash.snapshot.changes.groups() {
                 let mut varied = lost.clone();
-                let own = varied.get_mut(subject.changes).unwrap_or_default();
+                let own = varied.get_mut(group.changes).unwrap_or_default();
                 if own.contains(&true) {
                     own.fill(is_lost);
-                    crash.snapshot.changes.close(&mut varied);
+                    crash.snapshot.changes.lose_dependents(&mut varied);
                 }
                 if varied != lost && !self.check_once(trial, crash, &varied, false)? {
                     lost = varied;
@@ -127,7 +128,7 @@ impl Explorer<'_, '_> {
         let key =
             (crash.snapshot.fingerprint(lost)?, trial.output_hash(), trial.workload.status(), interrupts);
         let known = self.verdicts.lock().get(&key).copied();
-        // A failure in the recovery is found again, because the report needs its call.
+        // Rerun a cached failure of an interrupted recovery, because the report needs the failing call.
         if let Some(has_passed) = known.filter(|has_passed| *has_passed || !interrupts) {
             return Ok(has_passed);
         }

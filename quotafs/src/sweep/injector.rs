@@ -134,8 +134,8 @@ impl Injector {
 }
 
 impl State {
-    /// Follows the writes that a close could fail to write back. Returns whether the call counts: a close does only
-    /// if it has such writes.
+    /// Follows the writes that a close could fail to write back. Returns whether the call counts: a close
+    /// does only if it has such writes.
     fn follow_writes(&mut self, Traced { operation, path, process, .. }: &Traced) -> bool {
         match operation {
             Operation::Flush => return self.unflushed.remove(&(path.clone(), *process)),

@@ -45,8 +45,8 @@ pub(super) struct Job<'a> {
     disk: Option<Watched>,
     runs: usize,
     pub(super) timeout: Duration,
-    /// Whether the check consumes something that the workload leaves outside the disk. The workload then runs again
-    /// before each check.
+    /// Whether the check consumes something that the workload leaves outside the disk. The workload then runs
+    /// again before each check.
     pub(super) repeats_workload: bool,
     has_checked_since_workload: bool,
     /// Whether a command's `sync(2)` could not be watched.
@@ -100,6 +100,7 @@ impl<'a> Job<'a> {
         for name in ["backing", "mount", "initial", "run/disk"] {
             fs::create_dir_all(home.join(name))?;
         }
+
         let mut job = Self {
             sweep,
             number,
@@ -112,6 +113,7 @@ impl<'a> Job<'a> {
             misses_sync_calls: Cell::new(false),
         };
         job.mount()?;
+
         if let Some(setup) = &sweep.setup {
             let output = job.create(OUTPUT)?;
             let exit = job.execute(setup, None, (&output, &output), |_| Ok(()), None)?;
@@ -207,7 +209,8 @@ impl<'a> Job<'a> {
         Ok(Crash { snapshot, is_in_recovery, _directory: directory })
     }
 
-    /// Run the check on a crash state. `cut` is a second power loss. The history is empty unless the sweep has those.
+    /// Runs the check on a crash state. `cut` is a second power loss during the check. The returned history
+    /// is empty unless the sweep interrupts recovery.
     pub(super) fn check_state(
         &mut self,
         point: Point,
@@ -308,7 +311,7 @@ impl<'a> Job<'a> {
         self.execute(&self.sweep.check, point, (&output, &output), describe, injector)
     }
 
-    /// Tell a check about the run that it checks.
+    /// Passes the workload's output, exit status and fault to the check command.
     fn describe_run(&self, command: &mut Command, point: Option<Point>, workload: Exit) -> io::Result<()> {
         let text = |text: Option<String>| text.unwrap_or_else(|| "none".to_owned());
         command
@@ -332,6 +335,7 @@ impl<'a> Job<'a> {
         let disk = self.disk()?;
         let directory = disk.mount.path();
         let _subscription = injector.map(|injector| disk.mount.kernel().observers.add(injector.clone()));
+
         if let Action::Function(function) = &step.0 {
             let context = Context { directory, printed: output, workload_output: &self.path(OUTPUT), point };
             let error = match catch_unwind(AssertUnwindSafe(|| function(&context))) {
@@ -344,13 +348,14 @@ impl<'a> Job<'a> {
             };
             return writeln!(errors, "{error}").map(|()| Exit::Code(1));
         }
+
         let words = step.words().unwrap_or_default();
         let (program, arguments) =
             words.split_first().ok_or_else(|| io::Error::other("a command is empty"))?;
         let mut command = Command::new(program);
         command.args(arguments).current_dir(directory).env("PWD", directory);
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(errors.try_clone()?);
-        // Python would hold acknowledgements back until it exits.
+        // Python would otherwise buffer its acknowledgements until it exits.
         command.env("QUOTAFS_JOB", self.number.to_string()).env("PYTHONUNBUFFERED", "1");
         disk.export(directory, &mut command);
         prepare(&mut command)?;

@@ -10,6 +10,7 @@ impl Report {
         let failures =
             self.failures.iter().flat_map(|failure| failure.points.iter().map(move |point| (point, failure)));
         let failures: BTreeMap<_, _> = failures.collect();
+
         let case = |PointResult { point, call, outcome }: &PointResult| {
             let name = escape(format!("{point} {}", call.as_deref().unwrap_or_default()).trim_end());
             let body = match (failures.get(point), outcome) {
@@ -27,6 +28,7 @@ impl Report {
             };
             format!("<testcase classname=\"quotafs.{}\" name=\"{name}\">{body}</testcase>\n", point.fault())
         };
+
         let mut cases: String = self.points.iter().map(case).collect();
         let has_error = self.interrupted || self.is_inconclusive();
         if has_error {
@@ -35,6 +37,7 @@ impl Report {
                 "<testcase classname=\"quotafs\" name=\"sweep\"><error message=\"{message}\"/></testcase>\n"
             );
         }
+
         let errors = usize::from(has_error);
         let failed = self.count(Outcome::Failed);
         let skipped = self.count(Outcome::NotReached);

@@ -93,7 +93,7 @@ pub enum Error {
     /// The disk cannot be mounted.
     #[error("cannot mount: {0}")]
     Mount(io::Error),
-    /// The system refused.
+    /// A system call failed.
     #[error(transparent)]
     Io(io::Error),
 }
@@ -104,15 +104,15 @@ impl From<io::Error> for Error {
     }
 }
 
-/// The points of a running sweep.
+/// The progress of a running sweep.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct Progress {
-    /// Those that have been run.
+    /// The number of points that have run.
     pub done: usize,
-    /// Those that have failed.
+    /// The number of points that have failed.
     pub failed: usize,
-    /// Those that were chosen.
+    /// The number of points to run.
     pub total: usize,
 }
 
@@ -142,8 +142,8 @@ pub struct Sweep {
 }
 
 impl Sweep {
-    /// A sweep with every kind of fault but [`Fault::Close`]. `check` runs after each run of `workload`, and fails if the disk is
-    /// not as the workload promised.
+    /// A sweep with every kind of fault but [`Fault::Close`]. `check` runs after each run of `workload`, and
+    /// fails if the disk is not as the workload promised.
     pub fn new(workload: Step, check: Step) -> Self {
         Self {
             setup: None,
@@ -202,7 +202,7 @@ impl Sweep {
         Self { timeout: Some(timeout), ..self }
     }
 
-    /// Run only so many points, which the seed chooses.
+    /// Runs only this many points, chosen by the seed.
     pub fn sample(self, points: usize) -> Self {
         Self { sample: Some(points), ..self }
     }
@@ -217,7 +217,8 @@ impl Sweep {
         Self { states, ..self }
     }
 
-    /// After each power loss, lose the power again at every change that the check makes, and run the check once more.
+    /// After each power loss, lose the power again at every change that the check makes, and run the check
+    /// once more.
     pub fn interrupt_recovery(self) -> Self {
         Self { interrupts_recovery: true, ..self }
     }

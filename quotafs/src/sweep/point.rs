@@ -56,7 +56,7 @@ impl Fault {
         let operation = call.traced.operation;
         match self {
             _ if operation == Flush => self == Self::Close,
-            // Before any other call, the disk is as it is before the next change.
+            // A power loss before any other call is equivalent to one before the next change.
             Self::PowerLoss => operation.changes() || operation.is_sync(),
             _ if call.is_sync_of_all => false,
             Self::Full => matches!(operation, Write | CopyFileRange | Fallocate) || adds_name(operation),
@@ -94,7 +94,8 @@ pub(super) struct Observed {
 }
 
 impl Observed {
-    /// The part of a write that fits if the disk fills during it: about half of its new blocks, and at least one.
+    /// The part of a write that fits if the disk fills during it: about half of its new blocks, and at least
+    /// one.
     pub(super) fn short_length(&self) -> Option<u64> {
         let Traced { operation: Operation::Write, offset, length, .. } = self.traced else { return None };
         let first_new = self.file_bytes.div_ceil(BLOCK_BYTES).max(offset / BLOCK_BYTES);
@@ -146,8 +147,8 @@ impl Point {
         points.chain(faults.contains(&Fault::PowerLoss).then_some(Self::END)).collect()
     }
 
-    /// The `count` points that the seed chooses, in order. The end is among them, because a missing sync
-    /// shows there.
+    /// Samples `count` points by the seed, and returns them in order. The power loss after the exit is always
+    /// kept, because it exposes a missing sync.
     pub(super) fn sample(mut points: Vec<Self>, count: usize, seed: u64) -> Vec<Self> {
         let rank = |point: &Self| random::draw(random::draw(seed, point.fault as u64), point.call);
         points.sort_by_cached_key(|point| (*point != Self::END, rank(point)));

@@ -1,5 +1,5 @@
-//! Contains a command. It runs below a subreaper, so every process that it starts stays a descendant of that one,
-//! whatever it does to its session, its environment and its parent.
+//! Runs a command under a subreaper, so that all its descendants can be found and killed, even those that
+//! daemonize.
 
 use std::io::{self, PipeReader, Read as _};
 use std::os::fd::{AsFd, AsRawFd as _, RawFd};
@@ -15,12 +15,12 @@ use crate::process;
 
 /// The time that killed processes get to exit.
 const KILL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The time between two searches for them.
+/// The interval between scans for remaining descendants.
 const KILL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 2_000_000 };
 
 pub(super) struct Reaper {
     process: Child,
-    /// Brings the command's process id, then its wait status, and ends when no descendant is left.
+    /// Carries the command's PID, then its wait status. Reaches EOF when no descendant is left.
     reports: PipeReader,
     command: Pid,
 }
@@ -29,7 +29,8 @@ impl Reaper {
     pub(super) fn spawn(command: &mut Command) -> io::Result<Self> {
         let (mut reports, writer) = io::pipe()?;
         let descriptor = writer.as_raw_fd();
-        // SAFETY: `fork_command` only makes system calls, and `writer` is open until the child has been started.
+        // SAFETY: `fork_command` only makes system calls, and `writer` is open until the child has been
+        // started.
         unsafe { command.pre_exec(move || fork_command(descriptor)) };
         let process = command.process_group(0).spawn()?;
         drop(writer);
@@ -98,11 +99,11 @@ fn reap(command: i32, reports: RawFd) -> ! {
     let _ = system::chdir(c"/");
     // SAFETY: it takes no pointer. No Rust value of this process uses a descriptor again.
     unsafe { libc::dup2(reports, 0) };
-    // SAFETY: the same.
+    // SAFETY: as for `dup2` above.
     if unsafe { libc::syscall(libc::SYS_close_range, 1, u32::MAX, 0) } != 0 {
-        // Linux before 5.9.
+        // Linux before 5.9 has no `close_range`.
         for descriptor in 1..system::getrlimit(system::Resource::Nofile).current.unwrap_or(1 << 20) as RawFd {
-            // SAFETY: the same.
+            // SAFETY: as for `dup2` above.
             unsafe { libc::close(descriptor) };
         }
     }

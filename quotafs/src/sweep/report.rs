@@ -21,15 +21,15 @@ pub struct Report {
     pub model: Model,
     /// The seed of the sample and of partial power losses.
     pub seed: u64,
-    /// The calls of the workload without a fault.
+    /// The number of calls that the workload makes without a fault.
     pub calls: usize,
     /// The points that the workload has, including those that were not run.
     pub total_points: usize,
-    /// The runs of the check after a fault. A power loss takes one for each state that was not checked before.
+    /// The number of check runs after a fault. A power loss needs one for each distinct crash state.
     pub runs: usize,
     /// The crash states that were checked, including those that were identical to an earlier one.
     pub crash_states: u64,
-    /// The combinations of unsynced changes at the power losses that were run. It saturates.
+    /// The number of possible crash states at the power losses that were run, saturating at `u64::MAX`.
     pub total_crash_states: u64,
     /// The time that the sweep took.
     pub seconds: f64,
@@ -143,6 +143,7 @@ impl fmt::Display for Report {
                 )?;
             }
         }
+
         match self.total_crash_states {
             0 => {}
             u64::MAX => writeln!(formatter, "{} of over 2^64 crash states checked", self.crash_states)?,
@@ -150,6 +151,7 @@ impl fmt::Display for Report {
         }
         self.notes.iter().try_for_each(|note| writeln!(formatter, "note: {note}"))?;
         self.warnings.iter().try_for_each(|warning| writeln!(formatter, "warning: {warning}"))?;
+
         let verdict = match (self.interrupted, self.count(Outcome::Failed)) {
             (true, failed) => format!("INTERRUPTED, {failed} failed"),
             (false, 0) if self.is_inconclusive() => "INCONCLUSIVE, no call got its fault".to_owned(),

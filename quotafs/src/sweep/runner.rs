@@ -17,8 +17,8 @@ use super::{Error, Failure, Fault, Outcome, Point, PointResult, Progress, Report
 use crate::durability::Loss;
 use crate::sync_calls;
 
-/// Without a timeout of the user's: the limit for the setup and the recording, and the factor and the minimum
-/// by which the limit for the other runs follows from the recording.
+/// The default timeout for the setup and the recording. Later runs get `TIMEOUT_FACTOR` times the recording's
+/// duration, and at least `TIMEOUT_MIN`.
 const RECORDING_TIMEOUT: Duration = Duration::from_secs(600);
 const TIMEOUT_FACTOR: u32 = 20;
 const TIMEOUT_MIN: Duration = Duration::from_secs(30);
@@ -38,7 +38,7 @@ struct Runner<'a> {
 struct Results {
     points: Vec<PointResult>,
     failed: usize,
-    /// By the pattern of the cause's path, and its text.
+    /// Keyed by the cause's path pattern and text.
     failures: BTreeMap<(String, String), Failure>,
     counts: Counts,
     /// The points whose run differed from the recording before the fault.
@@ -65,6 +65,7 @@ pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
     if points.is_empty() {
         return Err(Error::NoPoints);
     }
+
     let misses_sync_calls = job.misses_sync_calls.get() || sweep.workload.words().is_none();
     let (next, has_error, results, verdicts) = Default::default();
     let runner = Runner { sweep, work: &work, recording, points, next, has_error, results, verdicts };
@@ -80,6 +81,7 @@ pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
     failures.sort_by_key(|failure| failure.points.first().copied());
     save::failures(sweep, &mut failures)?;
     tree::empty(&work)?;
+
     let not_reached = points.iter().filter(|result| result.outcome == Outcome::NotReached).count();
     if sweep.replay.is_some() && not_reached > 0 {
         return Err(Error::NoPoints);
@@ -91,6 +93,7 @@ pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
              before the fault, and {not_reached} points were not reached{example}"
         ));
     }
+
     let loses_power = points
         .iter()
         .any(|result| matches!(result.point.fault(), Fault::Fsync | Fault::PowerLoss | Fault::TornWrite));
@@ -122,12 +125,14 @@ fn record(sweep: &Sweep, job: &mut Job<'_>) -> Result<(Recording, Vec<String>), 
         return Err(Error::NoCalls);
     }
     job.timeout = sweep.timeout.unwrap_or((start.elapsed() * TIMEOUT_FACTOR).max(TIMEOUT_MIN));
+
     let mut warnings = Vec::new();
     if recording.calls.iter().all(|call| call.output_bytes == 0) && job.tail(OUTPUT).lines().count() > 1 {
         let warning = "the workload printed nothing before its last call, so the check sees no acknowledgements \
                        after a power loss; flush each line if the output is buffered";
         warnings.push(warning.to_owned());
     }
+
     let again = run_without_fault(job)?.history.calls;
     job.repeats_workload = !job.is_check_repeatable()?;
     let shorter = (again.len() < recording.calls.len()).then_some(again.len());
@@ -186,6 +191,7 @@ impl Runner<'_> {
             self.has_error.fetch_or(result.is_err(), Ordering::Relaxed);
             result
         };
+
         std::thread::scope(|scope| {
             let start =
                 |number| scope.spawn(move || work(Job::start(self.sweep, self.work, number, setup_timeout)));
@@ -206,6 +212,7 @@ impl Runner<'_> {
             if self.has_error.load(Ordering::Relaxed) {
                 break;
             }
+
             let (trial, counts) = if point.fault() == Fault::PowerLoss {
                 let mut explorer = Explorer {
                     sweep: self.sweep,
@@ -230,9 +237,11 @@ impl Runner<'_> {
             true if call.is_none() && point.call().is_some() => Outcome::NotReached,
             true => Outcome::Passed,
         };
+
         let calls = &trial.history.calls;
         let before_fault = trial.history.hit.and_then(|hit| calls.get(..=hit)).unwrap_or(calls);
         let difference = self.recording.first_difference(before_fault);
+
         let mut results = self.results.lock();
         results.counts.add(counts);
         if let Some(index) = difference {
@@ -248,7 +257,7 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Group a failure with the others of its cause, of which only the first is kept.
+    /// Groups a failure with others of the same cause. Only the earliest point's files are kept.
     fn add_failure(
         &self,
         results: &mut Results,
@@ -267,6 +276,7 @@ impl Runner<'_> {
             points.append(&mut known.points);
             tree::remove(&known.saved)?;
         }
+
         let call_of = |history: &History| {
             history.hit().map_or_else(|| "the exit".to_owned(), |call| format!("`{}`", call.traced.call()))
         };
@@ -282,6 +292,7 @@ impl Runner<'_> {
             }
             fault => format!("{fault} at {call}; {check}"),
         };
+
         let failure = Failure {
             cause: format!("/{}: {text}", path.escape_debug()),
             points,

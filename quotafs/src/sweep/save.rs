@@ -41,7 +41,8 @@ fn free_name(directory: &Path, point: Point) -> io::Result<PathBuf> {
     Ok(saved)
 }
 
-/// Returns the command if it is one line that works in any directory, and otherwise the script's path.
+/// Writes a replay script. Returns the command itself if it is one line that works in any directory, and
+/// otherwise the script's path.
 fn write_script(saved: &Path, command: String) -> io::Result<String> {
     let path = saved.join("replay");
     let origin = quote(&std::env::current_dir()?.to_string_lossy());
@@ -72,6 +73,7 @@ fn command(sweep: &Sweep, point: Point) -> Option<String> {
         ("--setup", setup),
         ("--check", Some(sweep.check.script()?)),
     ];
+
     let mut words = vec![quote(&sweep.program), "sweep".to_owned()];
     words.extend(
         options.into_iter().filter_map(|(option, value)| Some(format!("{option} {}", quote(&value?)))),

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::durability::Subject;
+use crate::durability::ChangeGroup;
 use crate::fault::random;
 
 /// Up to this number of changes, every state is tried.
@@ -10,10 +10,10 @@ const EXHAUSTIVE_MAX: usize = 4;
 /// The number of random states that follow the systematic ones.
 const SAMPLES: u64 = 3;
 
-/// At most `limit` states, from the mildest on. Some may be equal.
-pub(super) fn choose(subjects: &[Subject], seed: u64, limit: usize) -> Vec<Vec<bool>> {
-    let count = subjects.last().map_or(0, |subject| subject.changes.end);
-    let names = subjects.iter().filter(|subject| subject.is_names).count();
+/// Chooses at most `limit` crash states, starting with the mildest. Some may produce identical disks.
+pub(super) fn choose(groups: &[ChangeGroup], seed: u64, limit: usize) -> Vec<Vec<bool>> {
+    let count = groups.last().map_or(0, |group| group.changes.end);
+    let names = groups.iter().filter(|group| group.is_names).count();
     let losing = |lost: Range<usize>| (0..count).map(|change| lost.contains(&change)).collect::<Vec<_>>();
     let mut states = vec![losing(0..0), losing(names..count), losing(0..names), losing(0..count)];
 
@@ -23,7 +23,7 @@ pub(super) fn choose(subjects: &[Subject], seed: u64, limit: usize) -> Vec<Vec<b
         states
             .extend(masks.into_iter().map(|mask| (0..count).map(|change| mask >> change & 1 == 1).collect()));
     } else {
-        let mut variations = variations(subjects);
+        let mut variations = variations(groups);
         let room = limit.saturating_sub(states.len() + SAMPLES as usize);
         if variations.len() > room {
             let mut ranks = 0..;
@@ -37,7 +37,7 @@ pub(super) fn choose(subjects: &[Subject], seed: u64, limit: usize) -> Vec<Vec<b
                 (0..count).map(|change| change >= names && change != kept && Some(change) != inode).collect()
             }
         }));
-        let sample = |seed| (0..count as u64).map(|change| random::share(seed, change) < 0.5).collect();
+        let sample = |seed| (0..count as u64).map(|change| random::fraction(seed, change) < 0.5).collect();
         states.extend((0..SAMPLES).map(|number| sample(random::draw(!seed, number))));
     }
 
@@ -50,24 +50,21 @@ pub(super) fn choose(subjects: &[Subject], seed: u64, limit: usize) -> Vec<Vec<b
 enum Variation {
     /// Only these changes are lost.
     Lose(Range<usize>),
-    /// Of the names, only this change survives.
+    /// This is the only directory change that survives.
     KeepName(usize),
-    /// Of the data, only this write survives, with the length of its file.
+    /// This is the only write that survives, together with its file's length.
     KeepWrite(usize, Option<usize>),
 }
 
-fn variations(subjects: &[Subject]) -> Vec<Variation> {
-    let mut variations: Vec<_> =
-        subjects.iter().map(|subject| Variation::Lose(subject.changes.clone())).collect();
-    for subject in subjects {
-        for change in subject.changes.clone() {
-            if subject.is_names {
+fn variations(groups: &[ChangeGroup]) -> Vec<Variation> {
+    let mut variations: Vec<_> = groups.iter().map(|group| Variation::Lose(group.changes.clone())).collect();
+    for group in groups {
+        for change in group.changes.clone() {
+            if group.is_names {
                 variations.push(Variation::KeepName(change));
             } else {
-                variations.extend([
-                    Variation::Lose(change..change + 1),
-                    Variation::KeepWrite(change, subject.inode),
-                ]);
+                variations
+                    .extend([Variation::Lose(change..change + 1), Variation::KeepWrite(change, group.inode)]);
             }
         }
     }
@@ -78,8 +75,8 @@ fn variations(subjects: &[Subject]) -> Vec<Variation> {
 mod tests {
     use super::*;
 
-    fn file(writes: usize) -> [Subject; 1] {
-        [Subject { changes: 0..writes, is_names: false, inode: None }]
+    fn file(writes: usize) -> [ChangeGroup; 1] {
+        [ChangeGroup { changes: 0..writes, is_names: false, inode: None }]
     }
 
     #[test]

@@ -66,7 +66,7 @@ impl fmt::Debug for Step {
     }
 }
 
-/// The surroundings of a [function step](Step::function).
+/// The environment of a [function step](Step::function).
 #[derive(Debug)]
 pub struct Context<'a> {
     pub(super) directory: &'a Path,

@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat, open};
 
-use crate::durability::Known;
+use crate::durability::SavedAttributes;
 use crate::volume::{copy_limits, copy_sparse, read_limits, reopen_as_owner};
 
 /// Copy a directory's content and attributes into an empty one, with links, holes and directory quotas.
 pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     copy_directory(from, to, &mut HashMap::new())?;
-    Ok(Known::of(&inode(from)?)?.restore(&inode(to)?)?)
+    Ok(SavedAttributes::of(&inode(from)?)?.restore(&inode(to)?)?)
 }
 
 fn copy_directory(from: &Path, to: &Path, linked: &mut HashMap<u64, PathBuf>) -> io::Result<()> {
@@ -40,7 +40,7 @@ fn copy_entry(
         linked.insert(found.ino(), to.to_owned());
     }
     let source = inode(from)?;
-    let attributes = Known::of(&source)?;
+    let attributes = SavedAttributes::of(&source)?;
     match FileType::from_raw_mode(found.mode()) {
         FileType::Directory => fs::create_dir(to).and_then(|()| copy_directory(from, to, linked))?,
         FileType::RegularFile => {

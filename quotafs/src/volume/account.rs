@@ -14,7 +14,7 @@ use crate::quota::{Extents, QuotaId, Tree};
 #[derive(Debug)]
 pub(super) struct Account {
     pub(super) charge: RwLock<Charge>,
-    life: Mutex<Life>,
+    lifecycle: Mutex<Lifecycle>,
 }
 
 /// Which quota is charged, and for what.
@@ -24,25 +24,25 @@ pub(super) struct Charge {
     pub(super) extents: Extents,
 }
 
-/// An inode is freed once it has no name and nobody has it open.
+/// An inode is freed once it has no links and no open handles.
 #[derive(Debug, Default)]
-struct Life {
+struct Lifecycle {
     unlinked: bool,
     opens: u32,
-    /// Opens whose descriptor was closed, though their release is still to come.
+    /// Open handles that have been flushed but not yet released.
     closing: u32,
     freed: bool,
 }
 
-impl Life {
-    fn is_vanishing(&self) -> bool {
+impl Lifecycle {
+    fn is_awaiting_release(&self) -> bool {
         self.unlinked && self.opens > 0 && self.closing >= self.opens
     }
 }
 
 impl Account {
     pub(super) fn new(quota: QuotaId, extents: Extents) -> Self {
-        Self { charge: RwLock::new(Charge { quota, extents }), life: Mutex::default() }
+        Self { charge: RwLock::new(Charge { quota, extents }), lifecycle: Mutex::default() }
     }
 
     pub(super) fn quota(&self) -> QuotaId {
@@ -50,19 +50,20 @@ impl Account {
     }
 
     pub(super) fn is_unlinked(&self) -> bool {
-        self.life.lock().unlinked
+        self.lifecycle.lock().unlinked
     }
 }
 
 /// The accounts of a mount.
 ///
 /// FUSE reports a close twice: a flush during `close(2)`, and a release later. A deleted file's space must be
-/// free when `close(2)` returns, so a request for space [waits](Accounts::settle) for pending releases.
+/// free when `close(2)` returns, so a request for space [waits](Accounts::wait_for_releases) for pending
+/// releases.
 #[derive(Debug, Default)]
 pub(super) struct Accounts {
     by_inode: RwLock<HashMap<InodeId, Arc<Account>>>,
-    vanishing: Mutex<HashMap<InodeId, Arc<Account>>>,
-    /// Whether there are any.
+    awaiting_release: Mutex<HashMap<InodeId, Arc<Account>>>,
+    /// Whether any deleted file is waiting for its last release.
     is_settling: AtomicBool,
     freed: Condvar,
 }
@@ -84,14 +85,14 @@ impl Accounts {
 
     pub(super) fn clear(&self) {
         self.by_inode.write().clear();
-        self.change_vanishing(HashMap::clear);
+        self.update_awaiting_release(HashMap::clear);
     }
 
     pub(super) fn all(&self) -> Vec<(InodeId, Arc<Account>)> {
         self.by_inode.read().iter().map(|(id, account)| (*id, account.clone())).collect()
     }
 
-    /// Bytes and number of the files that have no name but are open.
+    /// The total blocks and the number of files that are unlinked but still open.
     pub(super) fn unlinked(&self) -> (u64, u64) {
         let mut found = (0, 0);
         for account in self.by_inode.read().values().filter(|account| account.is_unlinked()) {
@@ -102,56 +103,58 @@ impl Accounts {
 
     /// A descriptor was opened. False where the inode was freed already.
     pub(super) fn opened(&self, id: InodeId, account: &Arc<Account>) -> bool {
-        self.change(id, account, |life| life.opens += 1);
-        !account.life.lock().freed
+        self.change(id, account, |lifecycle| lifecycle.opens += 1);
+        !account.lifecycle.lock().freed
     }
 
     /// `close(2)` was called; the release follows.
     pub(super) fn closing(&self, id: InodeId, account: &Arc<Account>) {
-        self.change(id, account, |life| life.closing = (life.closing + 1).min(life.opens));
+        self.change(id, account, |lifecycle| {
+            lifecycle.closing = (lifecycle.closing + 1).min(lifecycle.opens)
+        });
     }
 
     /// The last reference to a descriptor is gone.
     pub(super) fn released(&self, id: InodeId, account: &Arc<Account>, tree: &Tree) {
-        self.change(id, account, |life| {
-            life.opens = life.opens.saturating_sub(1);
-            life.closing = life.closing.saturating_sub(1);
+        self.change(id, account, |lifecycle| {
+            lifecycle.opens = lifecycle.opens.saturating_sub(1);
+            lifecycle.closing = lifecycle.closing.saturating_sub(1);
         });
         self.free_if_unused(id, account, tree);
     }
 
-    /// The last name is gone, or there never was one.
+    /// Marks an inode as having no links, after its last unlink or for `O_TMPFILE`.
     pub(super) fn unlink(&self, id: InodeId, account: &Arc<Account>, tree: &Tree) {
-        self.change(id, account, |life| life.unlinked = true);
+        self.change(id, account, |lifecycle| lifecycle.unlinked = true);
         self.free_if_unused(id, account, tree);
     }
 
-    /// A file without a name got one.
+    /// Marks an inode as linked, as when an `O_TMPFILE` file gets a name.
     pub(super) fn link(&self, id: InodeId, account: &Arc<Account>) {
-        self.change(id, account, |life| life.unlinked = false);
+        self.change(id, account, |lifecycle| lifecycle.unlinked = false);
     }
 
-    fn change(&self, id: InodeId, account: &Arc<Account>, change: impl FnOnce(&mut Life)) {
-        let mut life = account.life.lock();
-        let before = life.is_vanishing();
-        change(&mut life);
-        match (before, life.is_vanishing()) {
-            (false, true) => self.change_vanishing(|all| drop(all.insert(id, account.clone()))),
-            (true, false) if life.opens > 0 => self.change_vanishing(|all| drop(all.remove(&id))),
+    fn change(&self, id: InodeId, account: &Arc<Account>, change: impl FnOnce(&mut Lifecycle)) {
+        let mut lifecycle = account.lifecycle.lock();
+        let before = lifecycle.is_awaiting_release();
+        change(&mut lifecycle);
+        match (before, lifecycle.is_awaiting_release()) {
+            (false, true) => self.update_awaiting_release(|all| drop(all.insert(id, account.clone()))),
+            (true, false) if lifecycle.opens > 0 => self.update_awaiting_release(|all| drop(all.remove(&id))),
             _ => {}
         }
     }
 
-    fn change_vanishing(&self, change: impl FnOnce(&mut HashMap<InodeId, Arc<Account>>)) {
-        let mut vanishing = self.vanishing.lock();
-        change(&mut vanishing);
-        self.is_settling.store(!vanishing.is_empty(), Ordering::Release);
+    fn update_awaiting_release(&self, change: impl FnOnce(&mut HashMap<InodeId, Arc<Account>>)) {
+        let mut awaiting_release = self.awaiting_release.lock();
+        change(&mut awaiting_release);
+        self.is_settling.store(!awaiting_release.is_empty(), Ordering::Release);
     }
 
     fn free_if_unused(&self, id: InodeId, account: &Arc<Account>, tree: &Tree) {
         {
-            let mut life = account.life.lock();
-            if !life.unlinked || life.opens > 0 || std::mem::replace(&mut life.freed, true) {
+            let mut lifecycle = account.lifecycle.lock();
+            if !lifecycle.unlinked || lifecycle.opens > 0 || std::mem::replace(&mut lifecycle.freed, true) {
                 return;
             }
         }
@@ -160,26 +163,26 @@ impl Accounts {
         tree.release_blocks(charge.quota, charge.extents.blocks());
         tree.release_inode(charge.quota);
         if self.is_settling() {
-            self.change_vanishing(|all| drop(all.remove(&id)));
+            self.update_awaiting_release(|all| drop(all.remove(&id)));
             self.freed.notify_all();
         }
     }
 
-    /// Whether [`settle`](Self::settle) would wait.
+    /// Whether [`wait_for_releases`](Self::wait_for_releases) would wait.
     pub(super) fn is_settling(&self) -> bool {
         self.is_settling.load(Ordering::Acquire)
     }
 
     /// Wait for deleted files that are being closed. True if that may have freed something.
-    pub(super) fn settle(&self) -> bool {
+    pub(super) fn wait_for_releases(&self) -> bool {
         if !self.is_settling() {
             return false;
         }
-        let mut vanishing = self.vanishing.lock();
+        let mut awaiting_release = self.awaiting_release.lock();
         let deadline = Instant::now() + RELEASE_WAIT;
-        while !vanishing.is_empty() {
-            if self.freed.wait_until(&mut vanishing, deadline).timed_out() {
-                vanishing.clear();
+        while !awaiting_release.is_empty() {
+            if self.freed.wait_until(&mut awaiting_release, deadline).timed_out() {
+                awaiting_release.clear();
                 self.is_settling.store(false, Ordering::Release);
             }
         }

@@ -38,9 +38,9 @@ impl Attributes {
 /// A time to set.
 #[derive(Debug, Clone, Copy)]
 pub enum Time {
-    /// The time at which it is set.
+    /// The current time.
     Now,
-    /// This time.
+    /// An explicit time.
     At(SystemTime),
 }
 
@@ -59,7 +59,7 @@ pub struct Change {
     pub accessed: Option<Time>,
     /// Last change of the data.
     pub modified: Option<Time>,
-    /// Whether the caller may not keep set-user-id and set-group-id bits when it changes the size.
+    /// Whether a size change must clear the setuid and setgid bits.
     pub kills_privileges: bool,
 }
 
@@ -76,7 +76,7 @@ impl Volume {
         statat(&*self.inode(parent)?.descriptor(&self.backing)?, name, AtFlags::SYMLINK_NOFOLLOW)
     }
 
-    /// When an inode was created, where the backing filesystem knows.
+    /// The inode's birth time, if the backing filesystem records it.
     pub fn created(&self, id: InodeId) -> Result<Option<SystemTime>> {
         let descriptor = self.inode(id)?.descriptor(&self.backing)?;
         let found = statx(&*descriptor, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME)?;
@@ -84,11 +84,12 @@ impl Volume {
         Ok(known.then(|| system_time(found.stx_btime.tv_sec, found.stx_btime.tv_nsec.into())))
     }
 
-    /// Change attributes; answers what they are then.
+    /// Changes attributes, and returns the new ones.
     pub fn change(&self, id: InodeId, handle: Option<HandleId>, change: Change) -> Result<Attributes> {
         let inode = self.inode(id)?;
         self.before_attributes(&inode)?;
         let descriptor = inode.descriptor(&self.backing)?;
+
         if let Some(mode) = change.mode {
             chmod(by_descriptor(&descriptor), Mode::from_raw_mode(mode))?;
         }
@@ -110,11 +111,11 @@ impl Volume {
             };
             utimensat(&*descriptor, "", &times, AtFlags::EMPTY_PATH)?;
         }
+
         self.attributes(id)
     }
 
-    /// Take set-user-id and set-group-id away from a file that someone without the right to keep them
-    /// writes to.
+    /// Clears the setuid and setgid bits, as a write by an unprivileged user must.
     pub fn drop_privileges(&self, id: InodeId) -> Result<()> {
         let inode = self.inode(id)?;
         self.before_attributes(&inode)?;
@@ -160,7 +161,7 @@ fn timespec(time: Option<Time>) -> Timespec {
     }
 }
 
-/// The time that a `timespec` says.
+/// Converts the fields of a `timespec`.
 pub(crate) fn system_time(seconds: i64, nanoseconds: i64) -> SystemTime {
     let whole = Duration::from_secs(seconds.unsigned_abs());
     let second = if seconds < 0 { UNIX_EPOCH - whole } else { UNIX_EPOCH + whole };

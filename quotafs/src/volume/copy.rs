@@ -1,4 +1,5 @@
-//! Copies files on the backing filesystem with their holes and preallocated space, and the quotas of directories.
+//! Copies files on the backing filesystem with their holes and preallocated space, and the quotas of
+//! directories.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};

@@ -23,9 +23,9 @@ use crate::quota::Extents;
 pub struct Owner {
     /// Its user.
     pub uid: u32,
-    /// Its group, unless the directory hands down its own.
+    /// Its group, unless it inherits that of a setgid directory.
     pub gid: u32,
-    /// The permissions that the caller's umask takes away.
+    /// The caller's umask.
     pub umask: u32,
 }
 
@@ -41,11 +41,12 @@ pub enum New {
 }
 
 impl Volume {
-    /// Make something that is not opened.
+    /// Creates a directory, node or symbolic link without opening it.
     pub fn make(&self, parent: InodeId, name: &OsStr, new: &New, owner: Owner) -> Result<Entry> {
         let parent = self.inode(parent)?;
         let directory = parent.descriptor(&self.backing)?;
         self.before_attributes(&parent)?;
+
         self.charge_inode(&parent, || {
             umask::with(owner.umask, || match new {
                 New::Directory(mode) => mkdirat(&*directory, name, Mode::from_raw_mode(*mode)),
@@ -56,14 +57,14 @@ impl Volume {
                 New::Symlink(target) => symlinkat(target, &*directory, name),
             })?;
             let made = open_path(&directory, name).and_then(|made| {
-                let stat = self.give_to(owner, &directory, &made)?;
+                let stat = self.set_owner(owner, &directory, &made)?;
                 Ok((Arc::new(made), stat))
             });
-            let (made, stat) = made.inspect_err(|_| unmake(&directory, name, new))?;
+            let (made, stat) = made.inspect_err(|_| undo_create(&directory, name, new))?;
             let id = self.backing.id(&stat);
             let account = Account::new(parent.account.quota(), Extents::default());
             let account = self.accounts.insert(id, account);
-            self.made_name(&parent, &directory, name, id);
+            self.record_new_entry(&parent, &directory, name, id);
             Ok(self.remember(&parent, name, Some(&made), &stat, account))
         })
     }
@@ -84,10 +85,10 @@ impl Volume {
             let kept = super::data::open_flags(flags) | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW;
             let create = || openat(&*directory, name, kept, Mode::from_raw_mode(mode));
             let file = umask::with(owner.umask, create)?;
-            let stat = self.give_to(owner, &directory, &file);
-            let stat = stat.inspect_err(|_| unmake(&directory, name, &New::Node(mode, 0)))?;
-            self.made_name(&parent, &directory, name, self.backing.id(&stat));
-            Ok(self.introduce(&parent, Some(name), None, (file, flags), &stat))
+            let stat = self.set_owner(owner, &directory, &file);
+            let stat = stat.inspect_err(|_| undo_create(&directory, name, &New::Node(mode, 0)))?;
+            self.record_new_entry(&parent, &directory, name, self.backing.id(&stat));
+            Ok(self.register_new_file(&parent, Some(name), None, (file, flags), &stat))
         })
     }
 
@@ -107,14 +108,14 @@ impl Volume {
             let kept = super::data::open_flags(flags) | OFlags::TMPFILE | exclusive;
             let file =
                 umask::with(owner.umask, || openat(&*directory, ".", kept, Mode::from_raw_mode(mode)))?;
-            let stat = self.give_to(owner, &directory, &file)?;
+            let stat = self.set_owner(owner, &directory, &file)?;
             let held = Arc::new(super::data::reopen(&file, OFlags::PATH)?);
-            Ok(self.introduce(&parent, None, Some(&held), (file, flags), &stat))
+            Ok(self.register_new_file(&parent, None, Some(&held), (file, flags), &stat))
         })
     }
 
-    /// A new file is charged for, known to the kernel, and open.
-    fn introduce(
+    /// Registers a new file's account, lookup count and open handle.
+    fn register_new_file(
         &self,
         parent: &Arc<Inode>,
         name: Option<&OsStr>,
@@ -135,7 +136,7 @@ impl Volume {
         (Entry { attributes }, self.handles.insert(Handle { inode, file, synchronous }))
     }
 
-    /// Give an inode a further name.
+    /// Creates a hard link.
     pub fn link(&self, id: InodeId, parent: InodeId, name: &OsStr) -> Result<Entry> {
         let inode = self.inode(id)?;
         let parent = self.inode(parent)?;
@@ -147,30 +148,30 @@ impl Volume {
         self.before_attributes(&parent)?;
         linkat(CWD, by_descriptor(&found), &*directory, name, AtFlags::SYMLINK_FOLLOW)?;
         self.accounts.link(id, &inode.account);
-        self.made_name(&parent, &directory, name, id);
+        self.record_new_entry(&parent, &directory, name, id);
         let stat = fstat(&*found)?;
         Ok(self.remember(&parent, name, Some(&found), &stat, inode.account.clone()))
     }
 
-    /// A name that was not there before is not durable until its directory is synced.
-    fn made_name(&self, parent: &Inode, directory: &Arc<OwnedFd>, name: &OsStr, made: InodeId) {
+    /// Records a new entry, which is not durable until its directory is synced.
+    fn record_new_entry(&self, parent: &Inode, directory: &Arc<OwnedFd>, name: &OsStr, made: InodeId) {
         if let Some(record) = &self.record {
             let before = Before { directory: Pin::new(directory.clone()), previous: None };
             record.names.change(parent.id, name, before, Some(made));
         }
     }
 
-    /// Charge an inode where `parent` is, and take it back if `make` fails.
+    /// Charges an inode to `parent`'s quota, and releases it if `make` fails.
     fn charge_inode<T>(&self, parent: &Arc<Inode>, make: impl FnOnce() -> Result<T>) -> Result<T> {
         let quota = parent.account.quota();
-        self.tree
-            .charge_inode(quota)
-            .or_else(|full| if self.accounts.settle() { self.tree.charge_inode(quota) } else { Err(full) })?;
+        self.tree.charge_inode(quota).or_else(|full| {
+            if self.accounts.wait_for_releases() { self.tree.charge_inode(quota) } else { Err(full) }
+        })?;
         make().inspect_err(|_| self.tree.release_inode(quota))
     }
 
     /// Give an inode that root created to the calling user.
-    fn give_to(&self, owner: Owner, directory: &OwnedFd, made: &OwnedFd) -> Result<Stat> {
+    fn set_owner(&self, owner: Owner, directory: &OwnedFd, made: &OwnedFd) -> Result<Stat> {
         let stat = fstat(made)?;
         if !self.is_root || (stat.st_uid, stat.st_gid) == (owner.uid, owner.gid) {
             return Ok(stat);
@@ -194,7 +195,7 @@ impl Volume {
 
 /// Remove a new entry that cannot be used, for example for lack of descriptors. The caller gets an error, and
 /// the entry would not be charged.
-fn unmake(directory: &OwnedFd, name: &OsStr, made: &New) {
+fn undo_create(directory: &OwnedFd, name: &OsStr, made: &New) {
     let flags = if matches!(made, New::Directory(_)) { AtFlags::REMOVEDIR } else { AtFlags::empty() };
     if let Err(errno) = unlinkat(directory, name, flags) {
         tracing::warn!(%errno, name = %name.display(), "cannot remove a partly created entry");

@@ -25,8 +25,8 @@ const COPY_BYTES: usize = 1 << 20;
 
 /// The flags with which the backing file is opened.
 ///
-/// Offsets are the kernel's business, so `O_APPEND` must not move them again; `O_DIRECT` needs aligned
-/// buffers, which FUSE does not have; truncation is charged for and takes place on its own.
+/// `O_APPEND` is dropped because the kernel already supplies the offset, `O_DIRECT` because FUSE's buffers
+/// are not aligned, and `O_TRUNC` because truncation is a separate, accounted request.
 pub(super) fn open_flags(flags: i32) -> OFlags {
     let given = OFlags::from_bits_retain(flags as u32);
     let kept = given & (OFlags::RDONLY | OFlags::WRONLY | OFlags::RDWR | OFlags::SYNC | OFlags::DSYNC);
@@ -47,7 +47,7 @@ pub(super) fn reopen(descriptor: &OwnedFd, flags: OFlags) -> Result<OwnedFd> {
     open(by_descriptor(descriptor), flags | OFlags::CLOEXEC, Mode::empty())
 }
 
-/// Open a descriptor's file again, although its permissions keep its owner out. A program can write to a
+/// Reopens a file even if its mode denies the owner access. This is needed because a program can write to a
 /// read-only file that it has just created.
 pub(crate) fn reopen_as_owner(descriptor: &OwnedFd, flags: OFlags) -> Result<OwnedFd> {
     match reopen(descriptor, flags) {
@@ -95,7 +95,7 @@ impl Volume {
         Ok(())
     }
 
-    /// Nobody has this handle any more.
+    /// Releases a handle after its last descriptor is closed.
     pub fn release(&self, handle: HandleId) {
         // A crash must not reset the accounts meanwhile. Running calls may be waiting for this release.
         let _running = self.running.read_recursive();
@@ -112,7 +112,7 @@ impl Volume {
         read_at(&self.handles.get(handle)?.file, offset, length)
     }
 
-    /// Write at `offset`; answers how much the quota, and the disk, had room for.
+    /// Writes at `offset` and returns the byte count, which is short if the quota or the disk fills up.
     pub fn write(&self, handle: HandleId, offset: u64, data: &[u8], privileged: bool) -> Result<usize> {
         let handle = self.handles.get(handle)?;
         let blocks = blocks_of(offset, data.len() as u64);
@@ -123,16 +123,18 @@ impl Volume {
             let charge = RwLockUpgradableReadGuard::downgrade(charge);
             return self.write_to(&handle, &charge.extents, offset, data);
         }
+
         let mut charge = RwLockUpgradableReadGuard::upgrade(charge);
         let (charged, data) = match self.charge_blocks(charge.quota, missing, privileged) {
             Grant::All => (missing, data),
             Grant::Refused(refusal) => return Err(refusal),
             Grant::Part(charged, refusal) => {
-                let fits = fitting(&charge.extents, blocks, charged) * BLOCK_BYTES;
+                let fits = end_of_granted(&charge.extents, blocks, charged) * BLOCK_BYTES;
                 let length = usize::try_from(fits.saturating_sub(offset)).unwrap_or(usize::MAX);
                 (charged, data.get(..length).filter(|data| !data.is_empty()).ok_or(refusal)?)
             }
         };
+
         let written = self.write_to(&handle, &charge.extents, offset, data);
         let length = *written.as_ref().unwrap_or(&0) as u64;
         let added = charge.extents.insert(blocks_of(offset, length));
@@ -240,17 +242,19 @@ impl Volume {
         if !(mode - FallocateFlags::KEEP_SIZE - FallocateFlags::ZERO_RANGE).is_empty() {
             return Err(Errno::OPNOTSUPP);
         }
+
         let blocks = blocks_of(offset, length);
         let missing: Vec<_> = charge.extents.missing(blocks.clone()).collect();
         let wanted = missing.iter().map(|gap| gap.end - gap.start).sum();
         let charged = self.tree.charge_all_blocks(charge.quota, wanted, privileged);
         charged.or_else(|full| {
-            if self.accounts.settle() {
+            if self.accounts.wait_for_releases() {
                 self.tree.charge_all_blocks(charge.quota, wanted, privileged)
             } else {
                 Err(full)
             }
         })?;
+
         let size = fstat(&handle.file)?.st_size;
         if let Err(error) = fallocate(&handle.file, mode, offset, length) {
             self.tree.release_blocks(charge.quota, wanted);
@@ -261,7 +265,7 @@ impl Volume {
         Ok(())
     }
 
-    /// ext4 keeps what it allocated before it ran out of space.
+    /// Frees the blocks of a failed `fallocate`, because ext4 keeps what it allocated before `ENOSPC`.
     fn undo_allocation(&self, file: &OwnedFd, allocated: &[Range<u64>], size: u64) {
         let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
         let undone = allocated.iter().try_for_each(|gap| {
@@ -341,7 +345,7 @@ impl Volume {
     /// Charge blocks, after waiting for deleted files that are being closed if there is no room.
     fn charge_blocks(&self, quota: QuotaId, wanted: u64, privileged: bool) -> Grant {
         let grant = self.tree.charge_blocks(quota, wanted, privileged);
-        if grant == Grant::All || !self.accounts.settle() {
+        if grant == Grant::All || !self.accounts.wait_for_releases() {
             return grant;
         }
         if let Grant::Part(blocks, _) = grant {
@@ -365,13 +369,13 @@ fn read_at(file: &OwnedFd, offset: u64, length: usize) -> Result<Vec<u8>> {
             break;
         }
     }
-    // There may be room for more than was asked for.
+    // The buffer's capacity may exceed `length`.
     data.truncate(length);
     Ok(data)
 }
 
-/// Where, of `blocks`, the first one lies that `granted` new blocks do not reach.
-fn fitting(extents: &Extents, blocks: Range<u64>, mut granted: u64) -> u64 {
+/// The end of the longest prefix of `blocks` that needs at most `granted` new blocks.
+fn end_of_granted(extents: &Extents, blocks: Range<u64>, mut granted: u64) -> u64 {
     for gap in extents.missing(blocks.clone()) {
         if granted < gap.end - gap.start {
             return gap.start + granted;

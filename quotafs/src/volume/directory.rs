@@ -18,7 +18,7 @@ pub struct DirectoryEntry<'a> {
     pub number: u64,
     /// Its type.
     pub kind: FileType,
-    /// Where to read on.
+    /// The offset of the next entry.
     pub next: u64,
 }
 
@@ -59,7 +59,7 @@ impl Volume {
         Ok(())
     }
 
-    /// A directory is no longer read.
+    /// Releases a directory handle.
     pub fn release_directory(&self, handle: HandleId) {
         self.handles.remove(handle);
     }

@@ -10,20 +10,20 @@ use super::inode::by_descriptor;
 use super::limits::LIMITS_ATTRIBUTE;
 use super::{InodeId, Result, Volume};
 
-/// The largest value, and list of names, that Linux has: `XATTR_SIZE_MAX`.
+/// Linux's size limit for an extended attribute's value and for the list of names (`XATTR_SIZE_MAX`).
 const SIZE_MAX: usize = 64 << 10;
 
 impl Volume {
     /// The value of an extended attribute.
     pub fn extended(&self, id: InodeId, name: &OsStr) -> Result<Vec<u8>> {
-        hidden(name, Errno::NODATA)?;
+        reject_if_hidden(name, Errno::NODATA)?;
         let descriptor = self.inode(id)?.descriptor(&self.backing)?;
         let mut value = Vec::with_capacity(SIZE_MAX);
         getxattr(by_descriptor(&descriptor), name, spare_capacity(&mut value))?;
         Ok(value)
     }
 
-    /// The names of all extended attributes, each with a closing zero.
+    /// The names of all extended attributes, each NUL-terminated.
     pub fn extended_names(&self, id: InodeId) -> Result<Vec<u8>> {
         let descriptor = self.inode(id)?.descriptor(&self.backing)?;
         let mut names = Vec::with_capacity(SIZE_MAX);
@@ -38,7 +38,7 @@ impl Volume {
 
     /// Set an extended attribute.
     pub fn set_extended(&self, id: InodeId, name: &OsStr, value: &[u8], flags: i32) -> Result<()> {
-        hidden(name, Errno::PERM)?;
+        reject_if_hidden(name, Errno::PERM)?;
         let inode = self.inode(id)?;
         self.before_attributes(&inode)?;
         let descriptor = inode.descriptor(&self.backing)?;
@@ -47,7 +47,7 @@ impl Volume {
 
     /// Remove an extended attribute.
     pub fn remove_extended(&self, id: InodeId, name: &OsStr) -> Result<()> {
-        hidden(name, Errno::NODATA)?;
+        reject_if_hidden(name, Errno::NODATA)?;
         let inode = self.inode(id)?;
         self.before_attributes(&inode)?;
         let descriptor = inode.descriptor(&self.backing)?;
@@ -55,7 +55,7 @@ impl Volume {
     }
 }
 
-/// The attribute in which a directory keeps its limits is not for those who are under them.
-fn hidden(name: &OsStr, errno: Errno) -> Result<()> {
+/// Hides the attribute that stores a directory's limits from programs in the mount.
+fn reject_if_hidden(name: &OsStr, errno: Errno) -> Result<()> {
     if name == LIMITS_ATTRIBUTE { Err(errno) } else { Ok(()) }
 }

@@ -45,7 +45,7 @@ impl Handles {
         id
     }
 
-    /// The kernel knows which are open; only those that a crash has closed are missing.
+    /// Fails with `EIO` for an unknown handle, which can only be one that a crash has invalidated.
     pub(super) fn get(&self, id: HandleId) -> Result<Arc<Handle>> {
         self.open.read().get(&id).cloned().ok_or(Errno::IO)
     }

@@ -1,9 +1,9 @@
 //! Inodes, and how each is reached on the backing filesystem.
 //!
-//! An inode is reached by an `O_PATH` descriptor of its own or, until it needs one and when they run short,
-//! by its name in its parent's: never by a path from the root, so that neither a rename nor a symbolic link
-//! leads out of the backing directory. An inode whose name is gone keeps its descriptor until the kernel
-//! forgets it; that also keeps its number from being given to another file meanwhile.
+//! An inode is accessed through its own `O_PATH` descriptor. That is opened lazily, by name relative to the
+//! parent's descriptor, and closed again when descriptors run short. Paths from the root are never used, so
+//! neither a rename nor a symbolic link can escape the backing directory. An unlinked inode keeps its
+//! descriptor until the kernel forgets it, which also prevents reuse of its number.
 
 use std::collections::hash_map::Entry;
 use std::ffi::{OsStr, OsString};
@@ -19,7 +19,7 @@ use rustix::io::Errno;
 
 use super::account::Account;
 
-/// The number of an inode: to the kernel, and in `st_ino`.
+/// An inode number, used both as the FUSE node ID and as `st_ino`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct InodeId(pub u64);
 
@@ -36,17 +36,17 @@ pub struct Inode {
     /// Its type.
     pub kind: FileType,
     pub(super) account: Arc<Account>,
-    place: Mutex<Place>,
+    location: Mutex<Location>,
 }
 
-/// Where an inode is; at least one of the two is known.
+/// How to access an inode. At least one field is set.
 #[derive(Debug, Default)]
-pub(super) struct Place {
+pub(super) struct Location {
     descriptor: Option<Arc<OwnedFd>>,
     name: Option<(Arc<Inode>, OsString)>,
 }
 
-impl Place {
+impl Location {
     fn open(&mut self, id: InodeId, backing: &Backing) -> Result<Arc<OwnedFd>, Errno> {
         if let Some(descriptor) = &self.descriptor {
             return Ok(descriptor.clone());
@@ -61,7 +61,7 @@ impl Place {
         Ok(descriptor)
     }
 
-    /// Reach the inode by this descriptor, if it has none yet.
+    /// Caches this descriptor, unless the inode already has one.
     fn keep(&mut self, backing: &Backing, descriptor: &Arc<OwnedFd>) {
         if self.descriptor.is_none() {
             self.descriptor = Some(descriptor.clone());
@@ -74,7 +74,7 @@ impl Place {
         self.name = Some((parent.clone(), name.to_owned()));
     }
 
-    /// The inode lost this name; if it is the one it was reached by, the descriptor has to do.
+    /// Drops the stored name if it is this one, leaving only the descriptor.
     pub(super) fn unnamed(&mut self, parent: &Inode, name: &OsStr) {
         if self.name.as_ref().is_some_and(|(at, called)| at.id == parent.id && called == name) {
             self.name = None;
@@ -94,34 +94,34 @@ pub(crate) fn by_descriptor(descriptor: &OwnedFd) -> PathBuf {
 impl Inode {
     /// Its `O_PATH` descriptor.
     pub(super) fn descriptor(&self, backing: &Backing) -> Result<Arc<OwnedFd>, Errno> {
-        self.place.lock().open(self.id, backing)
+        self.location.lock().open(self.id, backing)
     }
 
     /// One of its names, and the directory that has it.
     pub(super) fn name(&self) -> Option<(InodeId, OsString)> {
-        self.place.lock().name.as_ref().map(|(parent, name)| (parent.id, name.clone()))
+        self.location.lock().name.as_ref().map(|(parent, name)| (parent.id, name.clone()))
     }
 
-    /// Reach it by this descriptor, if it has none yet.
+    /// Caches this descriptor, unless the inode already has one.
     pub(super) fn keep(&self, backing: &Backing, descriptor: &Arc<OwnedFd>) {
-        self.place.lock().keep(backing, descriptor);
+        self.location.lock().keep(backing, descriptor);
     }
 
     /// Keep the inode reachable by its descriptor alone while its names change.
-    pub(super) fn hold(&self, backing: &Backing) -> Result<MutexGuard<'_, Place>, Errno> {
-        let mut place = self.place.lock();
-        place.open(self.id, backing)?;
-        Ok(place)
+    pub(super) fn hold(&self, backing: &Backing) -> Result<MutexGuard<'_, Location>, Errno> {
+        let mut location = self.location.lock();
+        location.open(self.id, backing)?;
+        Ok(location)
     }
 }
 
-/// The backing filesystem: whose inode numbers are whose, and how many descriptors are open on it.
+/// Maps the backing filesystem's inode numbers to the mount's, and counts the cached descriptors.
 #[derive(Debug)]
 pub(super) struct Backing {
     root: (u64, u64),
     mounted_below: Mutex<Vec<u64>>,
-    /// Crashes so far. The kernel continues to forget inodes from before one, so their numbers must not come
-    /// again.
+    /// The crash count, which is mixed into inode numbers. The kernel still sends forgets for inodes from
+    /// before a crash, so their numbers must not be reused.
     crashes: AtomicU64,
     descriptors: AtomicUsize,
 }
@@ -158,24 +158,25 @@ impl Backing {
     }
 }
 
-/// The inodes that the kernel knows, with exact counts of how often it was told of each.
+/// The inodes that the kernel references, with their FUSE lookup counts.
 #[derive(Debug)]
 pub(super) struct Inodes {
-    known: RwLock<HashMap<InodeId, Known>>,
+    known: RwLock<HashMap<InodeId, Referenced>>,
     descriptors_max: usize,
 }
 
 #[derive(Debug)]
-struct Known {
+struct Referenced {
     inode: Arc<Inode>,
     lookups: u64,
 }
 
 impl Inodes {
     pub(super) fn new(root: OwnedFd, account: Arc<Account>, descriptors_max: usize) -> Self {
-        let place = Place { descriptor: Some(Arc::new(root)), name: None };
-        let root = Inode { id: InodeId::ROOT, kind: FileType::Directory, account, place: Mutex::new(place) };
-        let known = [(root.id, Known { inode: Arc::new(root), lookups: 1 })].into_iter().collect();
+        let location = Location { descriptor: Some(Arc::new(root)), name: None };
+        let root =
+            Inode { id: InodeId::ROOT, kind: FileType::Directory, account, location: Mutex::new(location) };
+        let known = [(root.id, Referenced { inode: Arc::new(root), lookups: 1 })].into_iter().collect();
         Self { known: RwLock::new(known), descriptors_max }
     }
 
@@ -186,9 +187,9 @@ impl Inodes {
     /// Forget all but the root, which has a new account.
     pub(super) fn clear(&self, backing: &Backing, account: Arc<Account>) -> Result<(), Errno> {
         let root = self.get(InodeId::ROOT)?;
-        let place = Place { descriptor: Some(root.descriptor(backing)?), name: None };
-        let inode = Arc::new(Inode { id: root.id, kind: root.kind, account, place: Mutex::new(place) });
-        *self.known.write() = [(inode.id, Known { inode, lookups: 1 })].into_iter().collect();
+        let location = Location { descriptor: Some(root.descriptor(backing)?), name: None };
+        let inode = Arc::new(Inode { id: root.id, kind: root.kind, account, location: Mutex::new(location) });
+        *self.known.write() = [(inode.id, Referenced { inode, lookups: 1 })].into_iter().collect();
         backing.descriptors.store(0, Ordering::Relaxed);
         Ok(())
     }
@@ -201,7 +202,7 @@ impl Inodes {
         self.known.read().len()
     }
 
-    /// The kernel is told of an inode, by its name or, for a file without one, by its descriptor.
+    /// Increments an inode's lookup count, and stores its name or descriptor.
     pub(super) fn remember(
         &self,
         backing: &Backing,
@@ -211,29 +212,30 @@ impl Inodes {
     ) -> Arc<Inode> {
         let inode = {
             let mut all = self.known.write();
-            let known = all.entry(id).or_insert_with(|| Known {
-                inode: Arc::new(Inode { id, kind, account, place: Mutex::default() }),
+            let known = all.entry(id).or_insert_with(|| Referenced {
+                inode: Arc::new(Inode { id, kind, account, location: Mutex::default() }),
                 lookups: 0,
             });
             known.lookups += 1;
             known.inode.clone()
         };
         {
-            let mut place = inode.place.lock();
+            let mut location = inode.location.lock();
             if let Some((parent, name)) = name {
-                place.named(parent, name);
+                location.named(parent, name);
             }
             if let Some(descriptor) = descriptor {
-                place.keep(backing, descriptor);
+                location.keep(backing, descriptor);
             }
         }
+
         if backing.descriptors.load(Ordering::Relaxed) > self.descriptors_max {
             self.close_descriptors(backing);
         }
         inode
     }
 
-    /// The kernel forgets `lookups` of the times it was told of an inode.
+    /// Decrements an inode's lookup count by `lookups`, and drops the inode at zero.
     pub(super) fn forget(&self, backing: &Backing, id: InodeId, lookups: u64) {
         let mut all = self.known.write();
         let Entry::Occupied(mut known) = all.entry(id) else { return };
@@ -242,18 +244,18 @@ impl Inodes {
         if left == 0 && id != InodeId::ROOT {
             let gone = known.remove().inode;
             drop(all);
-            if gone.place.lock().descriptor.is_some() {
+            if gone.location.lock().descriptor.is_some() {
                 backing.descriptors.fetch_sub(1, Ordering::Relaxed);
             }
         }
     }
 
-    /// Close every descriptor that a name can replace.
+    /// Closes the descriptors of all inodes that can be reopened by name.
     fn close_descriptors(&self, backing: &Backing) {
         for known in self.known.read().values() {
-            if let Some(mut place) = known.inode.place.try_lock()
-                && place.name.is_some()
-                && place.descriptor.take().is_some()
+            if let Some(mut location) = known.inode.location.try_lock()
+                && location.name.is_some()
+                && location.descriptor.take().is_some()
             {
                 backing.descriptors.fetch_sub(1, Ordering::Relaxed);
             }

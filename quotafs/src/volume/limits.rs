@@ -1,9 +1,9 @@
 //! Quotas of directories in the mount.
 //!
-//! A directory with limits is like a disk of its own: what is in it is charged to it and to all quotas
-//! above, `statfs(2)` in it tells its space, and names move or link into or out of it only by a copy
-//! (`EXDEV`, as between XFS's projects). Its limits are kept in an extended attribute of the backing
-//! directory, so they are there again after a restart and go where the directory goes.
+//! A directory with limits behaves like a separate disk: its content is charged to it and to all enclosing
+//! quotas, `statfs(2)` inside it reports its space, and renames and links across its boundary fail with
+//! `EXDEV`, as between XFS projects. Its limits are stored in an extended attribute of the backing directory,
+//! so they survive restarts and renames.
 
 use std::collections::{BTreeMap, HashMap};
 use std::os::fd::OwnedFd;
@@ -21,7 +21,7 @@ use super::scan::{Found, WalkError, walk};
 use super::{InodeId, Volume};
 use crate::quota::{Limits, LimitsError, QuotaId, Tree};
 
-/// Where a directory keeps its limits, as JSON.
+/// The extended attribute that stores a directory's limits, as JSON.
 pub(crate) const LIMITS_ATTRIBUTE: &str = "user.quotafs.limits";
 
 /// Why limits could not be set.
@@ -38,7 +38,7 @@ pub enum LimitError {
         /// The underlying error.
         errno: Errno,
     },
-    /// A file that is inside has a name outside too, so it cannot be said whose it is.
+    /// A file in the directory has a hard link outside it, so its quota would be ambiguous.
     #[error("{path} has hard links outside of the directory: remove them, or set the quota on a directory above", path = path.display())]
     Shared {
         /// One name of the file.
@@ -62,16 +62,16 @@ impl From<WalkError> for LimitError {
 
 /// The directories that have limits.
 #[derive(Debug, Default)]
-pub(super) struct Limited {
+pub(super) struct DirectoryQuotas {
     directories: Mutex<BTreeMap<InodeId, (QuotaId, Arc<OwnedFd>)>>,
 }
 
-impl Limited {
+impl DirectoryQuotas {
     pub(super) fn add(&self, id: InodeId, quota: QuotaId, directory: OwnedFd) {
         self.directories.lock().insert(id, (quota, Arc::new(directory)));
     }
 
-    /// The directory has no limits any more, or is gone; answers the quota above.
+    /// Removes a directory's quota, and returns the parent quota.
     pub(super) fn remove(&self, id: InodeId, tree: &Tree) -> Option<QuotaId> {
         let (quota, _) = self.directories.lock().remove(&id)?;
         tree.remove(quota)
@@ -91,7 +91,7 @@ impl Limited {
     }
 }
 
-/// The limits that a directory was left with.
+/// Reads the limits stored in a directory's extended attribute.
 pub(super) fn stored(found: &Found<'_>) -> Result<Option<Limits>, Errno> {
     if !found.is_directory() {
         return Ok(None);
@@ -115,7 +115,7 @@ impl Volume {
         self.tree.limits(Tree::ROOT)
     }
 
-    /// Change the mount's own limits: they hold for the next call.
+    /// Changes the mount's limits, effective from the next call.
     pub fn set_limits(&self, limits: Limits) -> Result<(), LimitsError> {
         limits.check()?;
         self.tree.set_limits(Tree::ROOT, limits);
@@ -132,25 +132,27 @@ impl Volume {
     pub fn directory_limits(&self, path: &Path) -> Result<Option<Limits>, LimitError> {
         let id =
             self.backing.id(&fstat(self.open_limited(path)?).map_err(|errno| no_directory(path, errno))?);
-        Ok(self.limited.quota(id).map(|quota| self.tree.limits(quota)))
+        Ok(self.directory_quotas.quota(id).map(|quota| self.tree.limits(quota)))
     }
 
-    /// Give a directory limits of its own, or take them away. Waits for the calls that are under way.
+    /// Sets or removes a directory's limits. Waits for the calls in progress.
     pub fn set_directory_limits(&self, path: &Path, limits: Option<Limits>) -> Result<(), LimitError> {
         limits.as_ref().map_or(Ok(()), Limits::check)?;
         let directory = self.open_limited(path)?;
-        let _still = self.running.write();
+        let _quiesced = self.running.write();
         let failed = |errno| LimitError::Backing { path: path.to_owned(), errno };
         let id = self.backing.id(&fstat(&directory).map_err(failed)?);
-        let quota = self.limited.quota(id);
+        let quota = self.directory_quotas.quota(id);
+
         let Some(limits) = limits else {
             match fremovexattr(&directory, LIMITS_ATTRIBUTE) {
                 Ok(()) | Err(Errno::NODATA) => {}
                 Err(errno) => return Err(failed(errno)),
             }
-            self.join_with_above(id, quota);
+            self.merge_into_parent(id, quota);
             return Ok(());
         };
+
         let value = serde_json::to_vec(&limits).map_err(|_| failed(Errno::INVAL))?;
         let store = || fsetxattr(&directory, LIMITS_ATTRIBUTE, &value, XattrFlags::empty()).map_err(failed);
         match quota {
@@ -158,7 +160,7 @@ impl Volume {
                 store()?;
                 self.tree.set_limits(quota, limits);
             }
-            None => self.separate(id, path, limits, store)?,
+            None => self.split_from_parent(id, path, limits, store)?,
         }
         Ok(())
     }
@@ -172,7 +174,7 @@ impl Volume {
     }
 
     /// Move a directory's usage from its parent quota to its own.
-    fn separate(
+    fn split_from_parent(
         &self,
         id: InodeId,
         path: &Path,
@@ -190,11 +192,13 @@ impl Volume {
         if let Some((_, _, path)) = names.values().find(|(names, links, _)| names < links) {
             return Err(LimitError::Shared { path: path.clone() });
         }
+
         let accounts: Vec<_> = names.keys().filter_map(|id| self.accounts.get(*id)).collect();
         store()?;
         let blocks = accounts.iter().map(|account| account.charge.read().extents.blocks()).sum();
         let quota = self.tree.add(above, limits, blocks, accounts.len() as u64);
-        for (below, other, _) in self.limited.all() {
+
+        for (below, other, _) in self.directory_quotas.all() {
             if names.contains_key(&below) && self.tree.above(other) == Some(above) {
                 self.tree.set_above(other, quota);
             }
@@ -205,13 +209,13 @@ impl Volume {
                 charge.quota = quota;
             }
         }
-        self.limited.add(id, quota, directory);
+        self.directory_quotas.add(id, quota, directory);
         Ok(())
     }
 
     /// Merge a directory's own quota into its parent.
-    fn join_with_above(&self, id: InodeId, quota: Option<QuotaId>) {
-        let Some((quota, above)) = quota.zip(self.limited.remove(id, &self.tree)) else { return };
+    fn merge_into_parent(&self, id: InodeId, quota: Option<QuotaId>) {
+        let Some((quota, above)) = quota.zip(self.directory_quotas.remove(id, &self.tree)) else { return };
         for (_, account) in self.accounts.all() {
             let mut charge = account.charge.write();
             if charge.quota == quota {

@@ -64,6 +64,7 @@ fn mapped(file: impl AsFd) -> Result<Extents, Errno> {
         if unsafe { libc::ioctl(file.as_fd().as_raw_fd(), FS_IOC_FIEMAP, &raw mut map) } != 0 {
             return Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO));
         }
+
         for extent in map.extents.iter().take(map.mapped_extents as usize) {
             found.insert(blocks_of(extent.logical, extent.length));
             start = extent.logical.saturating_add(extent.length);
@@ -77,8 +78,8 @@ fn mapped(file: impl AsFd) -> Result<Extents, Errno> {
     }
 }
 
-/// Without an extent map: the data, and as many blocks of the holes as `st_blocks` has beyond it, for
-/// these were preallocated.
+/// The fallback without FIEMAP: finds data with `SEEK_DATA`. Any further blocks in `st_blocks` are
+/// preallocated, and are attributed to the first holes.
 fn written(file: impl AsFd, stat: &Stat) -> Result<Extents, Errno> {
     let mut found = Extents::default();
     let mut offset = 0;

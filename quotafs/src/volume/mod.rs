@@ -1,8 +1,8 @@
 //! The filesystem itself, without FUSE: names, data and attributes of a backing directory, and the space
 //! that they are charged for.
 //!
-//! The kernel sees to what it holds locks for (no two calls change one directory or one file's size at
-//! once), to permissions (`default_permissions`) and to file locks. Everything else is checked here.
+//! The kernel serializes changes to a directory or to a file's size, checks permissions
+//! (`default_permissions`) and handles file locks. Everything else is checked here.
 
 mod account;
 mod attributes;
@@ -56,7 +56,7 @@ pub(crate) use measure::extents as allocated_extents;
 pub use space::{Directory, Filesystem, Status};
 pub use verify::{Drift, Verification};
 
-/// Result of an operation, as the caller's system call answers it.
+/// The result of an operation. The errno is returned to the calling program.
 pub type Result<T> = std::result::Result<T, Errno>;
 
 /// Why a backing directory cannot be served.
@@ -77,9 +77,9 @@ pub struct Volume {
     accounts: Accounts,
     inodes: Inodes,
     handles: Handles,
-    limited: limits::Limited,
+    directory_quotas: limits::DirectoryQuotas,
     paths: paths::Paths,
-    /// Read by each operation, written to look at all accounts while nothing changes them.
+    /// Each operation holds a read lock. Taking the write lock quiesces the volume.
     running: RwLock<()>,
     /// The durability record, if tracking is enabled.
     record: Option<Record>,
@@ -92,7 +92,7 @@ pub struct Volume {
     copies_on_write: bool,
 }
 
-/// An inode that the kernel is told of: counts as one lookup until it is [forgotten](Volume::forget).
+/// An inode returned to the kernel. It counts as one lookup until it is [forgotten](Volume::forget).
 #[derive(Debug, Clone, Copy)]
 pub struct Entry {
     /// Its attributes, with its number.
@@ -112,16 +112,18 @@ impl Volume {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let directory = open(root, flags, Mode::empty()).map_err(failed("open the backing directory"))?;
         let stat = fstat(&directory).map_err(failed("look at"))?;
+
         let backing = Backing::new(&stat);
         let tree = Tree::new(limits);
         let accounts = Accounts::default();
-        let limited = limits::Limited::default();
-        scan::adopt(&directory, &backing, &tree, &accounts, &limited, progress).map_err(|error| {
-            OpenError { operation: "scan", path: root.join(error.path), source: error.errno.into() }
-        })?;
+        let directory_quotas = limits::DirectoryQuotas::default();
+        scan::adopt(&directory, &backing, &tree, &accounts, &directory_quotas, progress).map_err(
+            |error| OpenError { operation: "scan", path: root.join(error.path), source: error.errno.into() },
+        )?;
         let account = accounts.get(InodeId::ROOT).ok_or(Errno::NOENT).map_err(failed("scan"))?;
+
         let descriptors_max = descriptors_max();
-        make_room_for(descriptors_max, &directory);
+        grow_descriptor_table(descriptors_max, &directory);
         Ok(Self {
             root: root.to_owned(),
             inodes: Inodes::new(directory, account, descriptors_max),
@@ -129,7 +131,7 @@ impl Volume {
             tree,
             accounts,
             handles: Handles::default(),
-            limited,
+            directory_quotas,
             paths: paths::Paths::default(),
             running: RwLock::new(()),
             record: None,
@@ -145,13 +147,13 @@ impl Volume {
         self.record.is_some()
     }
 
-    /// Keep a record of what is durable, for a later [crash](Self::crash).
+    /// Turns on durability tracking, which [`crash`](Self::crash) requires.
     #[must_use]
     pub fn with_record(self) -> Self {
         self.with_model(Model::default())
     }
 
-    /// Keep a record of what is durable under a model's rules.
+    /// Turns on durability tracking with this model.
     #[must_use]
     pub fn with_model(self, model: Model) -> Self {
         Self { record: Some(Record::new(model)), ..self }
@@ -217,7 +219,7 @@ impl Volume {
         let parent = self.inode(parent)?;
         let directory = parent.descriptor(&self.backing)?;
         let stat = statat(&*directory, name, AtFlags::SYMLINK_NOFOLLOW)?;
-        // Of most files nobody wants more than their attributes: they get a descriptor when one is needed.
+        // Most files are only stat'ed, so their descriptors are opened lazily.
         if FileType::from_raw_mode(stat.st_mode) != FileType::Directory
             && let Some(account) = self.accounts.get(self.backing.id(&stat))
         {
@@ -227,7 +229,7 @@ impl Volume {
         self.entry(&parent, name, &found, &fstat(&found)?)
     }
 
-    /// The kernel forgets that it was told `lookups` times of an inode.
+    /// Decrements an inode's lookup count by `lookups`.
     pub fn forget(&self, id: InodeId, lookups: u64) {
         self.paths.forget(id);
         self.inodes.forget(&self.backing, id, lookups);
@@ -260,7 +262,7 @@ impl Volume {
         Entry { attributes }
     }
 
-    /// Charge a file that came to be in the backing directory by another way than this mount.
+    /// Charges a file that was created directly in the backing directory, bypassing the mount.
     fn adopt(&self, id: InodeId, quota: QuotaId, kind: FileType, found: &OwnedFd) -> Result<Arc<Account>> {
         let extents = match kind {
             FileType::RegularFile => measure::extents(&data::reopen(found, OFlags::RDONLY)?)?,
@@ -271,7 +273,7 @@ impl Volume {
     }
 }
 
-/// Descriptors that inodes may keep open: half of what the process may have, after raising that.
+/// Raises `RLIMIT_NOFILE` to its hard limit, and returns half of it as the budget for inode descriptors.
 fn descriptors_max() -> usize {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);
@@ -283,12 +285,12 @@ fn descriptors_max() -> usize {
     current.map_or(usize::MAX, |current| usize::try_from(current / 2).unwrap_or(usize::MAX))
 }
 
-/// Have the kernel make its table of descriptors large at once. Each time that it doubles the table of a
-/// process with threads, it waits for all processors (`synchronize_rcu` in `expand_fdtable`), and a request
-/// with it: for as long as hundreds take.
-fn make_room_for(descriptors: usize, any: &OwnedFd) {
-    /// Half a mebibyte of the kernel's memory.
-    const MOST: u16 = u16::MAX;
-    // Without it the table grows as it is needed.
-    let _ = rustix::io::fcntl_dupfd_cloexec(any, u16::try_from(descriptors).unwrap_or(MOST).into());
+/// Grows the descriptor table up front. Each time the kernel doubles a multithreaded process's table, it
+/// waits for an RCU grace period (`synchronize_rcu` in `expand_fdtable`), which stalls one request for as
+/// long as hundreds normally take.
+fn grow_descriptor_table(descriptors: usize, any: &OwnedFd) {
+    /// A table of this size takes 512 KiB of kernel memory.
+    const TABLE_SIZE_MAX: u16 = u16::MAX;
+    // If this fails, the table grows on demand.
+    let _ = rustix::io::fcntl_dupfd_cloexec(any, u16::try_from(descriptors).unwrap_or(TABLE_SIZE_MAX).into());
 }

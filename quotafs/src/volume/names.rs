@@ -1,4 +1,4 @@
-//! Removing and moving names.
+//! `unlink`, `rmdir` and `rename`.
 
 use std::ffi::OsStr;
 use std::os::fd::OwnedFd;
@@ -11,12 +11,12 @@ use super::inode::open_path;
 use super::{Inode, InodeId, Result, Volume};
 use crate::durability::{Before, Pin, PreviousInode};
 
-/// The inode of a name before it was removed or moved.
+/// The inode that a directory entry referred to before an unlink or rename.
 struct Named {
     stat: Stat,
     id: InodeId,
     inode: Option<Arc<Inode>>,
-    /// Keeps the inode's number from being given away until its account is closed.
+    /// Prevents reuse of the inode number until the inode's charge is released.
     held: Arc<OwnedFd>,
 }
 
@@ -27,7 +27,7 @@ impl From<Named> for PreviousInode {
 }
 
 impl Volume {
-    /// Remove a name of something that is not a directory.
+    /// Removes a directory entry, like `unlink(2)`.
     pub fn unlink(&self, parent: InodeId, name: &OsStr) -> Result<()> {
         self.remove(parent, name, AtFlags::empty())
     }
@@ -42,31 +42,33 @@ impl Volume {
         let directory = parent.descriptor(&self.backing)?;
         let named = self.named(&directory, name)?;
         self.before_attributes(&parent)?;
-        let mut place = named.inode.as_ref().map(|inode| inode.hold(&self.backing)).transpose()?;
+        let mut location = named.inode.as_ref().map(|inode| inode.hold(&self.backing)).transpose()?;
         unlinkat(&*directory, name, flags)?;
-        if let Some(place) = &mut place {
-            place.unnamed(&parent, name);
+        if let Some(location) = &mut location {
+            location.unnamed(&parent, name);
         }
-        drop(place);
-        self.lost_a_name(&named);
+        drop(location);
+        self.after_unlink(&named);
         if let Some(record) = &self.record {
             let before = Before { directory: Pin::new(directory), previous: Some(named.into()) };
             record.names.change(parent.id, name, before, None);
-            record.forget_gone(|id| self.accounts.get(id).is_some());
+            record.prune_deleted(|id| self.accounts.get(id).is_some());
         }
         Ok(())
     }
 
-    /// Move a name, over another one or, with `EXCHANGE`, against it.
+    /// Renames an entry, replacing the target or, with `EXCHANGE`, swapping the two.
     pub fn rename(&self, from: (InodeId, &OsStr), to: (InodeId, &OsStr), flags: RenameFlags) -> Result<()> {
         if flags.contains(RenameFlags::WHITEOUT) {
             return Err(Errno::INVAL);
         }
+
         let source = self.inode(from.0)?;
         let target = self.inode(to.0)?;
         if source.account.quota() != target.account.quota() {
             return Err(Errno::XDEV);
         }
+
         let source_directory = source.descriptor(&self.backing)?;
         let target_directory = target.descriptor(&self.backing)?;
         let moved = self.named(&source_directory, from.1)?;
@@ -75,34 +77,37 @@ impl Volume {
             replaced => Some(replaced?),
         };
         if replaced.as_ref().is_some_and(|replaced| replaced.id == moved.id) {
-            // Two names of one file: rename(2) does nothing, and neither do the accounts.
+            // Both names are links to one inode, so rename(2) does nothing and no charge changes.
             return renameat_with(&*source_directory, from.1, &*target_directory, to.1, flags);
         }
+
         self.before_attributes(&source)?;
         self.before_attributes(&target)?;
         {
             let mut inodes: Vec<_> = [Some(&moved), replaced.as_ref()].into_iter().flatten().collect();
             inodes.sort_by_key(|named| named.id);
             let inodes = inodes.into_iter().filter_map(|named| Some((named.id, named.inode.as_ref()?)));
-            let mut places = Vec::with_capacity(2);
+            let mut locations = Vec::with_capacity(2);
             for (id, inode) in inodes {
-                places.push((id, inode.hold(&self.backing)?));
+                locations.push((id, inode.hold(&self.backing)?));
             }
             renameat_with(&*source_directory, from.1, &*target_directory, to.1, flags)?;
-            for (id, place) in &mut places {
+            for (id, location) in &mut locations {
                 if *id == moved.id {
-                    place.named(&target, to.1);
+                    location.named(&target, to.1);
                 } else if flags.contains(RenameFlags::EXCHANGE) {
-                    place.named(&source, from.1);
+                    location.named(&source, from.1);
                 } else {
-                    place.unnamed(&target, to.1);
+                    location.unnamed(&target, to.1);
                 }
             }
         }
+
         self.paths.renamed();
         if let Some(replaced) = replaced.as_ref().filter(|_| !flags.contains(RenameFlags::EXCHANGE)) {
-            self.lost_a_name(replaced);
+            self.after_unlink(replaced);
         }
+
         if let Some(record) = &self.record {
             let before = |directory, named: Option<Named>| Before {
                 directory: Pin::new(directory),
@@ -118,7 +123,7 @@ impl Volume {
                 ((source.id, from.1.to_owned()), before(source_directory, Some(moved)), from_now),
                 ((target.id, to.1.to_owned()), before(target_directory, replaced), to_now),
             );
-            record.forget_gone(|id| self.accounts.get(id).is_some());
+            record.prune_deleted(|id| self.accounts.get(id).is_some());
         }
         Ok(())
     }
@@ -134,7 +139,7 @@ impl Volume {
         Ok(Named { stat, id, inode, held })
     }
 
-    fn lost_a_name(&self, named: &Named) {
+    fn after_unlink(&self, named: &Named) {
         let is_directory = FileType::from_raw_mode(named.stat.st_mode) == FileType::Directory;
         if !is_directory && named.stat.st_nlink > 1 {
             // The cached path may be the lost name.
@@ -145,7 +150,7 @@ impl Volume {
             self.accounts.unlink(named.id, &account, &self.tree);
         }
         if is_directory {
-            self.limited.remove(named.id, &self.tree);
+            self.directory_quotas.remove(named.id, &self.tree);
         }
     }
 }

@@ -7,7 +7,7 @@ use parking_lot::RwLock;
 use super::{InodeId, Result, Volume};
 use crate::durability::Files;
 
-/// The content of files as it was when somebody began to ask for it; kept only as long as somebody does.
+/// File contents as of when the first stale-data rule was added. Kept only while such a rule exists.
 #[derive(Debug, Default)]
 pub(super) struct StaleData {
     files: RwLock<Option<Arc<Files>>>,
@@ -20,7 +20,7 @@ impl StaleData {
 }
 
 impl Volume {
-    /// From now on take down what files hold before it changes, or stop and forget it.
+    /// Starts saving file contents before they change, or stops and discards them.
     pub fn keep_past(&self, keep: bool) {
         let mut files = self.past.files.write();
         if files.is_some() != keep {

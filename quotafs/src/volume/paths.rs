@@ -1,4 +1,4 @@
-//! Paths of inodes, for the faults that ask for them with each call.
+//! Caches the paths of inodes, which fault rules need on every call.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -36,7 +36,7 @@ impl Paths {
         known.clear();
     }
 
-    /// The number of an inode may be given away.
+    /// Drops an inode's cached path, for example because its number may be reused.
     pub(super) fn forget(&self, id: InodeId) {
         if !self.known.read().is_empty() {
             self.known.write().remove(&id);

@@ -39,7 +39,7 @@ impl Found<'_> {
         })
     }
 
-    /// Open it.
+    /// Opens the entry without following symbolic links.
     pub(super) fn open(&self, flags: OFlags) -> Result<OwnedFd, Errno> {
         let flags = flags | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         openat(self.directory, self.name, flags, Mode::empty())
@@ -53,8 +53,8 @@ pub(super) struct WalkError {
     pub(super) errno: Errno,
 }
 
-/// Visit a directory and everything below it, each name once. What `visit` answers for a directory is
-/// handed to it for what is in there.
+/// Visits a directory and every entry below it. The value that `visit` returns for a directory becomes the
+/// context for that directory's entries.
 pub(super) fn walk<C: Copy>(
     root: &OwnedFd,
     backing: &Backing,
@@ -65,11 +65,13 @@ pub(super) fn walk<C: Copy>(
         let path = path.to_owned();
         move |errno| WalkError { path, errno }
     };
+
     let stat = fstat(root).map_err(at(Path::new("")))?;
     let here = OsStr::new(".");
     let nowhere = PathBuf::new();
     let found = Found { id: backing.id(&stat), stat: &stat, path: &nowhere, directory: root, name: here };
     let context = visit(&found, context).map_err(at(&nowhere))?;
+
     let root = Arc::new(openat(root, ".", READ_DIRECTORY, Mode::empty()).map_err(at(&nowhere))?);
     let mut pending: Vec<(Arc<OwnedFd>, OsString, PathBuf, C)> =
         vec![(root, here.to_owned(), nowhere, context)];
@@ -111,23 +113,25 @@ pub(super) fn adopt(
     backing: &Backing,
     tree: &Tree,
     accounts: &Accounts,
-    limited: &limits::Limited,
+    directory_quotas: &limits::DirectoryQuotas,
     progress: &mut dyn FnMut(u64),
 ) -> Result<(), WalkError> {
     let mut inodes = 0;
-    let is_xfs = xfs::is_below(root).unwrap_or_default();
+    let is_xfs = xfs::is_xfs(root).unwrap_or_default();
     walk(root, backing, Tree::ROOT, &mut |found, above: QuotaId| {
         if accounts.get(found.id).is_some() {
             return Ok(above);
         }
+
         let quota = match limits::stored(found)? {
             Some(limits) if found.id != InodeId::ROOT => {
                 let quota = tree.add(above, limits, 0, 0);
-                limited.add(found.id, quota, found.open(OFlags::PATH)?);
+                directory_quotas.add(found.id, quota, found.open(OFlags::PATH)?);
                 quota
             }
             _ => above,
         };
+
         if is_xfs
             && found.is_directory()
             && let Err(errno) = xfs::allocate_exactly(found.open(OFlags::RDONLY)?)
@@ -135,6 +139,7 @@ pub(super) fn adopt(
             let path = found.path.display();
             tracing::warn!(%path, %errno, "XFS may allocate more for files in here than is charged for");
         }
+
         let extents = found.extents()?;
         tree.adopt(quota, extents.blocks(), 1);
         accounts.insert(found.id, Account::new(quota, extents));

@@ -12,17 +12,17 @@ use crate::quota::{BLOCK_BYTES, Limits, QuotaId, Space, Tree};
 /// The result of `statfs(2)`, in blocks of [`BLOCK_BYTES`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Filesystem {
-    /// Size.
+    /// The total number of blocks.
     pub blocks: u64,
-    /// Free.
+    /// The free blocks, including those reserved for root.
     pub free_blocks: u64,
-    /// Free for everyone.
+    /// The blocks available to unprivileged users.
     pub available_blocks: u64,
-    /// Inodes that there can be.
+    /// The total number of inodes.
     pub inodes: u64,
-    /// Inodes that can still be made.
+    /// The number of free inodes.
     pub free_inodes: u64,
-    /// The longest name.
+    /// The maximum length of a file name.
     pub name_bytes_max: u32,
 }
 
@@ -39,9 +39,9 @@ pub struct Directory {
     pub free_bytes: u64,
     /// The bytes that any user can allocate.
     pub available_bytes: u64,
-    /// Files, directories, links and special files.
+    /// The number of inodes in use.
     pub used_inodes: u64,
-    /// Inodes that can still be made.
+    /// The number of free inodes.
     pub free_inodes: u64,
     /// The number of operations refused because this quota was full.
     pub refusals: u64,
@@ -54,9 +54,9 @@ pub struct Status {
     pub mount: Directory,
     /// The directories with limits of their own.
     pub directories: Vec<Directory>,
-    /// Bytes of files that have no name any more but are open.
+    /// The bytes of files that are unlinked but still open.
     pub unlinked_bytes: u64,
-    /// Files that have no name any more but are open.
+    /// The number of files that are unlinked but still open.
     pub unlinked_files: u64,
     /// Files and directories that are open.
     pub open_handles: u64,
@@ -64,7 +64,7 @@ pub struct Status {
     pub known_inodes: u64,
     /// Requests that were served.
     pub operations: u64,
-    /// Requests a second, where something measures them: on the control socket, since the status before.
+    /// The request rate since the previous status request. Only the control socket sets it.
     pub operations_per_second: f64,
 }
 
@@ -77,15 +77,15 @@ impl Volume {
 
     /// The `statfs(2)` result for an inode, from the quota that covers it.
     pub fn statfs(&self, id: InodeId) -> Result<Filesystem> {
-        self.accounts.settle();
+        self.accounts.wait_for_releases();
         self.filesystem(self.inode(id)?.account.quota())
     }
 
     /// The usage of the mount and its directories.
     pub fn status(&self) -> Result<Status> {
-        self.accounts.settle();
+        self.accounts.wait_for_releases();
         let mut directories = Vec::new();
-        for (_, quota, directory) in self.limited.all() {
+        for (_, quota, directory) in self.directory_quotas.all() {
             directories.push(self.directory(self.path_inside(&directory)?, quota)?);
         }
         let (unlinked_blocks, unlinked_files) = self.accounts.unlinked();

@@ -1,7 +1,7 @@
 //! Creating with the caller's umask.
 //!
-//! The backing filesystem has to apply it, for only it knows whether a default ACL replaces it. The umask
-//! belongs to the process, so a thread that creates files first takes one of its own.
+//! The backing filesystem must apply the umask, because only it knows whether a default ACL overrides it. The
+//! umask is shared by all threads, so a thread that creates files first unshares it.
 
 use std::cell::Cell;
 
@@ -18,8 +18,8 @@ thread_local! {
 pub(super) fn with<T>(umask: u32, create: impl FnOnce() -> Result<T, Errno>) -> Result<T, Errno> {
     if OWN.get() != Some(umask) {
         if OWN.get().is_none() {
-            // SAFETY: only this thread's root, working directory and umask stop to be shared; quotafs uses
-            // descriptors and absolute paths alone.
+            // SAFETY: this unshares only the thread's root, working directory and umask, and quotafs uses
+            // only descriptors and absolute paths.
             unsafe { unshare_unsafe(UnshareFlags::FS) }?;
         }
         rustix::process::umask(Mode::from_raw_mode(umask));

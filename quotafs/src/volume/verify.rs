@@ -1,4 +1,4 @@
-//! Proving that the accounts are right.
+//! Checks the space accounting against the backing directory.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{InodeId, OpenError, Volume, data, measure, scan};
 use crate::quota::{BLOCK_BYTES, QuotaId, Tree};
 
-/// Something that is charged for otherwise than it is stored.
+/// A mismatch between charged and allocated space.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Drift {
     /// The file, or the directory whose total is wrong.
@@ -24,7 +24,7 @@ pub struct Drift {
 /// The result of a [rescan](Volume::verify).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verification {
-    /// Inodes that were looked at.
+    /// The number of inodes checked.
     pub inodes: u64,
     /// Bytes that are allocated.
     pub bytes: u64,
@@ -33,10 +33,11 @@ pub struct Verification {
 }
 
 impl Volume {
-    /// Compare every account with what the backing filesystem has allocated. Nothing runs meanwhile.
+    /// Compares every inode's charge with its real allocation. Blocks all other operations meanwhile.
     pub fn verify(&self) -> Result<Verification, OpenError> {
-        self.accounts.settle();
-        let _still = self.running.write();
+        self.accounts.wait_for_releases();
+        let _quiesced = self.running.write();
+
         let mut found: HashMap<InodeId, (PathBuf, u64)> = HashMap::new();
         let root = self.inode(InodeId::ROOT).and_then(|root| root.descriptor(&self.backing));
         let root = root.map_err(|errno| self.scan_failed(scan::WalkError { path: PathBuf::new(), errno }))?;
@@ -68,7 +69,9 @@ impl Volume {
         for (path, allocated) in found.into_values() {
             report.compare(path, 0, allocated.max(1));
         }
-        for (_, quota, directory) in self.limited.all().into_iter().chain([(InodeId::ROOT, Tree::ROOT, root)])
+
+        for (_, quota, directory) in
+            self.directory_quotas.all().into_iter().chain([(InodeId::ROOT, Tree::ROOT, root)])
         {
             let below = totals.iter().filter(|(other, _)| self.tree.is_within(**other, quota));
             let path = self.path_inside(&directory).unwrap_or_default();

@@ -1,8 +1,8 @@
-//! Keeping XFS from allocating more than it is told to.
+//! Turns off XFS's speculative preallocation.
 //!
-//! It allocates far ahead of a file that grows, and keeps that where the file becomes longer without being
-//! written. The accounts would never agree with the disk. A directory can have a hint for the files that will
-//! be made in it, how much to allocate at once; with that, XFS allocates what is written and no more.
+//! XFS allocates far beyond the end of a growing file, and keeps those blocks if the file is then extended
+//! without being written, so the accounting would not match the disk. With an inherited extent size hint of
+//! one block, it allocates only what is written.
 
 use std::os::fd::{AsFd, AsRawFd};
 
@@ -22,37 +22,36 @@ const FS_XFLAG_EXTSZINHERIT: u32 = 0x1000;
 #[derive(Default)]
 struct Hints {
     flags: u32,
-    allocated_at_once: u32,
+    extent_size: u32,
     extents: u32,
     project: u32,
-    copied_at_once: u32,
+    cow_extent_size: u32,
     padding: [u8; 8],
 }
 
 /// Whether a directory lies on XFS.
-pub(super) fn is_below(directory: impl AsFd) -> Result<bool, Errno> {
+pub(super) fn is_xfs(directory: impl AsFd) -> Result<bool, Errno> {
     Ok(u64::try_from(fstatfs(directory)?.f_type) == Ok(XFS_SUPER_MAGIC))
 }
 
-/// From now on, files that are made in this directory, and in those that are made in it, are allocated block
-/// by block.
+/// Sets an extent size hint of one block, which new files and subdirectories inherit.
 pub(super) fn allocate_exactly(directory: impl AsFd) -> Result<(), Errno> {
     let descriptor = directory.as_fd().as_raw_fd();
     let mut hints = Hints::default();
     // SAFETY: the request writes a `struct fsxattr`.
-    done(unsafe { libc::ioctl(descriptor, FS_IOC_FSGETXATTR, &raw mut hints) })?;
+    check_ioctl(unsafe { libc::ioctl(descriptor, FS_IOC_FSGETXATTR, &raw mut hints) })?;
     if hints.flags & FS_XFLAG_EXTSZINHERIT != 0 {
-        // Somebody has decided about it.
+        // Keep an existing hint.
         return Ok(());
     }
     hints.flags |= FS_XFLAG_EXTSZINHERIT;
-    hints.allocated_at_once = BLOCK_BYTES as u32;
+    hints.extent_size = BLOCK_BYTES as u32;
     // SAFETY: the request reads a `struct fsxattr`.
-    done(unsafe { libc::ioctl(descriptor, FS_IOC_FSSETXATTR, &raw const hints) })
+    check_ioctl(unsafe { libc::ioctl(descriptor, FS_IOC_FSSETXATTR, &raw const hints) })
 }
 
-fn done(answer: libc::c_int) -> Result<(), Errno> {
-    match answer {
+fn check_ioctl(result: libc::c_int) -> Result<(), Errno> {
+    match result {
         0 => Ok(()),
         _ => Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO)),
     }

@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use super::daemon::{Place, quotafs};
+use super::daemon::{Fixture, quotafs};
 
 /// Runs a command that has to be refused for a reason that contains `reason`.
 #[track_caller]
@@ -14,9 +14,9 @@ fn refused(arguments: &[&str], reason: &str) {
 }
 
 #[test]
-fn a_quota_that_cannot_be_is_refused() {
-    let place = Place::new();
-    let (backing, mountpoint) = (place.backing(), place.mountpoint());
+fn an_invalid_quota_is_refused() {
+    let fixture = Fixture::new();
+    let (backing, mountpoint) = (fixture.backing(), fixture.mountpoint());
     let mount = ["mount", backing.to_str().unwrap(), mountpoint.to_str().unwrap()];
     for (options, reason) in [
         (["--quota", "0"], "allowed are 4KiB to"),
@@ -28,14 +28,14 @@ fn a_quota_that_cannot_be_is_refused() {
         (["--when-full", "eio"], "enospc, edquot"),
     ] {
         refused(&[&mount[..], &options[..]].concat(), reason);
-        assert!(!place.is_mounted());
+        assert!(!fixture.is_mounted());
     }
 }
 
 #[test]
 fn directories_that_cannot_be_mounted_are_refused() {
-    let place = Place::new();
-    let path = |name: &str| place.path().join(name).to_str().unwrap().to_owned();
+    let fixture = Fixture::new();
+    let path = |name: &str| fixture.path().join(name).to_str().unwrap().to_owned();
     std::fs::create_dir_all(path("full/inner")).unwrap();
     std::fs::write(path("file"), "").unwrap();
     let (backing, mountpoint, full) = (path("backing"), path("mount"), path("full"));
@@ -50,40 +50,43 @@ fn directories_that_cannot_be_mounted_are_refused() {
         std::fs::set_permissions(&full, PermissionsExt::from_mode(0o0)).unwrap();
         refused(&["mount", &full, &mountpoint], "Permission denied");
     }
-    assert!(!place.is_mounted());
+    assert!(!fixture.is_mounted());
 }
 
 #[test]
 fn a_mount_point_is_not_mounted_twice() {
-    let place = Place::new();
-    place.mount(&["--quota", "1MiB"]);
-    std::fs::write(place.mountpoint().join("file"), "kept").unwrap();
-    let (backing, mountpoint) = (place.path().join("other"), place.mountpoint());
+    let fixture = Fixture::new();
+    fixture.mount(&["--quota", "1MiB"]);
+    std::fs::write(fixture.mountpoint().join("file"), "kept").unwrap();
+    let (backing, mountpoint) = (fixture.path().join("other"), fixture.mountpoint());
     std::fs::create_dir(&backing).unwrap();
     refused(&["mount", backing.to_str().unwrap(), mountpoint.to_str().unwrap()], "is a mount point already");
     assert_eq!(std::fs::read(mountpoint.join("file")).unwrap(), b"kept");
-    place.ask("unmount", &[]);
+    fixture.run("unmount", &[]);
 }
 
 #[test]
-fn commands_about_a_mount_refuse_what_is_none() {
-    let place = Place::new();
-    let outside = place.backing();
+fn commands_refuse_a_path_that_is_not_in_a_mount() {
+    let fixture = Fixture::new();
+    let outside = fixture.backing();
     for command in ["status", "verify", "unmount", "quota", "events"] {
         refused(&[command, outside.to_str().unwrap()], "is in no mount of quotafs");
     }
-    place.mount(&["--quota", "1MiB"]);
-    let inside = place.mountpoint().join("none");
+    fixture.mount(&["--quota", "1MiB"]);
+    let inside = fixture.mountpoint().join("none");
     refused(&["quota", inside.to_str().unwrap(), "1MiB"], "is not a directory in the mount");
-    refused(&["quota", place.mountpoint().to_str().unwrap(), "0"], "allowed are 4KiB to");
-    refused(&["quota", place.mountpoint().to_str().unwrap(), "--remove"], "always has limits");
-    refused(&["fault", place.mountpoint().to_str().unwrap(), "add", "x", "--errno", "EFUN"], "there are EIO");
+    refused(&["quota", fixture.mountpoint().to_str().unwrap(), "0"], "allowed are 4KiB to");
+    refused(&["quota", fixture.mountpoint().to_str().unwrap(), "--remove"], "always has limits");
     refused(
-        &["fault", place.mountpoint().to_str().unwrap(), "add", "x", "--hang", "--at", "a[b"],
+        &["fault", fixture.mountpoint().to_str().unwrap(), "add", "x", "--errno", "EFUN"],
+        "there are EIO",
+    );
+    refused(
+        &["fault", fixture.mountpoint().to_str().unwrap(), "add", "x", "--hang", "--at", "a[b"],
         "is no path glob",
     );
-    refused(&["fault", place.mountpoint().to_str().unwrap(), "remove", "x"], "there is no fault `x`");
-    assert_eq!(place.json("quota", &[])["bytes"], 1 << 20);
-    place.ask("unmount", &[]);
-    assert!(!place.is_mounted());
+    refused(&["fault", fixture.mountpoint().to_str().unwrap(), "remove", "x"], "there is no fault `x`");
+    assert_eq!(fixture.json("quota", &[])["bytes"], 1 << 20);
+    fixture.run("unmount", &[]);
+    assert!(!fixture.is_mounted());
 }

@@ -1,4 +1,4 @@
-//! A mount that the command line made.
+//! Helpers that mount and control a filesystem through the command line.
 
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ pub(crate) fn quotafs<S: AsRef<std::ffi::OsStr>>(arguments: impl IntoIterator<It
     Command::new(env!("CARGO_BIN_EXE_quotafs")).args(arguments).output().unwrap()
 }
 
-/// Run `quotafs`, which has to succeed; answers what it printed.
+/// Runs `quotafs`, asserts that it succeeds, and returns its output.
 pub(crate) fn succeed<S: AsRef<std::ffi::OsStr>>(arguments: impl IntoIterator<Item = S>) -> String {
     let output = quotafs(arguments);
     let error = String::from_utf8_lossy(&output.stderr);
@@ -24,13 +24,12 @@ pub(crate) fn shell(directory: &Path, script: &str) -> Output {
     Command::new("sh").args(["-c", script]).current_dir(directory).env("PATH", path).output().unwrap()
 }
 
-/// A backing directory, an empty one to mount it on, and what may be mounted there. The test unmounts; if
-/// it fails before, this does.
-pub(crate) struct Place {
+/// A temporary backing directory and mount point. Unmounts on drop, in case the test fails early.
+pub(crate) struct Fixture {
     directory: tempfile::TempDir,
 }
 
-impl Place {
+impl Fixture {
     pub(crate) fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         for name in ["backing", "mount"] {
@@ -58,7 +57,7 @@ impl Place {
         succeed(arguments.iter().chain(options));
     }
 
-    /// Mount in the foreground of another process, which answers when it is ready.
+    /// Runs `quotafs mount` as a foreground child, and returns once it is ready.
     pub(crate) fn serve(&self, options: &[&str]) -> Child {
         let mut serving = Command::new(env!("CARGO_BIN_EXE_quotafs"))
             .arg("mount")
@@ -73,16 +72,16 @@ impl Place {
         serving
     }
 
-    /// Run a command about the mount.
-    pub(crate) fn ask(&self, command: &str, arguments: &[&str]) -> String {
+    /// Runs a subcommand on the mount, and returns its output.
+    pub(crate) fn run(&self, command: &str, arguments: &[&str]) -> String {
         let mountpoint = self.mountpoint();
         succeed([command, mountpoint.to_str().unwrap()].iter().chain(arguments))
     }
 
-    /// Run a command about the mount that answers in JSON.
+    /// Runs a subcommand on the mount with `--json`, and parses its output.
     pub(crate) fn json(&self, command: &str, arguments: &[&str]) -> serde_json::Value {
         let arguments: Vec<_> = arguments.iter().copied().chain(["--json"]).collect();
-        serde_json::from_str(&self.ask(command, &arguments)).unwrap()
+        serde_json::from_str(&self.run(command, &arguments)).unwrap()
     }
 
     pub(crate) fn is_mounted(&self) -> bool {
@@ -90,7 +89,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for Fixture {
     fn drop(&mut self) {
         if self.is_mounted() {
             quotafs([Path::new("unmount"), &self.mountpoint(), Path::new("--force")]);

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::daemon::{Place, quotafs};
+use super::daemon::{Fixture, quotafs};
 
-/// The cells of a table's row that are code.
+/// The code spans in a row of a Markdown table.
 fn code(row: &str) -> Vec<&str> {
     row.split('`').skip(1).step_by(2).collect()
 }
@@ -20,20 +20,20 @@ fn words(command: &str) -> Vec<&str> {
 }
 
 #[test]
-fn what_the_documentation_says_of_each_effect_and_condition_is_accepted() {
+fn every_documented_effect_and_condition_is_accepted() {
     let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/quotafs/faults.md");
     let document = std::fs::read_to_string(document).unwrap();
-    let place = Place::new();
-    let file = place.path().join("faults.toml");
+    let fixture = Fixture::new();
+    let file = fixture.path().join("faults.toml");
     let load = |text: &str| {
         std::fs::write(&file, text).unwrap();
-        place.ask("fault", &["load", file.to_str().unwrap()]);
-        place.json("fault", &["list"])[0]["rule"].clone()
+        fixture.run("fault", &["load", file.to_str().unwrap()]);
+        fixture.json("fault", &["list"])[0]["rule"].clone()
     };
     let (example, _) = document.split_once("```toml\n").unwrap().1.split_once("```").unwrap();
     std::fs::write(&file, example).unwrap();
-    place.mount(&["--faults", file.to_str().unwrap(), "--seed", "3", "--power-loss"]);
-    assert_eq!(place.json("fault", &["list"])[1]["rule"]["name"], "aborted-journal");
+    fixture.mount(&["--faults", file.to_str().unwrap(), "--seed", "3", "--power-loss"]);
+    assert_eq!(fixture.json("fault", &["list"])[1]["rule"]["name"], "aborted-journal");
 
     let rows = document.lines().filter(|line| line.starts_with("| "));
     let (mut effects, mut conditions) = (0, 0);
@@ -42,8 +42,8 @@ fn what_the_documentation_says_of_each_effect_and_condition_is_accepted() {
         if let Some(text) = cells.iter().find(|cell| cell.starts_with("effect = ")) {
             let loaded: Value = load(&format!("[[fault]]\nname = \"example\"\n{text}\n"));
             let command = [&["add", "example"], &words(cells.last().unwrap())[..]].concat();
-            place.ask("fault", &command);
-            assert_eq!(place.json("fault", &["list"])[0]["rule"], loaded, "{row}");
+            fixture.run("fault", &command);
+            assert_eq!(fixture.json("fault", &["list"])[0]["rule"], loaded, "{row}");
             effects += 1;
         } else if let Some(text) = cells.iter().find(|cell| cell.starts_with("only = ")) {
             load(&format!("[[fault]]\nname = \"example\"\neffect = \"hang\"\n{text}\n"));
@@ -51,15 +51,16 @@ fn what_the_documentation_says_of_each_effect_and_condition_is_accepted() {
         }
     }
     assert_eq!((effects, conditions), (30, 13));
-    place.ask("unmount", &[]);
+    fixture.run("unmount", &[]);
 }
 
 #[test]
 fn a_file_with_a_mistake_is_refused_with_its_line_and_changes_nothing() {
-    let place = Place::new();
-    place.mount(&["--quota", "1MiB"]);
-    place.ask("fault", &["add", "kept", "--errno", "EIO", "--at", "none"]);
-    let file = place.path().join("faults.toml");
+    let fixture = Fixture::new();
+    fixture.mount(&["--quota", "1MiB"]);
+    fixture.run("fault", &["add", "kept", "--errno", "EIO", "--at", "none"]);
+
+    let file = fixture.path().join("faults.toml");
     let good = "[[fault]]\nname = \"a\"\neffect = \"hang\"\n\n";
     for (bad, reasons) in [
         (
@@ -93,12 +94,13 @@ fn a_file_with_a_mistake_is_refused_with_its_line_and_changes_nothing() {
         ("[[fault]]\nname = \"a\"\neffect = \"hang\"", ["line 5", "there is another of this name"]),
     ] {
         std::fs::write(&file, format!("{good}{bad}\n")).unwrap();
-        let output = quotafs([Path::new("fault"), &place.mountpoint(), Path::new("load"), &file]);
+        let output = quotafs([Path::new("fault"), &fixture.mountpoint(), Path::new("load"), &file]);
         let error = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(2), "{error}");
         assert!(reasons.iter().all(|reason| error.contains(reason)), "{bad}\n{error}");
-        assert_eq!(place.json("fault", &["list"]).as_array().unwrap().len(), 1);
-        assert_eq!(place.json("fault", &["list"])[0]["rule"]["name"], "kept");
+        assert_eq!(fixture.json("fault", &["list"]).as_array().unwrap().len(), 1);
+        assert_eq!(fixture.json("fault", &["list"])[0]["rule"]["name"], "kept");
     }
-    place.ask("unmount", &[]);
+
+    fixture.run("unmount", &[]);
 }

@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 
 use rustix::fs::{FallocateFlags, fallocate};
 
-use super::daemon::Place;
+use super::daemon::Fixture;
 
 #[test]
 fn what_was_synced_is_kept_and_the_account_rebuilt_is_exact() {
-    let place = Place::new();
-    let mut serving = place.serve(&["--quota", "16MiB"]);
+    let fixture = Fixture::new();
+    let mut serving = fixture.serve(&["--quota", "16MiB"]);
     let write = |name: &str, bytes: usize| {
-        let file = std::fs::File::create_new(place.mountpoint().join(name)).unwrap();
+        let file = std::fs::File::create_new(fixture.mountpoint().join(name)).unwrap();
         file.write_all_at(&vec![1; bytes], 0).unwrap();
         file.sync_all().unwrap();
         file
@@ -22,25 +22,25 @@ fn what_was_synced_is_kept_and_the_account_rebuilt_is_exact() {
     fallocate(&holes, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, 8192, 100_000).unwrap();
     let allocated = write("allocated", 1);
     fallocate(&allocated, FallocateFlags::KEEP_SIZE, 50_000, 400_000).unwrap();
-    std::fs::hard_link(place.mountpoint().join("whole"), place.mountpoint().join("again")).unwrap();
+    std::fs::hard_link(fixture.mountpoint().join("whole"), fixture.mountpoint().join("again")).unwrap();
     drop((holes, allocated));
-    let before = place.json("status", &[])["mount"].clone();
+    let before = fixture.json("status", &[])["mount"].clone();
 
     serving.kill().unwrap();
     serving.wait().unwrap();
-    if place.is_mounted() {
-        // Where fusermount3 is, its helper unmounts at about this time; both at once do no harm.
-        super::daemon::quotafs(["unmount", place.mountpoint().to_str().unwrap()]);
+    if fixture.is_mounted() {
+        // This may race with fusermount3's auto-unmount, which is harmless.
+        super::daemon::quotafs(["unmount", fixture.mountpoint().to_str().unwrap()]);
     }
-    until("nothing is mounted", || !place.is_mounted());
-    assert_eq!(std::fs::read(place.backing().join("whole")).unwrap(), vec![1; 1_000_000]);
+    until("nothing is mounted", || !fixture.is_mounted());
+    assert_eq!(std::fs::read(fixture.backing().join("whole")).unwrap(), vec![1; 1_000_000]);
 
-    place.mount(&["--quota", "16MiB"]);
-    let after = place.json("status", &[])["mount"].clone();
+    fixture.mount(&["--quota", "16MiB"]);
+    let after = fixture.json("status", &[])["mount"].clone();
     assert_eq!(after["used_bytes"], before["used_bytes"]);
     assert_eq!(after["used_inodes"], before["used_inodes"]);
-    assert_eq!(place.json("verify", &[])["drifts"], serde_json::json!([]));
-    place.ask("unmount", &[]);
+    assert_eq!(fixture.json("verify", &[])["drifts"], serde_json::json!([]));
+    fixture.run("unmount", &[]);
 }
 
 fn until(what: &str, condition: impl Fn() -> bool) {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::daemon::Place;
+use super::daemon::Fixture;
 
 const FILES: usize = 1_000_000;
 /// The memory limit with a million inodes cached by the kernel.
@@ -25,15 +25,15 @@ fn each_path(root: &Path, mut visit: impl FnMut(&Path)) {
 
 #[test]
 fn soak_a_million_files_fit_into_half_a_gibibyte() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     for folder in 0..FILES / 1000 {
-        std::fs::create_dir(place.backing().join(folder.to_string())).unwrap();
+        std::fs::create_dir(fixture.backing().join(folder.to_string())).unwrap();
     }
-    each_path(&place.backing(), |path| drop(std::fs::File::create(path).unwrap()));
-    let mut serving = place.serve(&["--quota", "16GiB"]);
-    each_path(&place.mountpoint(), |path| assert!(std::fs::metadata(path).unwrap().is_file()));
+    each_path(&fixture.backing(), |path| drop(std::fs::File::create(path).unwrap()));
+    let mut serving = fixture.serve(&["--quota", "16GiB"]);
+    each_path(&fixture.mountpoint(), |path| assert!(std::fs::metadata(path).unwrap().is_file()));
     let resident = resident_kib(serving.id());
-    assert_eq!(place.json("status", &[])["mount"]["used_inodes"], FILES + FILES / 1000 + 1);
+    assert_eq!(fixture.json("status", &[])["mount"]["used_inodes"], FILES + FILES / 1000 + 1);
     kill_process(Pid::from_child(&serving), Signal::TERM).unwrap();
     assert!(serving.wait().unwrap().success());
     assert!(resident <= RESIDENT_KIB_MAX, "{resident} KiB");

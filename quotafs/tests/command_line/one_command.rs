@@ -8,13 +8,13 @@ use std::process::{Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use super::daemon::{Place, shell};
+use super::daemon::{Fixture, shell};
 
 /// The exit code and the outputs of a script, which must leave nothing in its temporary directory.
 #[track_caller]
-fn run(place: &Place, script: &str) -> (i32, String, String) {
-    let output = shell(place.path(), &format!("mkdir tmp; export TMPDIR=$PWD/tmp; {script}"));
-    std::fs::remove_dir(place.path().join("tmp")).unwrap_or_else(|error| panic!("{error}: {output:?}"));
+fn run(fixture: &Fixture, script: &str) -> (i32, String, String) {
+    let output = shell(fixture.path(), &format!("mkdir tmp; export TMPDIR=$PWD/tmp; {script}"));
+    std::fs::remove_dir(fixture.path().join("tmp")).unwrap_or_else(|error| panic!("{error}: {output:?}"));
     let text = |bytes| String::from_utf8(bytes).unwrap();
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
@@ -26,40 +26,41 @@ fn write_script(path: &Path, body: &str) {
 
 #[test]
 fn run_passes_on_the_exit_code_and_cleans_up() {
-    let place = Place::new();
-    write_script(&place.path().join("fill"), "#!/bin/sh\nhead -c 2M /dev/zero > big; wc -c < big; exit 7");
+    let fixture = Fixture::new();
+    write_script(&fixture.path().join("fill"), "#!/bin/sh\nhead -c 2M /dev/zero > big; wc -c < big; exit 7");
     for command in ["./fill", "sh -u fill"] {
-        let (code, output, errors) = run(&place, &format!("quotafs run --quota 1Mi -- {command}"));
+        let (code, output, errors) = run(&fixture, &format!("quotafs run --quota 1Mi -- {command}"));
         assert_eq!((code, &*output), (7, "1048576\n"), "{errors}");
         assert!(errors.contains("No space left"), "{errors}");
     }
-    assert_eq!(run(&place, "quotafs run -- sh -c 'kill -KILL $$'").0, 137);
-    assert_eq!(run(&place, "quotafs run -- no-such-program").0, 127);
-    assert_eq!(run(&place, "quotafs run --faults missing -- true").0, 2);
+    assert_eq!(run(&fixture, "quotafs run -- sh -c 'kill -KILL $$'").0, 137);
+    assert_eq!(run(&fixture, "quotafs run -- no-such-program").0, 127);
+    assert_eq!(run(&fixture, "quotafs run --faults missing -- true").0, 2);
 }
 
 #[test]
 fn run_makes_the_disk_durable_at_a_sync() {
     let script = "quotafs run --power-loss -- sh -ec 'echo > kept; sync; echo > lost; quotafs crash . >&2; ls \"$PWD\"'";
-    let (code, output, errors) = run(&Place::new(), script);
+    let (code, output, errors) = run(&Fixture::new(), script);
     assert_eq!((code, &*output), (0, "kept\n"), "{errors}");
 }
 
 #[test]
 fn run_ends_a_hanging_command_at_a_signal() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     let script = "quotafs run -- sh -c 'quotafs fault . add h --hang --on mkdir
             (until quotafs events . | grep -q mkdir; do sleep 0.05; done; kill $PPID) & mkdir d; exec sleep 1000'";
-    assert_eq!(run(&place, script).0, 143);
+    assert_eq!(run(&fixture, script).0, 143);
 }
 
 #[test]
 fn run_keeps_the_power_off_for_a_whole_script_and_reports_unfired_rules() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     let rules = "[[fault]]\nname = 'cut'\noperations = 'mkdir'\neffect = { power_loss = 'nothing' }\n\
                  [[fault]]\nname = 'idle'\npath = 'none'\neffect = { errno = 5 }";
-    std::fs::write(place.path().join("faults.toml"), rules).unwrap();
-    let (code, _, errors) = run(&place, "quotafs run --faults faults.toml -- sh -c 'mkdir d || touch file'");
+    std::fs::write(fixture.path().join("faults.toml"), rules).unwrap();
+    let (code, _, errors) =
+        run(&fixture, "quotafs run --faults faults.toml -- sh -c 'mkdir d || touch file'");
     assert_eq!(code, 1);
     assert!(errors.contains("rule `idle` never fired") && !errors.contains("`cut`"), "{errors}");
 }
@@ -67,35 +68,35 @@ fn run_keeps_the_power_off_for_a_whole_script_and_reports_unfired_rules() {
 #[test]
 #[ignore = "needs root, or unprivileged user namespaces"]
 fn run_covers_a_directory_for_its_command_only() {
-    let place = Place::new();
-    std::fs::write(place.backing().join("old"), [1; 8192]).unwrap();
+    let fixture = Fixture::new();
+    std::fs::write(fixture.backing().join("old"), [1; 8192]).unwrap();
     let script = "cd backing; quotafs run --quota 16Ki --over . -- sh -c '
         head -c 1M /dev/zero > new; quotafs quota . 20Ki > /dev/null; echo x > more
         ! grep \"$PWD\\ .*fuse\" /proc/$PPID/mountinfo' && wc -c < new && ls";
-    let (code, output, errors) = run(&place, script);
+    let (code, output, errors) = run(&fixture, script);
     assert_eq!((code, &*output), (0, "8192\nmore\nnew\nold\n"), "{errors}");
 }
 
 #[test]
 #[ignore = "needs root, or unprivileged user namespaces"]
 fn run_and_sweep_work_without_root_in_a_user_namespace() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     for command in [
         "run --quota 4Ki -- sh -c '! head -c 1M /dev/zero > big'",
         "run --quota 4Ki --over backing -- sh -c '! head -c 1M /dev/zero > backing/big && [ $(id -u) = 1000 ]'",
         "sweep --setup 'mkdir -m 555 d' --check true -- sh -c 'umask 277; echo x > file; sync file'",
     ] {
         let (code, output, errors) =
-            run(&place, &format!("unshare --map-user=1000 --map-group=1000 quotafs {command}"));
+            run(&fixture, &format!("unshare --map-user=1000 --map-group=1000 quotafs {command}"));
         assert_eq!(code, 0, "{command}: {output}{errors}");
     }
 }
 
 #[test]
 fn trace_shows_the_process_paths_range_and_result() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     let script = "quotafs trace --json --on changes --quota 4Ki -- sh -c 'head -c 4k /dev/zero > a; mv a b; echo x >> b'";
-    let (code, output, _) = run(&place, script);
+    let (code, output, _) = run(&fixture, script);
     let fields = |line: &str| {
         let call: Value = serde_json::from_str(line).unwrap();
         json!(
@@ -114,17 +115,17 @@ fn trace_shows_the_process_paths_range_and_result() {
 
 #[test]
 fn trace_follows_a_mount_until_it_is_interrupted() {
-    let place = Place::new();
-    place.mount(&[]);
+    let fixture = Fixture::new();
+    fixture.mount(&[]);
     let mut trace = Command::new(env!("CARGO_BIN_EXE_quotafs"));
     trace
         .args(["trace", "--on", "write"])
-        .arg(place.mountpoint())
+        .arg(fixture.mountpoint())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
     let mut trace = trace.spawn().unwrap();
     BufReader::new(trace.stderr.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
-    std::fs::write(place.mountpoint().join("a\nb"), "data").unwrap();
+    std::fs::write(fixture.mountpoint().join("a\nb"), "data").unwrap();
     kill_process(Pid::from_child(&trace), Signal::INT).unwrap();
     let output = String::from_utf8(trace.wait_with_output().unwrap().stdout).unwrap();
     assert!(output.ends_with(&format!("[{}] write /a\\nb 0+4 = 4\n", std::process::id())), "{output}");
@@ -132,22 +133,22 @@ fn trace_follows_a_mount_until_it_is_interrupted() {
 
 #[test]
 fn sweep_saves_each_failure_with_a_replay_and_reports_as_json_and_junit() {
-    let place = Place::new();
-    write_script(&place.path().join("save"), "#!/bin/sh\nset -e\necho new > tmp; mv tmp conf");
+    let fixture = Fixture::new();
+    write_script(&fixture.path().join("save"), "#!/bin/sh\nset -e\necho new > tmp; mv tmp conf");
     let script = r#"quotafs sweep --json --junit junit.xml --save 'sa ved' --setup 'echo old > conf' \
         --check 'grep -q . conf || { echo "<empty> & lost"; echo repaired > conf; exit 1; }' --faults power-loss -- ./save"#;
-    let (code, output, errors) = run(&place, script);
+    let (code, output, errors) = run(&fixture, script);
     assert_eq!(code, 1, "{errors}");
     let report: Value = serde_json::from_str(&output).unwrap();
     assert_eq!(report["notes"], serde_json::json!([]), "sync(2) is seen");
     let [failure] = &report["failures"].as_array().unwrap()[..] else { panic!("{report}") };
     assert_eq!(failure["cause"], "/conf: renamed before its data was synced");
     assert_eq!(std::fs::read(Path::new(failure["saved"].as_str().unwrap()).join("disk/conf")).unwrap(), b"");
-    let junit = std::fs::read_to_string(place.path().join("junit.xml")).unwrap();
+    let junit = std::fs::read_to_string(fixture.path().join("junit.xml")).unwrap();
     assert!(junit.contains("failures=\"1\"") && junit.contains("&lt;empty&gt; &amp; lost"), "{junit}");
 
     let replay = failure["replay"].as_str().unwrap().replace(" sweep ", " sweep --save again ");
-    let (code, output, _) = run(&place, &replay);
+    let (code, output, _) = run(&fixture, &replay);
     assert!(
         code == 1 && output.contains("renamed before its data") && output.contains("\n1 of "),
         "{output}"
@@ -156,20 +157,20 @@ fn sweep_saves_each_failure_with_a_replay_and_reports_as_json_and_junit() {
 
 #[test]
 fn the_readme_sweep_fails_as_shown_and_passes_with_its_fix() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     let readme = include_str!("../../README.md").split_once("## Find a bug").unwrap().1;
     let block = |start| readme.split_once(start).unwrap().1.split_once("```").unwrap().0;
     let script = block("```sh\n").replace("quotafs sweep", "quotafs sweep --save saved");
-    let (code, output, _) = run(&place, &script);
+    let (code, output, _) = run(&fixture, &script);
     assert_eq!(code, 1);
     assert!(output.lines().take(3).eq(block("```text\n").lines().take(3)), "{output}");
-    assert_eq!(run(&place, &script.replace("mv ", "sync tmp; mv ")).0, 0);
+    assert_eq!(run(&fixture, &script.replace("mv ", "sync tmp; mv ")).0, 0);
 }
 
 #[test]
 fn a_workload_in_a_sweep_can_sync_by_command() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     let script = "quotafs sweep --check '! read -r saved || [ -s file ]' -- sh -ec 'echo x > file; quotafs sync .; echo saved'";
-    let (code, output, errors) = run(&place, script);
+    let (code, output, errors) = run(&fixture, script);
     assert_eq!(code, 0, "{output}{errors}");
 }

@@ -2,23 +2,23 @@
 
 use serde_json::json;
 
-use super::daemon::{Place, shell};
+use super::daemon::{Fixture, shell};
 
-fn mounted() -> Place {
-    let place = Place::new();
-    std::fs::create_dir(place.backing().join("wal")).unwrap();
-    std::os::unix::fs::symlink("mount", place.path().join("link")).unwrap();
-    place.mount(&["--power-loss"]);
-    place
+fn mounted() -> Fixture {
+    let fixture = Fixture::new();
+    std::fs::create_dir(fixture.backing().join("wal")).unwrap();
+    std::os::unix::fs::symlink("mount", fixture.path().join("link")).unwrap();
+    fixture.mount(&["--power-loss"]);
+    fixture
 }
 
-fn errors(place: &Place, script: &str) -> String {
-    String::from_utf8(shell(place.path(), script).stderr).unwrap()
+fn errors(fixture: &Fixture, script: &str) -> String {
+    String::from_utf8(shell(fixture.path(), script).stderr).unwrap()
 }
 
 #[test]
 fn a_path_can_be_absolute_relative_or_a_directory() {
-    let place = mounted();
+    let fixture = mounted();
     for (directory, at) in [
         (".", "$PWD/mount/wal/a.log"),
         (".", "$PWD/link/wal/*.log"),
@@ -37,14 +37,15 @@ fn a_path_can_be_absolute_relative_or_a_directory() {
             "m=$PWD/mount; (cd {directory}; quotafs fault $m add r --errno EIO --on write --at \"{at}\") &&
              ! echo x > $m/wal/a.log && echo x > $m/other"
         );
-        let output = shell(place.path(), &script);
+
+        let output = shell(fixture.path(), &script);
         assert!(output.status.success(), "{at}: {output:?}");
     }
 }
 
 #[test]
 fn rules_that_cannot_fire_or_never_did_are_reported() {
-    let place = mounted();
+    let fixture = mounted();
     for (options, message) in [
         ("--at ../outside", "it leads out of the mount"),
         ("--at /etc/passwd", "is not in the mount"),
@@ -52,18 +53,18 @@ fn rules_that_cannot_fire_or_never_did_are_reported() {
         ("--only nth=3,every=2", "can never fire"),
         ("--on fsync --only bytes=[0,4k]", "can never fire"),
     ] {
-        let errors = errors(&place, &format!("quotafs fault mount add r --errno EIO {options}"));
+        let errors = errors(&fixture, &format!("quotafs fault mount add r --errno EIO {options}"));
         assert!(errors.contains(message), "{options}: {errors}");
     }
     let turned_off = "quotafs fault mount add r --errno EIO --only probability=0 && echo accepted >&2";
-    assert!(errors(&place, turned_off).ends_with("`probability` is 0\naccepted\n"));
-    assert!(place.ask("fault", &["list"]).ends_with("never fired: r\n"));
-    assert!(errors(&place, "quotafs unmount mount").contains("rule `r` never fired"));
+    assert!(errors(&fixture, turned_off).ends_with("`probability` is 0\naccepted\n"));
+    assert!(fixture.run("fault", &["list"]).ends_with("never fired: r\n"));
+    assert!(errors(&fixture, "quotafs unmount mount").contains("rule `r` never fired"));
 }
 
 #[test]
 fn values_need_no_quotes_and_take_units() {
-    let place = mounted();
+    let fixture = mounted();
     for (options, field, value) in [
         ("--errno 5", "/effect/errno", json!("EIO")),
         ("--errno enospc --on changes", "/effect/errno", json!("ENOSPC")),
@@ -75,14 +76,14 @@ fn values_need_no_quotes_and_take_units() {
         ("--hang --only 'bytes = [4k, 64 MiB], nth = 2'", "/only/bytes", json!([4000, 64 << 20])),
         ("--hang --only 'path_regex=\"a{1,2}\"'", "/only/path_regex", json!("a{1,2}")),
     ] {
-        assert_eq!(errors(&place, &format!("quotafs fault mount add r --at none {options}")), "");
-        assert_eq!(place.json("fault", &["list"])[0]["rule"].pointer(field), Some(&value), "{options}");
+        assert_eq!(errors(&fixture, &format!("quotafs fault mount add r --at none {options}")), "");
+        assert_eq!(fixture.json("fault", &["list"])[0]["rule"].pointer(field), Some(&value), "{options}");
     }
 }
 
 #[test]
-fn a_mistake_is_named_without_the_parsers_terms() {
-    let place = mounted();
+fn parse_errors_avoid_serde_jargon() {
+    let fixture = mounted();
     for (options, message) in [
         ("--effect torn_bytes", "needs a value"),
         ("--effect hang=1", "takes no value"),
@@ -96,7 +97,7 @@ fn a_mistake_is_named_without_the_parsers_terms() {
         ("--hang --only for_ms=soon", "is not a duration"),
         ("--errno 999", "is not an error that a filesystem returns"),
     ] {
-        let errors = errors(&place, &format!("quotafs fault mount add r --at none {options}"));
+        let errors = errors(&fixture, &format!("quotafs fault mount add r --at none {options}"));
         assert!(errors.contains(message), "{options}: {errors}");
         assert!(!["variant", "u64", "struct", "tuple"].iter().any(|term| errors.contains(term)), "{errors}");
     }

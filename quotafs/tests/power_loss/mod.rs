@@ -1,4 +1,4 @@
-//! After a power loss there is what was synced, and nothing else.
+//! Only synced changes survive a power loss.
 
 mod ext4;
 mod model;
@@ -113,7 +113,7 @@ fn links_of_every_kind_come_back() {
 }
 
 #[test]
-fn what_moved_into_a_new_directory_is_there_or_where_it_was() {
+fn a_file_moved_into_a_new_directory_survives_at_its_old_or_new_path() {
     for is_parent_synced in [false, true] {
         let disk = disk();
         let path = |name: &str| disk.path().join(name);
@@ -132,7 +132,7 @@ fn what_moved_into_a_new_directory_is_there_or_where_it_was() {
     }
 }
 
-/// Owner, permissions, time of the last change, and an extended attribute.
+/// The group, mode, mtime and one extended attribute.
 fn attributes(path: &Path) -> (u32, u32, i64, i64, Option<Vec<u8>>) {
     let found = std::fs::metadata(path).unwrap();
     let mut value = [0; 10];
@@ -219,7 +219,7 @@ fn names_survive_in_their_order_though_data_does_not() {
 }
 
 #[test]
-fn a_rule_takes_the_power_at_its_call() {
+fn a_rule_triggers_a_power_loss_at_the_matching_call() {
     for (survives, when, kept) in [
         (Survives::Everything, When::Before, 4),
         (Survives::Everything, When::After, 5),
@@ -229,18 +229,21 @@ fn a_rule_takes_the_power_at_its_call() {
         let path = disk.path().join("file");
         let file = File::create(&path).unwrap();
         sync(disk.path());
+
         let only = Only { nth: Some(5), ..Only::default() };
         let rule = Rule {
             when,
             ..Rule::new("power", Effect::PowerLoss(survives)).on([Operation::Write]).only(only)
         };
         disk.faults().add(rule).unwrap();
+
         for turn in 0..10 {
             assert_eq!(file.write_all_at(&[1; 100], turn * 100).is_ok(), turn < 4, "{turn}");
             if turn == 1 {
                 file.sync_data().unwrap();
             }
         }
+
         assert_eq!(std::fs::read(&path).unwrap(), vec![1; kept * 100], "{survives:?} {when:?}");
         std::fs::write(&path, "after the reboot").unwrap();
     }
@@ -271,7 +274,7 @@ fn a_disk_that_lies_about_syncs_keeps_nothing() {
 }
 
 #[test]
-fn files_that_come_and_go_are_forgotten() {
+fn deleted_temporary_files_are_no_longer_tracked() {
     let disk = disk();
     let open_files = || std::fs::read_dir("/proc/self/fd").unwrap().count();
     let before = open_files();
@@ -284,7 +287,7 @@ fn files_that_come_and_go_are_forgotten() {
 }
 
 #[test]
-fn without_a_record_there_is_no_power_loss() {
+fn a_power_loss_requires_durability_tracking() {
     let disk = QuotaDir::builder().build().unwrap();
     std::fs::write(disk.path().join("file"), "data").unwrap();
     assert!(disk.crash(Survives::Nothing).unwrap_err().to_string().contains("nobody knows what is durable"));

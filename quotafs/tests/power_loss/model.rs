@@ -1,4 +1,4 @@
-//! A model that knows what was synced, beside the disk.
+//! Compares power losses with a reference model of what was synced.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -41,7 +41,7 @@ struct Content {
     durable: Vec<u8>,
 }
 
-/// Names stand for numbers of files.
+/// The current and durable directories map names to indices in `files`.
 #[derive(Debug, Default)]
 struct Model {
     files: Vec<Content>,

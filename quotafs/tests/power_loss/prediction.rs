@@ -96,6 +96,7 @@ fn check(before: &State, after: &State, loss: &Loss) -> Result<(), TestCaseError
         let is_replaced = old.map(|file| file.0) != new.map(|file| file.0);
         prop_assert_eq!(loss.names.contains(path), is_replaced, "the name {:?}", path);
     }
+
     // A file that is deleted now is listed under its last name, which another file may have.
     for (path, old) in before {
         let Some(new) = after.values().find(|new| new.0 == old.0) else { continue };

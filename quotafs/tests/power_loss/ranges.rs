@@ -14,8 +14,8 @@ use rustix::mm::{MapFlags, MsyncFlags, ProtFlags, mmap, msync, munmap};
 
 const BLOCK: usize = 4096;
 
-/// Makes a durable file of three blocks of 1, fills them with 2 without a sync, runs `then` and loses the power.
-/// Returns the last byte of each block.
+/// Makes a durable file of three blocks of 1, fills them with 2 without a sync, runs `then` and loses the
+/// power. Returns the last byte of each block.
 fn survivors(model: Model, then: impl FnOnce(&Path)) -> Vec<u8> {
     let disk = QuotaDir::builder().model(model).build().unwrap();
     let path = disk.path().join("file");
@@ -57,7 +57,7 @@ fn a_synchronous_descriptor_makes_only_its_writes_durable() {
 }
 
 #[test]
-fn a_write_can_ask_for_durability_by_itself() {
+fn per_write_sync_flags_make_the_write_durable() {
     in_each_mode(|model, is_readable| {
         for flags in [ReadWriteFlags::DSYNC, ReadWriteFlags::SYNC] {
             let found = survivors(model, |path| {
@@ -124,15 +124,17 @@ fn msync_makes_only_its_pages_durable() {
             let found = survivors(model, |path| {
                 let file = open(path, true, 0);
                 let access = ProtFlags::READ | ProtFlags::WRITE;
-                // SAFETY: the mapping is new, all accesses lie within it, and nothing uses it after `munmap`.
-                unsafe {
-                    let start =
-                        mmap(std::ptr::null_mut(), 2 * BLOCK, access, MapFlags::SHARED, &file, BLOCK as u64)
-                            .unwrap();
-                    start.cast::<u8>().write_bytes(3, 2 * BLOCK);
-                    msync(start.byte_add(BLOCK), BLOCK, flags).unwrap();
-                    munmap(start, 2 * BLOCK).unwrap();
+                // SAFETY: the kernel chooses an unused address.
+                let start = unsafe {
+                    mmap(std::ptr::null_mut(), 2 * BLOCK, access, MapFlags::SHARED, &file, BLOCK as u64)
                 }
+                .unwrap();
+                // SAFETY: the mapping is writable and two blocks long.
+                unsafe { start.cast::<u8>().write_bytes(3, 2 * BLOCK) };
+                // SAFETY: the second block lies within the mapping.
+                unsafe { msync(start.wrapping_byte_add(BLOCK), BLOCK, flags) }.unwrap();
+                // SAFETY: nothing uses the mapping afterwards.
+                unsafe { munmap(start, 2 * BLOCK) }.unwrap();
             });
             assert_eq!(found, expected, "{model}, {flags:?}");
         }
@@ -154,7 +156,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 40, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn no_power_loss_takes_the_bytes_of_a_synchronous_write(
+    fn a_synchronous_write_survives_every_power_loss(
         steps in prop::collection::vec((0..7_u8, 0..6 * BLOCK, 1..2 * BLOCK), 1..16),
         model in prop_oneof![Just(Model::Posix), Just(Model::Ext4)],
         survives in prop_oneof![Just(Survives::Nothing), any::<u64>().prop_map(Survives::SomeBlocks)],

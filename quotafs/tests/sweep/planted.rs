@@ -15,7 +15,7 @@ pub(super) fn shell(script: &str) -> Step {
     Step::shell(format!("set -e; {script}"))
 }
 
-/// `conf` is old or new, and new once that was acknowledged.
+/// The check: `conf` has the old or the new content, and the new one once that is acknowledged.
 fn replace(script: &str) -> Sweep {
     let check = r#"read -r conf < conf; [ "$conf" = new ] || { [ "$conf" = old ] && ! read -r saved; }"#;
     Sweep::new(shell(script), shell(check)).setup(shell("echo old > conf"))
@@ -159,6 +159,7 @@ fn an_ignored_short_write_is_caught() {
         });
         Sweep::new(workload, check).setup(shell(setup))
     };
+
     for setup in ["echo header > log", ": > log"] {
         let cause = "/log: a short count from write went unreported: the workload exited with 0";
         assert_caught(append(false, setup), cause);

@@ -116,7 +116,8 @@ fn a_sweep_in_which_no_call_gets_its_fault_is_inconclusive() {
 #[test]
 fn an_identical_state_is_checked_once() {
     let report = run(sweep("mkdir a b", "true").faults([Fault::PowerLoss]).jobs(1));
-    // The disk is empty or has `a` when the workload is killed, and has any of both when it has exited.
+    // A power loss during the workload leaves nothing or `a`. One after its exit leaves any subset of the two
+    // files.
     assert_eq!((report.crash_states, report.total_crash_states, report.runs), (7, 7, 6), "{report}");
 }
 
@@ -129,7 +130,7 @@ fn a_stopped_sweep_reports_its_points_and_has_not_passed() {
 }
 
 #[test]
-fn a_mount_that_starts_in_the_same_process_is_no_close_of_the_workload() {
+fn descriptors_closed_by_a_new_watchdog_do_not_count_as_workload_calls() {
     let is_first_run = AtomicBool::new(true);
     let workload = Step::function(move |disk| {
         let mut file = std::fs::File::create(disk.path().join("file"))?;

@@ -12,6 +12,7 @@ fn open(disk: &Context<'_>) -> rusqlite::Result<Connection> {
 
 fn sqlite(synchronous: &'static str) -> Sweep {
     let setup = Step::function(|disk| Ok(open(disk)?.execute_batch("create table numbers (n, padding)")?));
+
     let workload = Step::function(move |disk| {
         let database = open(disk)?;
         database.pragma_update(None, "synchronous", synchronous)?;
@@ -21,6 +22,7 @@ fn sqlite(synchronous: &'static str) -> Sweep {
         }
         Ok(())
     });
+
     let check = Step::function(|disk| {
         let database = open(disk)?;
         let integrity: String = database.query_row("pragma integrity_check", (), |row| row.get(0))?;

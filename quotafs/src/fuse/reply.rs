@@ -14,13 +14,13 @@ use crate::quota::BLOCK_BYTES;
 use crate::volume::{Attributes, Entry, Filesystem, HandleId, Result, system_time};
 
 /// The time for which the kernel may cache an entry and its attributes.
-pub(super) fn lifetime(caching: Caching) -> Duration {
+pub(super) fn ttl(caching: Caching) -> Duration {
     if caching == Caching::Everything { Duration::from_secs(3600) } else { Duration::ZERO }
 }
 
 /// A write-only descriptor bypasses the page cache, which saves a copy per write. Other descriptors still
 /// read the new data, because the kernel invalidates the range.
-fn of_open_file(access: OpenAccMode, caching: Caching) -> FopenFlags {
+fn open_flags(access: OpenAccMode, caching: Caching) -> FopenFlags {
     match (access, caching) {
         (_, Caching::Nothing) => FopenFlags::FOPEN_DIRECT_IO,
         (OpenAccMode::O_WRONLY, _) => FopenFlags::FOPEN_DIRECT_IO | FopenFlags::FOPEN_KEEP_CACHE,
@@ -29,8 +29,8 @@ fn of_open_file(access: OpenAccMode, caching: Caching) -> FopenFlags {
 }
 
 /// A reply that takes a `T` or an error.
-pub(super) trait Answer<T>: Send + 'static {
-    fn answer(self, result: Result<T>, caching: Caching);
+pub(super) trait SendReply<T>: Send + 'static {
+    fn send_reply(self, result: Result<T>, caching: Caching);
 
     /// The number of bytes that a result transfers.
     fn bytes(_result: &T) -> Option<u64> {
@@ -42,7 +42,7 @@ fn errno(errno: Errno) -> fuser::Errno {
     fuser::Errno::from_i32(errno.raw_os_error())
 }
 
-/// An inode's type, as FUSE calls it.
+/// Converts a file type to FUSE's.
 pub(super) fn kind(kind: rustix::fs::FileType) -> FileType {
     match kind {
         rustix::fs::FileType::Directory => FileType::Directory,
@@ -55,7 +55,7 @@ pub(super) fn kind(kind: rustix::fs::FileType) -> FileType {
     }
 }
 
-/// Attributes, as FUSE has them.
+/// Converts attributes to FUSE's.
 pub(super) fn attributes(Attributes { id, stat, allocated_bytes }: &Attributes) -> FileAttr {
     FileAttr {
         ino: INodeNo(id.0),
@@ -76,13 +76,13 @@ pub(super) fn attributes(Attributes { id, stat, allocated_bytes }: &Attributes) 
     }
 }
 
-macro_rules! answers {
-    ($($reply:ty, $result:ty: |$self:ident, $value:pat_param, $caching:pat_param| $answer:expr;)*) => {$(
-        impl Answer<$result> for $reply {
-            fn answer(self, result: Result<$result>, $caching: Caching) {
+macro_rules! impl_send_reply {
+    ($($reply:ty, $result:ty: |$self:ident, $value:pat_param, $caching:pat_param| $send:expr;)*) => {$(
+        impl SendReply<$result> for $reply {
+            fn send_reply(self, result: Result<$result>, $caching: Caching) {
                 let $self = self;
                 match result {
-                    Ok($value) => $answer,
+                    Ok($value) => $send,
                     Err(error) => $self.error(errno(error)),
                 }
             }
@@ -90,24 +90,24 @@ macro_rules! answers {
     )*};
 }
 
-answers! {
+impl_send_reply! {
     ReplyEmpty, (): |reply, (), _| reply.ok();
-    ReplyAttr, Attributes: |reply, found, caching| reply.attr(&lifetime(caching), &attributes(&found));
+    ReplyAttr, Attributes: |reply, found, caching| reply.attr(&ttl(caching), &attributes(&found));
     ReplyEntry, Entry: |reply, entry, caching| {
-        reply.entry(&lifetime(caching), &attributes(&entry.attributes), Generation(0))
+        reply.entry(&ttl(caching), &attributes(&entry.attributes), Generation(0))
     };
     ReplyOpen, (HandleId, OpenAccMode): |reply, (handle, access), caching| {
-        reply.opened(FileHandle(handle.0), of_open_file(access, caching))
+        reply.opened(FileHandle(handle.0), open_flags(access, caching))
     };
     ReplyCreate, (Entry, HandleId, OpenAccMode): |reply, (entry, handle, access), caching| reply.created(
-        &lifetime(caching),
+        &ttl(caching),
         &attributes(&entry.attributes),
         Generation(0),
         FileHandle(handle.0),
-        of_open_file(access, caching),
+        open_flags(access, caching),
     );
     ReplyLseek, u64: |reply, offset, _| reply.offset(i64::try_from(offset).unwrap_or(i64::MAX));
-    ReplyStatx, StatxAttr: |reply, found, caching| reply.statx(&lifetime(caching), &found);
+    ReplyStatx, StatxAttr: |reply, found, caching| reply.statx(&ttl(caching), &found);
     ReplyStatfs, Filesystem: |reply, space, _| reply.statfs(
         space.blocks,
         space.free_blocks,
@@ -122,8 +122,8 @@ answers! {
     ReplyDirectoryPlus, (): |reply, (), _| reply.ok();
 }
 
-impl Answer<Vec<u8>> for ReplyData {
-    fn answer(self, result: Result<Vec<u8>>, _: Caching) {
+impl SendReply<Vec<u8>> for ReplyData {
+    fn send_reply(self, result: Result<Vec<u8>>, _: Caching) {
         match result {
             Ok(data) => self.data(&data),
             Err(error) => self.error(errno(error)),
@@ -135,8 +135,8 @@ impl Answer<Vec<u8>> for ReplyData {
     }
 }
 
-impl Answer<usize> for ReplyWrite {
-    fn answer(self, result: Result<usize>, _: Caching) {
+impl SendReply<usize> for ReplyWrite {
+    fn send_reply(self, result: Result<usize>, _: Caching) {
         match result {
             Ok(written) => self.written(u32::try_from(written).unwrap_or(u32::MAX)),
             Err(error) => self.error(errno(error)),
@@ -148,12 +148,14 @@ impl Answer<usize> for ReplyWrite {
     }
 }
 
-/// An extended attribute, or a list of them, and the room that the caller has for it; 0 asks for the size.
-impl Answer<(Vec<u8>, u32)> for ReplyXattr {
-    fn answer(self, result: Result<(Vec<u8>, u32)>, _: Caching) {
+/// An extended attribute's value or a name list, with the caller's buffer size. Size 0 queries the length.
+impl SendReply<(Vec<u8>, u32)> for ReplyXattr {
+    fn send_reply(self, result: Result<(Vec<u8>, u32)>, _: Caching) {
         match result {
             Ok((value, 0)) => self.size(u32::try_from(value.len()).unwrap_or(u32::MAX)),
-            Ok((value, room)) if value.len() > room as usize => self.error(fuser::Errno::ERANGE),
+            Ok((value, buffer_size)) if value.len() > buffer_size as usize => {
+                self.error(fuser::Errno::ERANGE)
+            }
             Ok((value, _)) => self.data(&value),
             Err(error) => self.error(errno(error)),
         }
