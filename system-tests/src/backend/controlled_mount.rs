@@ -19,7 +19,7 @@ use quotafs::volume::Volume;
 #[derive(Debug)]
 pub(super) struct ControlledMount {
     pub(super) mount: Mount,
-    /// The lock only makes it `Sync`.
+    /// The mutex exists only to make this type `Sync`.
     server: Mutex<Option<Server>>,
 }
 
@@ -31,11 +31,13 @@ impl ControlledMount {
         for path in [&backing, &mountpoint] {
             fs::create_dir_all(path).with_context(|| format!("creating {}", path.display()))?;
         }
+
         let limits = Limits { bytes: Some(bytes), ..Limits::default() };
         limits.check()?;
         let volume = Volume::open(&backing, limits, &mut |_| ())?;
         let volume = if power_loss { volume.with_record() } else { volume };
         let mount = Mount::new(volume, Faults::new(0, power_loss), &mountpoint, channel().0)?;
+
         let (stop, stops) = channel::<Stop>();
         let server =
             Server::start(&socket_of(&mountpoint), &mount, stop).context("opening the control socket")?;
@@ -54,7 +56,7 @@ impl Drop for ControlledMount {
     fn drop(&mut self) {
         *self.server.get_mut() = None;
         if let Err(error) = self.mount.unmount(true) {
-            // Removing the run's directory tries again.
+            // The unmount is retried when the run's directory is removed.
             tracing::warn!(mount = %self.mount.path().display(), %error, "cannot unmount");
         }
     }

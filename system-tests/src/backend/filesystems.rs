@@ -1,4 +1,5 @@
-//! Nodes on this machine whose disks are real filesystems instead of quotafs, and that may run as another user.
+//! Nodes on this machine whose disks are real filesystems instead of quotafs, and that may run as another
+//! user.
 
 mod volume;
 
@@ -24,7 +25,7 @@ pub(crate) enum Filesystem {
     Tmpfs,
 }
 
-/// A local backend with other disks.
+/// Wraps a local backend, and replaces its quotafs disks with real filesystems.
 #[derive(Debug)]
 pub(crate) struct RealFilesystems {
     pub(crate) machines: Arc<dyn Backend>,
@@ -46,13 +47,13 @@ impl Backend for RealFilesystems {
         Ok(self.machines.hosts(folder, nodes)?.into_iter().zip(nodes).map(wrap).collect())
     }
 
-    /// Another backend would not have these disks.
+    /// Always true, so that the runner does not switch to a backend without these disks.
     fn has_links(&self) -> bool {
         true
     }
 }
 
-/// The runner's umask may keep the nodes' user out.
+/// Sets mode 0755, because the runner's umask may deny the nodes' user access.
 fn open_to_all(path: &Path) -> anyhow::Result<()> {
     fs::set_permissions(path, fs::Permissions::from_mode(0o755))
         .with_context(|| format!("setting the permissions of {}", path.display()))

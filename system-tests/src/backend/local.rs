@@ -13,7 +13,7 @@ use anyhow::{Context as _, bail};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::process::LocalProcess;
-use super::volume::{Folder, QuotaVolume};
+use super::volume::{PlainDirectory, QuotaVolume};
 use super::{Host, Link, Medium, Process, Skip, Volume};
 
 /// The network that makes a local address reachable.
@@ -34,7 +34,7 @@ pub(super) trait Network: fmt::Debug + Send + Sync {
     }
 }
 
-/// A directory and an address of this machine.
+/// A host on this machine, with its own directory and IP address.
 #[derive(Debug)]
 pub(super) struct LocalHost {
     home: PathBuf,
@@ -66,7 +66,7 @@ impl Host for LocalHost {
     fn disk(&self, name: &str, medium: Medium) -> anyhow::Result<Arc<dyn Volume>> {
         let home = self.home()?;
         Ok(match medium {
-            Medium::Folder => Arc::new(Folder::create(home.join(name))?),
+            Medium::Folder => Arc::new(PlainDirectory::create(home.join(name))?),
             Medium::Quota { bytes, power_loss } => Arc::new(QuotaVolume::mount(home, bytes, power_loss)?),
         })
     }

@@ -10,11 +10,11 @@ use anyhow::Context as _;
 use super::local::{LocalHost, Network};
 use super::{Backend, Host};
 
-/// The port that stands for the claim to a network; nothing is served there. Binding it needs no privileges.
+/// An unprivileged port that is bound as a lock on a subnet. Nothing is served on it.
 const CLAIM_PORT: u16 = 29_009;
 
-/// Processes on this machine, each with an address of its own. Anyone can run them, and nobody can cut their
-/// network.
+/// Runs nodes as local processes, each with its own loopback address. Needs no privileges, but cannot
+/// partition the network.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Loopback;
 
@@ -29,9 +29,8 @@ impl Backend for Loopback {
     }
 }
 
-/// A piece of the loopback network, `127.x.y.0/24`, that one cluster has for itself: every node gets an
-/// address of its own and Kafka's usual ports, and no port can be taken by somebody else between choosing and
-/// binding it.
+/// A loopback subnet, `127.x.y.0/24`, reserved for one cluster. Every node gets its own address and fixed
+/// ports, which avoids the race between choosing a free port and binding it.
 #[derive(Debug)]
 struct Claim {
     second: u8,

@@ -1,7 +1,7 @@
-//! Where the nodes of a cluster live: what is asked of a machine, whichever it is and however it is reached.
+//! Abstracts the machines, local or remote, on which a cluster's nodes run.
 //!
-//! A [`Backend`] makes [`Host`]s, one for each node. Everything else of the runner goes through them: disks,
-//! files, commands, the server's process, the network. Only clients connect to a host's address directly.
+//! A [`Backend`] creates one [`Host`] per node. The runner uses it for disks, files, commands, the server
+//! process and network faults. Only clients connect to a host's address directly.
 
 mod controlled_mount;
 mod filesystems;
@@ -33,13 +33,13 @@ pub use remote::{Ssh, serve};
 #[error("{0}")]
 pub struct Skip(pub &'static str);
 
-/// Machines for nodes.
+/// Provides the hosts for a cluster's nodes.
 pub trait Backend: fmt::Debug + Send + Sync {
-    /// A fresh host for each node of one cluster, in the order of `nodes`. What this machine has to keep for
-    /// one is in `folder`; what is made elsewhere goes when the host is dropped.
+    /// Creates a fresh host for each node, in the order of `nodes`. Local state is kept in `folder`, and
+    /// remote state is removed when the host is dropped.
     ///
     /// # Errors
-    /// When there are not as many hosts, or one cannot be reached.
+    /// When there are too few hosts, or one is unreachable.
     fn hosts(&self, folder: &Path, nodes: &[u8]) -> anyhow::Result<Vec<Arc<dyn Host>>>;
 
     /// Whether [`Host::link`] works here.
@@ -59,7 +59,7 @@ pub trait Host: fmt::Debug + Send + Sync {
     /// When it cannot be made or mounted.
     fn disk(&self, name: &str, medium: Medium) -> anyhow::Result<Arc<dyn Volume>>;
 
-    /// Makes an empty disk that also answers the `quotafs` command, where the host supports that.
+    /// Creates an empty disk that the `quotafs` command can control, if the host supports that.
     ///
     /// # Errors
     /// When it cannot be made or mounted.
@@ -67,16 +67,16 @@ pub trait Host: fmt::Debug + Send + Sync {
         self.disk(name, medium)
     }
 
-    /// Writes a file for programs on the host; its path there.
+    /// Writes a file on the host, and returns its path there.
     ///
     /// # Errors
     /// When it cannot be written.
     fn write(&self, name: &str, text: &str) -> anyhow::Result<PathBuf>;
 
-    /// Runs a command to its end. Its program is named as on the runner's machine.
+    /// Runs a command to completion. The program's path refers to the runner's machine.
     ///
     /// # Errors
-    /// When it cannot be run; one that fails has an [`Output`] too.
+    /// When the command cannot be started. A non-zero exit status is returned in the [`Output`].
     fn run(&self, command: Command) -> anyhow::Result<Output>;
 
     /// Starts a server, which never outlives the runner. What it prints is appended to `log`, on the runner's
@@ -89,15 +89,15 @@ pub trait Host: fmt::Debug + Send + Sync {
     /// The offset of its clock from the runner's.
     ///
     /// # Errors
-    /// When it does not say.
+    /// When the host does not respond.
     fn clock_ahead_s(&self) -> anyhow::Result<f64> {
         Ok(0.0)
     }
 
-    /// Has the network treat the host like this from now on, in place of whatever was before.
+    /// Replaces the host's network faults.
     ///
     /// # Errors
-    /// When nobody can change this network.
+    /// When the backend cannot inject network faults.
     fn link(&self, _link: &Link) -> anyhow::Result<()> {
         bail!("the network of {} cannot be changed", self.address())
     }
@@ -105,7 +105,7 @@ pub trait Host: fmt::Debug + Send + Sync {
     /// Gives the host a second address, in place of the `old` one if it had one.
     ///
     /// # Errors
-    /// When nobody can change this network.
+    /// When the backend cannot change addresses.
     fn replace_second_address(&self, _old: Option<IpAddr>, _new: IpAddr) -> anyhow::Result<()> {
         Err(Skip("a second address needs network namespaces").into())
     }
@@ -114,18 +114,18 @@ pub trait Host: fmt::Debug + Send + Sync {
 /// The backing of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Medium {
-    /// A plain directory: as fast as what is below it, and not to be filled or broken.
+    /// A plain directory: native speed, but no quota or faults.
     Folder,
     /// A quotafs mount.
     Quota {
         /// Its size.
         bytes: u64,
-        /// Whether it can lose its power, which costs memory for what is not synced.
+        /// Whether to track durability for simulated power losses, which costs memory for unsynced changes.
         power_loss: bool,
     },
 }
 
-/// A disk, as the machine sees it that has it. It is unmounted and removed when dropped.
+/// A disk on a host. It is unmounted and removed when dropped.
 pub trait Volume: fmt::Debug + Send + Sync {
     /// Where it is mounted.
     fn path(&self) -> &Path;
@@ -133,28 +133,28 @@ pub trait Volume: fmt::Debug + Send + Sync {
     /// The current usage.
     ///
     /// # Errors
-    /// When the filesystem does not say.
+    /// When the filesystem cannot be queried.
     fn usage(&self) -> anyhow::Result<Usage>;
 
-    /// Changes its size; smaller than what is in use is possible.
+    /// Changes the size, which may be set below the current usage.
     ///
     /// # Errors
-    /// When it has no size of its own, or refuses.
+    /// When the disk has no quota, or the size is rejected.
     fn resize(&self, bytes: u64) -> anyhow::Result<()>;
 
-    /// Limits how many files there can be.
+    /// Sets or removes the inode limit.
     ///
     /// # Errors
-    /// When it has no limits of its own, or refuses.
+    /// When the disk has no quota, or the limit is rejected.
     fn limit_files(&self, files: Option<u64>) -> anyhow::Result<()>;
 
-    /// Puts these faults in effect, in place of all that were.
+    /// Replaces all fault rules.
     ///
     /// # Errors
-    /// When it cannot be broken on purpose, or a rule is wrong.
+    /// When the disk does not support faults, or a rule is invalid.
     fn set_faults(&self, rules: Vec<Rule>) -> anyhow::Result<()>;
 
-    /// The faults in effect, where others than [`Self::set_faults`] can change them.
+    /// The current fault rules, if anything other than [`Self::set_faults`] can change them.
     fn faults(&self) -> Option<Vec<Rule>> {
         None
     }
@@ -164,10 +164,10 @@ pub trait Volume: fmt::Debug + Send + Sync {
         None
     }
 
-    /// Loses the power: what was not synced is gone. The server that uses it has to be killed before.
+    /// Simulates a power loss, which discards unsynced changes. Kill the server that uses the disk first.
     ///
     /// # Errors
-    /// When nobody took down what is durable.
+    /// When the disk does not track durability.
     fn lose_power(&self) -> anyhow::Result<()>;
 }
 
@@ -182,8 +182,7 @@ pub struct Usage {
     pub files: u64,
 }
 
-/// A server's process and its children. Dropping it kills them all at once, as a power cut would, and waits
-/// for the end.
+/// A server's process and its children. Dropping it kills them all and waits for the server to exit.
 pub trait Process: fmt::Debug + Send + Sync {
     /// The process's id on its host.
     fn id(&self) -> u32;
@@ -198,7 +197,7 @@ pub trait Process: fmt::Debug + Send + Sync {
 /// The network faults of a host. The default has none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Link {
-    /// Hosts that nothing reaches from here.
+    /// The hosts to which all outgoing packets are dropped.
     pub cut_from: Vec<IpAddr>,
     /// The outgoing bandwidth limit. Excess traffic is delayed.
     pub bytes_per_second: Option<u64>,

@@ -1,7 +1,7 @@
 //! Nodes in network namespaces of their own, whose links can be cut and slowed.
 //!
-//! A bridge connects the nodes with the runner, which moves into a namespace too: nothing of it is seen
-//! outside, and the kernel removes all of it with the last process that is in there.
+//! A bridge connects the nodes with the runner, which also enters a namespace. The machine's own network is
+//! untouched, and the kernel removes everything when the last process inside exits.
 
 use std::fs::File;
 use std::io;
@@ -17,12 +17,12 @@ use rustix::thread::{UnshareFlags, unshare_unsafe};
 use super::local::{LocalHost, Network, enter};
 use super::{Backend, Host, Link, Skip};
 
-/// The runner's own address on the bridge; nodes have their id in its place.
+/// The last octet of the runner's address on the bridge. Nodes use their ID.
 const RUNNER: u8 = 254;
-/// No network card has this address: what is sent there is lost, as in a cable that was cut.
-const NOBODY: &str = "02:00:00:00:00:00";
+/// An unused MAC address. Packets sent to it are silently dropped.
+const BLACKHOLE_MAC: &str = "02:00:00:00:00:00";
 
-/// Processes on this machine, each with a network of its own. Takes root.
+/// Runs nodes as local processes, each in its own network namespace. Requires root.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Namespaces;
 
@@ -57,7 +57,7 @@ struct Hub {
 impl Hub {
     fn enter() -> anyhow::Result<Self> {
         let outside = own_namespace()?;
-        leave()?;
+        unshare_network()?;
         let hub = Self { outside };
         let bridge = format!(
             "ip link set lo up; ip link add hub type bridge; ip addr add {}/24 dev hub; ip link set hub up",
@@ -76,7 +76,7 @@ impl Drop for Hub {
     }
 }
 
-/// A node's namespace, and its cable to the hub.
+/// A node's namespace, connected to the bridge by a veth pair.
 #[derive(Debug)]
 struct Spoke {
     namespace: File,
@@ -85,13 +85,13 @@ struct Spoke {
 
 impl Spoke {
     fn connect(hub: &Arc<Hub>, node: u8) -> anyhow::Result<Self> {
-        // Only a thread can make a namespace, and is then in it.
-        let made = std::thread::spawn(|| leave().and_then(|()| own_namespace())).join();
+        // `unshare` moves the calling thread into the new namespace, so use a temporary thread.
+        let made = std::thread::spawn(|| unshare_network().and_then(|()| own_namespace())).join();
         let namespace = made.ok().context("making a network namespace")??;
-        let there = format!("/proc/{}/fd/{}", std::process::id(), namespace.as_raw_fd());
+        let namespace_path = format!("/proc/{}/fd/{}", std::process::id(), namespace.as_raw_fd());
         shell(
             &format!(
-                "ip link add n{node} type veth peer name eth0 netns {there}; ip link set n{node} master hub up"
+                "ip link add n{node} type veth peer name eth0 netns {namespace_path}; ip link set n{node} master hub up"
             ),
             None,
         )?;
@@ -112,7 +112,7 @@ impl Network for Spoke {
     fn link(&self, link: &Link) -> anyhow::Result<()> {
         let mut commands = String::from("ip neigh flush dev eth0 nud permanent; ");
         for peer in &link.cut_from {
-            commands += &format!("ip neigh replace {peer} lladdr {NOBODY} dev eth0 nud permanent; ");
+            commands += &format!("ip neigh replace {peer} lladdr {BLACKHOLE_MAC} dev eth0 nud permanent; ");
         }
         commands += &match link.bytes_per_second {
             Some(rate) => format!("tc qdisc replace dev eth0 root tbf rate {rate}bps burst 64kb latency 2s"),
@@ -132,12 +132,12 @@ fn own_namespace() -> io::Result<File> {
 }
 
 /// Moves the calling thread into a new network namespace.
-fn leave() -> io::Result<()> {
+fn unshare_network() -> io::Result<()> {
     // SAFETY: only the thread's view of the network changes, not its descriptors.
     Ok(unsafe { unshare_unsafe(UnshareFlags::NEWNET) }?)
 }
 
-/// Runs commands in a namespace; in the caller's without one.
+/// Runs shell commands in `namespace`, or in the caller's if it is `None`.
 fn shell(commands: &str, namespace: Option<BorrowedFd<'_>>) -> anyhow::Result<()> {
     let run = || -> anyhow::Result<()> {
         let output = Command::new("sh").args(["-ec", commands]).output().context("running sh")?;
@@ -145,7 +145,7 @@ fn shell(commands: &str, namespace: Option<BorrowedFd<'_>>) -> anyhow::Result<()
         Ok(())
     };
     let Some(namespace) = namespace else { return run() };
-    // A thread of its own, so that the caller stays where it is.
+    // Use a temporary thread, so that the caller stays in its namespace.
     std::thread::scope(|scope| {
         let thread = scope.spawn(|| {
             enter(namespace)?;
@@ -164,11 +164,11 @@ mod tests {
 
     #[test]
     #[ignore = "needs root"]
-    fn a_cut_link_carries_nothing_until_it_is_mended() {
+    fn a_cut_link_drops_packets_until_it_is_restored() {
         let folder = tempfile::tempdir().unwrap();
         let hosts = Namespaces.hosts(folder.path(), &[1, 2]).unwrap();
         let reach = || TcpStream::connect_timeout(&(address(1), 1).into(), Duration::from_secs(1));
-        // Nobody listens there, and says so.
+        // A refused connection shows that the host is reachable.
         assert_eq!(reach().unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
         hosts[0].link(&Link { cut_from: vec![address(RUNNER)], ..Link::default() }).unwrap();
         assert_eq!(reach().unwrap_err().kind(), io::ErrorKind::TimedOut);

@@ -13,9 +13,9 @@ use rustix::process::{Pid, Signal, kill_process_group, set_parent_process_death_
 use super::Process;
 use super::local::enter;
 
-/// A process in a group of its own.
+/// A process in its own process group.
 ///
-/// The kernel kills it also when the thread that started it ends, however that comes about.
+/// The kernel also kills it when the thread that started it exits (`PR_SET_PDEATHSIG`).
 #[derive(Debug)]
 pub(super) struct LocalProcess {
     child: Mutex<Child>,
@@ -32,16 +32,16 @@ impl LocalProcess {
     ) -> io::Result<Self> {
         let output = File::options().create(true).append(true).open(log)?;
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
-        // Forking copies the descriptor, so that it is open until the program runs.
+        // The child inherits the descriptor, which stays open until `exec`.
         let namespace = namespace.map(|namespace| namespace.as_raw_fd());
-        let become_ours = move || {
+        let set_up_child = move || {
             setpgid(None, None)?;
             set_parent_process_death_signal(Some(Signal::KILL))?;
-            // SAFETY: the caller's descriptor, as this function's parameter shows, and the child has a copy.
+            // SAFETY: the descriptor is borrowed for this whole function, and the child has its own copy.
             namespace.map_or(Ok(()), |namespace| enter(unsafe { BorrowedFd::borrow_raw(namespace) }))
         };
         // SAFETY: between fork and exec only system calls are made, nothing is allocated or locked.
-        unsafe { command.pre_exec(become_ours) };
+        unsafe { command.pre_exec(set_up_child) };
         let child = command.spawn()?;
         let id = child.id();
         let group = Pid::from_child(&child);
@@ -56,7 +56,7 @@ impl Process for LocalProcess {
 
     fn signal(&self, signal: Signal) {
         let mut child = self.child.lock();
-        // Once it is waited for, its id may be another's.
+        // Once the child is reaped, its PID may be reused.
         if matches!(child.try_wait(), Ok(None)) {
             let _ = kill_process_group(self.group, signal);
         }

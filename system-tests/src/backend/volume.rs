@@ -99,16 +99,16 @@ impl Volume for QuotaVolume {
 
 /// A plain directory.
 #[derive(Debug)]
-pub(super) struct Folder(PathBuf);
+pub(super) struct PlainDirectory(PathBuf);
 
-impl Folder {
+impl PlainDirectory {
     pub(super) fn create(path: PathBuf) -> anyhow::Result<Self> {
         fs::create_dir(&path).with_context(|| format!("creating {}", path.display()))?;
         Ok(Self(path))
     }
 }
 
-impl Volume for Folder {
+impl Volume for PlainDirectory {
     fn path(&self) -> &Path {
         &self.0
     }

@@ -9,7 +9,7 @@ const TOP: f64 = 70.0;
 /// The position of the ratio 1, and the width of a factor of 2.
 const PARITY_X: f64 = 400.0;
 const OCTAVE: f64 = 80.0;
-/// The bars end at these ratios. Their labels are exact.
+/// Bars are clamped to this range of ratios. Their labels show the real value.
 const RANGE: (f64, f64) = (0.5, 32.0);
 const BAR: f64 = 11.0;
 const COLORS: [&str; 3] = ["#1f6feb", "#d97706", "#16a34a"];
@@ -35,10 +35,12 @@ pub(crate) fn chart(figures: &[Stored]) -> String {
     let other = comparison.others.first().copied().unwrap_or_default();
     let names = comparison.names.iter().filter_map(|name| Some((*name, is_more_better(name)?)));
     let names: Vec<_> = names.collect();
+
     let line = BAR * comparison.sizes.len() as f64 + 8.0;
     let height = TOP + line * names.len() as f64 + 8.0;
     let title = format!("{} against {other}: times better, on a logarithmic axis", comparison.first);
     let series = || comparison.sizes.iter().zip(COLORS.iter().cycle()).enumerate();
+
     let svg = html! {
         svg xmlns="http://www.w3.org/2000/svg" viewBox=(format!("0 0 {WIDTH} {height}")) width=(WIDTH)
             font-family="sans-serif" font-size="12" fill="#1f2328" role="img" {

@@ -17,7 +17,7 @@ use rdkafka::{ClientContext, Offset};
 
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The first record that was given up: what is not written must not count as fast.
+/// The first delivery error. It fails the benchmark, so that dropped records do not inflate the rate.
 #[derive(Default)]
 struct Failure(OnceLock<KafkaError>);
 
@@ -33,14 +33,14 @@ impl ProducerContext for Failure {
     }
 }
 
-/// Leaves the processors to the brokers for a moment. The client's own waits spin through their last
+/// Sleeps briefly to leave the CPUs to the brokers. The client's own waits busy-loop for their last
 /// millisecond.
-fn rest(producer: &BaseProducer<Failure>) {
+fn back_off(producer: &BaseProducer<Failure>) {
     std::thread::sleep(Duration::from_millis(1));
     producer.poll(Duration::ZERO);
 }
 
-/// Writes `bytes` bytes in records of `record_bytes`, acknowledged by all replicas; how long it took.
+/// Produces `bytes` in records of `record_bytes` with `acks=all`, and returns the elapsed time.
 pub(super) fn produce(
     bootstrap: &str,
     topic: &str,
@@ -53,29 +53,31 @@ pub(super) fn produce(
         .set("acks", "all")
         .set("linger.ms", "5")
         .set("batch.size", "1000000")
-        // As much as Java's producer holds (`buffer.memory`).
+        // The Java producer's default `buffer.memory`.
         .set("queue.buffering.max.kbytes", "32768")
         .set("delivery.report.only.error", "true")
         .create_with_context(Failure::default())
         .context("making a producer")?;
     producer.client().fetch_metadata(Some(topic), TIMEOUT).context("looking for the leaders")?;
+
     let value = vec![b'v'; record_bytes];
     let started = Instant::now();
-    // A batch's worth for one partition, then for the next, as a partitioner that sticks to one does.
-    let stretches = (0..partitions).cycle().flat_map(|partition| std::iter::repeat_n(partition, 64));
-    for (_, partition) in (0..bytes / record_bytes as u64).zip(stretches) {
+    // Switch partitions after each batch's worth of records, like the sticky partitioner.
+    let sticky_partitions = (0..partitions).cycle().flat_map(|partition| std::iter::repeat_n(partition, 64));
+    for (_, partition) in (0..bytes / record_bytes as u64).zip(sticky_partitions) {
         let mut record = BaseRecord::<(), _>::to(topic).partition(partition).payload(&value);
         while let Err((error, refused)) = producer.send(record) {
             if error.rdkafka_error_code() != Some(RDKafkaErrorCode::QueueFull) {
                 return Err(error).context("producing");
             }
             record = refused;
-            rest(&producer);
+            back_off(&producer);
         }
     }
-    // The client gives a record up after five minutes.
+
+    // This wait is bounded by the client's five-minute delivery timeout.
     while producer.in_flight_count() > 0 {
-        rest(&producer);
+        back_off(&producer);
     }
     match producer.context().0.get() {
         Some(error) => bail!("a record was not written: {error}"),
@@ -83,7 +85,7 @@ pub(super) fn produce(
     }
 }
 
-/// Reads a topic to its end; the bytes of its values, and how long it took.
+/// Consumes a topic to its end. Returns the total size of the values and the elapsed time.
 pub(super) fn consume(bootstrap: &str, topic: &str, partitions: i32) -> anyhow::Result<(u64, Duration)> {
     let consumer: BaseConsumer = ClientConfig::new()
         .set("bootstrap.servers", bootstrap)
@@ -93,11 +95,13 @@ pub(super) fn consume(bootstrap: &str, topic: &str, partitions: i32) -> anyhow::
         .set("fetch.message.max.bytes", "4194304")
         .create()
         .context("making a consumer")?;
+
     let mut assignment = TopicPartitionList::new();
     for partition in 0..partitions {
         assignment.add_partition_offset(topic, partition, Offset::Beginning)?;
     }
     consumer.assign(&assignment)?;
+
     let started = Instant::now();
     let mut bytes = 0;
     let mut unfinished = partitions;

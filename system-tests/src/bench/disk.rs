@@ -1,4 +1,4 @@
-//! The rows that depend on a real disk.
+//! The benchmarks that depend on a real disk.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use rustix::fs::{Advice, fadvise};
 use super::latency::{self, percentile_ms};
 use super::raw::{self, Consumer, Load, Producer, Shape};
 use super::rows::Round;
-use super::subject::{Subject, first_node, replica_folders};
+use super::subject::{Subject, first_node, replica_directories};
 use super::{Measured, PARTITIONS};
 use crate::cluster::{MIB, Node};
 use crate::wait::{self, Probe, TIMEOUT};
@@ -34,6 +34,7 @@ pub(super) fn cold_reads(subject: &mut Subject, round: &Round<'_>) -> anyhow::Re
     Load::idempotent(round.plan.shape()).fill(subject.leader, backlog, round.plan.round_bytes)?;
     evict(&segments(subject.cluster.nodes(), backlog)?)?;
     let files = segments(subject.cluster.nodes().get(..1).unwrap_or_default(), backlog)?;
+
     let leader = subject.leader;
     let is_over = AtomicBool::new(false);
     let mut alone = latency::steady(leader, live, round)?;
@@ -56,6 +57,7 @@ pub(super) fn cold_reads(subject: &mut Subject, round: &Round<'_>) -> anyhow::Re
         is_over.store(true, Ordering::Relaxed);
         anyhow::Ok((beside?, reader.join().ok().context("the reader panicked")??))
     })?;
+
     subject.delete_topic(backlog)?;
     Ok(vec![
         ("cold-reads: consumed, MiB/s", cold_mib_per_s),
@@ -75,14 +77,17 @@ pub(super) fn compaction(subject: &mut Subject, round: &Round<'_>) -> anyhow::Re
     let mut new = subject.topic(topic).config("segment.bytes", (bytes / 16).max(MIB));
     new.replicas.truncate(1);
     subject.create(&new)?;
+
     let distinct = (bytes / 32).div_ceil(BATCH.value_bytes());
     let batches = (0..distinct).map(|number| (0, Shape { first_key: Some(number * 500), ..BATCH }));
     Producer::open(&subject.leader.into(), topic, batches, false)?.run(bytes / BATCH.value_bytes(), 8)?;
+
     let nodes = subject.cluster.nodes();
     segments(nodes, topic)?.iter().try_for_each(|path| File::open(path)?.sync_all())?;
     let dirty_bytes = closed_bytes(nodes.first().context("a cluster without nodes")?, topic)?;
     let clean_bytes = distinct * BATCH.value_bytes() * 3 / 2;
     ensure!(dirty_bytes > clean_bytes, "there is nothing to compact");
+
     let compacted = subject.rate(|| {
         subject.cluster.operator().configure_topic(topic, &[("cleanup.policy", "compact")])?;
         for node in nodes {
@@ -106,7 +111,7 @@ pub(super) fn recovery(subject: &mut Subject, round: &Round<'_>) -> anyhow::Resu
     node.kill();
     let started = Instant::now();
     node.start()?;
-    raw::first_answer(node.address)?;
+    raw::time_to_first_response(node.address)?;
     wait::until(TIMEOUT, || {
         let served = served_records(subject, topic)?;
         Ok(Probe::holds(served == written, || format!("{served} of {written} records are served")))
@@ -127,8 +132,8 @@ fn served_records(subject: &Subject, topic: &str) -> anyhow::Result<i64> {
 /// The `.log` files of a topic, in the order of their names.
 fn segments(nodes: &[Node], topic: &str) -> anyhow::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
-    for folder in replica_folders(nodes, topic)? {
-        for entry in fs::read_dir(folder)? {
+    for directory in replica_directories(nodes, topic)? {
+        for entry in fs::read_dir(directory)? {
             files.push(entry?.path());
         }
     }
@@ -143,7 +148,7 @@ fn closed_bytes(node: &Node, topic: &str) -> anyhow::Result<u64> {
     files.iter().rev().skip(1).map(|path| Ok(fs::metadata(path)?.len())).sum()
 }
 
-/// Removes files from the page cache, which keeps dirty pages.
+/// Evicts files from the page cache. They are synced first, because dirty pages cannot be evicted.
 fn evict(files: &[PathBuf]) -> anyhow::Result<()> {
     for path in files {
         let file = File::open(path)?;

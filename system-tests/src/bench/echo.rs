@@ -1,4 +1,4 @@
-//! A server that answers and does nothing else: what a round trip takes on this machine is in every latency.
+//! A server that only acknowledges requests, to measure the round-trip time that every latency includes.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -11,23 +11,23 @@ use kafka_protocol::protocol::Encodable as _;
 
 use super::raw::PRODUCE_VERSION;
 
-/// Has `client` talk to a server that takes every request for a produce request and says that it was done.
+/// Runs `client` against a server that replies to every request with a successful Produce response.
 pub(super) fn serve<T>(client: impl FnOnce(SocketAddr) -> anyhow::Result<T>) -> anyhow::Result<T> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let address = listener.local_addr()?;
-    let answer = answer()?;
+    let response = response()?;
     std::thread::scope(|scope| {
-        let server = scope.spawn(move || echo(listener.accept()?.0, &answer));
+        let server = scope.spawn(move || echo(listener.accept()?.0, &response));
         let result = client(address);
-        // The server waits for one connection: this is it where the client has made none.
+        // Unblock the server's `accept` in case the client never connected.
         drop(TcpStream::connect(address));
         server.join().ok().context("the echo panicked")??;
         result
     })
 }
 
-/// Answers each frame until the client is gone.
-fn echo(mut stream: TcpStream, answer: &[u8]) -> io::Result<()> {
+/// Responds to each request until the client disconnects.
+fn echo(mut stream: TcpStream, response: &[u8]) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let mut request = Vec::new();
     loop {
@@ -38,15 +38,15 @@ fn echo(mut stream: TcpStream, answer: &[u8]) -> io::Result<()> {
         }
         request.resize(u32::from_be_bytes(length) as usize, 0);
         stream.read_exact(&mut request)?;
-        stream.write_all(answer)?;
+        stream.write_all(response)?;
     }
 }
 
 /// A response that acknowledges one batch.
-pub(super) fn answer() -> anyhow::Result<Vec<u8>> {
+pub(super) fn response() -> anyhow::Result<Vec<u8>> {
     let topic =
         TopicProduceResponse::default().with_partition_responses(vec![PartitionProduceResponse::default()]);
-    // A correlation id, which nobody looks at, and no tagged fields.
+    // A zero correlation ID, which the client ignores, and no tagged fields.
     let mut body = BytesMut::zeroed(5);
     ProduceResponse::default().with_responses(vec![topic]).encode(&mut body, PRODUCE_VERSION)?;
     let length = u32::try_from(body.len())?.to_be_bytes();

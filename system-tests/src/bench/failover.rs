@@ -5,9 +5,9 @@ use crate::operator::NewTopic;
 use crate::wait::{self, Probe, TIMEOUT};
 use crate::workload::{Clock, Load, Outcome, Producers};
 
-const ROOMY_BYTES: u64 = 512 * MIB;
+const LARGE_DISK_BYTES: u64 = 512 * MIB;
 const RECORDS_PER_SECOND: u32 = 500;
-/// librdkafka's own, where scenarios have shorter ones.
+/// librdkafka's defaults for the settings that scenarios shorten.
 const CLIENT_DEFAULTS: [(&str, &str); 5] = [
     ("retry.backoff.ms", "100"),
     ("retry.backoff.max.ms", "1000"),
@@ -18,7 +18,7 @@ const CLIENT_DEFAULTS: [(&str, &str); 5] = [
 
 type Fault = fn(&mut Node) -> anyhow::Result<()>;
 
-const MISHAPS: [(&str, Fault); 3] = [
+const FAULTS: [(&str, Fault); 3] = [
     ("longest wait, leader's disk fills, s", |node| resize(node, 4096)),
     ("longest wait, leader shuts down, s", |node| node.stop(TIMEOUT).map(drop)),
     ("longest wait, leader is killed, s", |node| {
@@ -28,14 +28,14 @@ const MISHAPS: [(&str, Fault); 3] = [
 ];
 
 pub(super) fn layout() -> Layout {
-    Layout { quick: false, ..Layout::new(3, 1) }.directory_bytes(ROOMY_BYTES)
+    Layout { quick: false, ..Layout::new(3, 1) }.directory_bytes(LARGE_DISK_BYTES)
 }
 
 /// Injects each fault in each round, on one node after another, so that some hit the active controller.
 pub(super) fn measure(cluster: &mut Cluster, rounds: u32) -> anyhow::Result<Vec<(&'static str, f64)>> {
     let mut figures = Vec::new();
     for (_, replicas) in (0..rounds).zip([[1, 2, 3], [2, 3, 1], [3, 1, 2]].into_iter().cycle()) {
-        for (name, fault) in MISHAPS {
+        for (name, fault) in FAULTS {
             let topic = format!("failover-{}", figures.len());
             figures.push((name, longest_wait_s(cluster, &topic, replicas, fault)?));
         }
@@ -60,27 +60,27 @@ fn longest_wait_s(
     let load = CLIENT_DEFAULTS.iter().fold(load, |load, (key, value)| load.client(key, value));
     let clock = Clock::start();
     let producers = load.start(&cluster.bootstrap(), clock)?;
-    // The first records come all at once, when the client has found its way.
-    go_on(&producers)?;
-    go_on(&producers)?;
+    // Wait twice, because the first records are acknowledged in a burst once the client has connected.
+    wait_for_progress(&producers)?;
+    wait_for_progress(&producers)?;
 
-    let struck_at = clock.now();
+    let fault_at = clock.now();
     fault(cluster.node(leader)?)?;
     super::until_all(cluster, topic, |partition| partition.is_led() && partition.leader != Some(leader))?;
-    go_on(&producers)?;
+    wait_for_progress(&producers)?;
     let mut written = producers.stop();
     let failed = written.sent.iter().find(|sent| !matches!(sent.outcome, Outcome::Acknowledged { .. }));
     anyhow::ensure!(failed.is_none(), "a record was not acknowledged: {failed:?}");
-    written.sent.retain(|sent| sent.done_at >= struck_at);
+    written.sent.retain(|sent| sent.done_at >= fault_at);
 
-    resize(cluster.node(leader)?, ROOMY_BYTES)?;
+    resize(cluster.node(leader)?, LARGE_DISK_BYTES)?;
     cluster.revive()?;
     super::until_all(cluster, topic, |partition| partition.is_whole())?;
     Ok(written.longest_wait().as_secs_f64())
 }
 
 /// Waits for a second's worth of further records.
-fn go_on(producers: &Producers) -> anyhow::Result<()> {
+fn wait_for_progress(producers: &Producers) -> anyhow::Result<()> {
     let goal = producers.acknowledged() + u64::from(RECORDS_PER_SECOND);
     let is_reached = || Ok(Probe::holds(producers.acknowledged() >= goal, || "the producer stalls".into()));
     Ok(wait::until(TIMEOUT, is_reached)?)

@@ -11,15 +11,15 @@ pub struct Figure {
     pub target: String,
     /// The name of the measurement.
     pub name: &'static str,
-    /// The middle one.
+    /// The median of all rounds.
     pub median: f64,
-    /// The lowest.
+    /// The minimum of all rounds.
     pub lowest: f64,
-    /// The highest.
+    /// The maximum of all rounds.
     pub highest: f64,
 }
 
-/// Everything that was measured, in the order of the first time.
+/// The samples of each target and measurement, in order of first appearance.
 #[derive(Debug, Default)]
 pub(super) struct Samples(Vec<(String, &'static str, Vec<f64>)>);
 
@@ -50,10 +50,10 @@ fn figure(target: String, name: &'static str, mut values: Vec<f64>) -> Figure {
 
 /// The measurement names, in order of first appearance.
 pub(super) fn names(figures: &[Figure]) -> Vec<&'static str> {
-    each(figures.iter().map(|figure| figure.name))
+    distinct(figures.iter().map(|figure| figure.name))
 }
 
-pub(super) fn each<'a>(all: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+pub(super) fn distinct<'a>(all: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let mut found = Vec::new();
     for name in all {
         if !found.contains(&name) {
@@ -63,10 +63,10 @@ pub(super) fn each<'a>(all: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     found
 }
 
-/// The figures with a column for each target: the median, and the spread behind it.
+/// Formats the figures with a column for each target, showing the median and the range.
 #[must_use]
 pub fn table(figures: &[Figure]) -> String {
-    let targets = each(figures.iter().map(|figure| figure.target.as_str()));
+    let targets = distinct(figures.iter().map(|figure| figure.target.as_str()));
     let mut text = format!("{:56}", "median (lowest to highest)");
     for target in &targets {
         let _ = write!(text, "{target:36}");

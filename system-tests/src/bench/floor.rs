@@ -17,20 +17,21 @@ use super::throughput::RAW_PRODUCED;
 use super::{Measured, echo, in_parallel};
 use crate::cluster::MIB;
 
-/// Runs the `raw` row's producer against the floor.
+/// Runs the `raw` benchmark's producer against this minimal server.
 pub(super) fn measure(round: &Round<'_>) -> anyhow::Result<Measured> {
     let listeners = (0..round.plan.nodes).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)));
     let listeners = listeners.collect::<io::Result<Vec<_>>>()?;
     let addresses = listeners.iter().map(TcpListener::local_addr).collect::<io::Result<Vec<_>>>()?;
     let (leader, followers) = addresses.split_first().context("a cluster without nodes")?;
     let followers = followers.iter().map(TcpStream::connect).collect::<io::Result<Vec<_>>>()?;
-    let mut leading = Some((followers, echo::answer()?));
+    let mut leading = Some((followers, echo::response()?));
     let nodes = listeners.into_iter().map(|listener| (listener, leading.take().unwrap_or_default()));
     let nodes: Vec<_> = nodes.enumerate().collect();
+
     let (bytes, took, cpu_s) = std::thread::scope(|scope| {
         let servers = scope.spawn(|| {
             in_parallel(nodes, |(number, (listener, (followers, response)))| {
-                let path = round.folder.join(format!("floor-{number}"));
+                let path = round.directory.join(format!("floor-{number}"));
                 let used = serve(listener.accept()?.0, &path, followers, &response)?;
                 Ok((used, path))
             })
@@ -38,7 +39,7 @@ pub(super) fn measure(round: &Round<'_>) -> anyhow::Result<Measured> {
         let started = Instant::now();
         let bytes = Load::single(round.plan.shape()).fill(*leader, "floor", round.plan.round_bytes);
         let took = started.elapsed();
-        // The leader waits for one connection: this is it if the client has made none.
+        // Unblock the leader's `accept` in case the client never connected.
         drop(TcpStream::connect(leader));
         let served = servers.join().ok().context("the floor panicked")??;
         let bytes = bytes?;
@@ -50,16 +51,19 @@ pub(super) fn measure(round: &Round<'_>) -> anyhow::Result<Measured> {
         }
         anyhow::Ok((bytes, took, cpu_s))
     })?;
+
     let mib = bytes as f64 / MIB as f64;
     Ok(RAW_PRODUCED.into_iter().zip([mib / took.as_secs_f64(), cpu_s * 1024.0 / mib]).collect())
 }
 
-/// Handles frames until the peer leaves, and returns the thread's CPU seconds. A follower's `response` is empty.
+/// Handles frames until the peer leaves, and returns the thread's CPU seconds. A follower's `response` is
+/// empty.
 fn serve(stream: TcpStream, path: &Path, mut followers: Vec<TcpStream>, response: &[u8]) -> io::Result<f64> {
     stream.set_nodelay(true)?;
     let mut reader = BufReader::new(&stream);
     let mut file = File::create(path)?;
     let mut frame = Vec::new();
+
     loop {
         let mut length = [0; 4];
         match reader.read_exact(&mut length) {
@@ -75,6 +79,7 @@ fn serve(stream: TcpStream, path: &Path, mut followers: Vec<TcpStream>, response
         followers.iter_mut().try_for_each(|follower| follower.write_all(&frame))?;
         (&stream).write_all(response)?;
     }
+
     let used = clock_gettime(ClockId::ThreadCPUTime);
     Ok(used.tv_sec as f64 + used.tv_nsec as f64 / 1e9)
 }

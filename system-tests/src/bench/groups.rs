@@ -1,5 +1,5 @@
-//! Many consumer groups at once. Their members speak the protocol themselves: thousands of real clients would
-//! measure the machine.
+//! Benchmarks many consumer groups. Members send protocol requests directly, because thousands of real
+//! clients would saturate the machine.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -20,7 +20,7 @@ use crate::cluster::Cluster;
 use crate::operator::{Connection, NewTopic};
 use crate::wait::{self, Probe, TIMEOUT};
 
-/// Members of each group, and partitions of the topic that they read.
+/// The number of members in each group, which is also the topic's partition count.
 pub(super) const MEMBERS: usize = 5;
 const TOPIC: &str = "shared-out";
 
@@ -37,14 +37,14 @@ pub struct GroupPlan {
     pub groups: usize,
     /// Offsets that all members together commit in a second.
     pub commits_per_second: u32,
-    /// For how long.
+    /// The duration of the commit phase.
     pub time: Duration,
     /// Connections that the members share.
     pub connections: usize,
 }
 
 impl GroupPlan {
-    /// So many groups that commit 10,000 offsets a second.
+    /// A plan in which `groups` groups commit a total of 10,000 offsets a second.
     #[must_use]
     pub const fn new(groups: usize) -> Self {
         Self { groups, commits_per_second: 10_000, time: Duration::from_secs(20), connections: 10 }
@@ -60,11 +60,11 @@ struct Member {
 struct Group {
     id: StrBytes,
     members: Vec<Member>,
-    heard_at: Instant,
+    last_heartbeat_at: Instant,
 }
 
 /// The groups of one connection.
-struct Crew {
+struct GroupClient {
     connection: Connection,
     groups: Vec<Group>,
 }
@@ -80,16 +80,19 @@ pub(super) fn measure(cluster: &Cluster, plan: GroupPlan) -> anyhow::Result<Vec<
         let found = connection.receive::<FindCoordinatorRequest>(4)?.coordinators;
         Ok(Probe::holds(found.iter().all(|found| found.error_code == 0), || format!("{found:?}")))
     })?;
+
     let began = Instant::now();
-    let per_crew = plan.groups.div_ceil(plan.connections);
+    let per_client = plan.groups.div_ceil(plan.connections);
     let numbers: Vec<usize> = (0..plan.groups).collect();
-    let crews = in_parallel(numbers.chunks(per_crew), |numbers| Crew::join(broker, numbers))?;
+    let clients = in_parallel(numbers.chunks(per_client), |numbers| GroupClient::join(broker, numbers))?;
     let joined = began.elapsed();
+
     let before = cpu_s(cluster)?;
-    let rate = f64::from(plan.commits_per_second) / crews.len() as f64;
+    let rate = f64::from(plan.commits_per_second) / clients.len() as f64;
     let mut latencies: Vec<f64> =
-        in_parallel(crews, |crew| crew.commit(rate, plan.time))?.into_iter().flatten().collect();
+        in_parallel(clients, |client| client.commit(rate, plan.time))?.into_iter().flatten().collect();
     let used = cpu_s(cluster)? - before;
+
     latencies.sort_by(f64::total_cmp);
     let offsets = (latencies.len() * MEMBERS) as f64;
     let percentile = |share: usize| latencies.get(latencies.len() * share / 100).copied().unwrap_or(f64::NAN);
@@ -116,30 +119,30 @@ fn in_parallel<T: Send, R: Send>(
     })
 }
 
-impl Crew {
-    /// Has groups join, until each of their members has its partition.
+impl GroupClient {
+    /// Joins the groups, and heartbeats until every member is assigned one partition.
     fn join(broker: SocketAddr, numbers: &[usize]) -> anyhow::Result<Self> {
         let member =
             |number| Member { id: format!("member-{number}").into(), epoch: 0, partitions: Vec::new() };
         let group = |number: &usize| Group {
             id: format!("group-{number}").into(),
             members: (0..MEMBERS).map(member).collect(),
-            heard_at: Instant::now(),
+            last_heartbeat_at: Instant::now(),
         };
         let connection = Connection::open(broker, REQUEST_TIMEOUT)?;
-        let mut crew = Self { connection, groups: numbers.iter().map(group).collect() };
+        let mut client = Self { connection, groups: numbers.iter().map(group).collect() };
         let began = Instant::now();
         let is_settled = |group: &Group| group.members.iter().all(|member| member.partitions.len() == 1);
-        while !crew.groups.iter().all(is_settled) {
+        while !client.groups.iter().all(is_settled) {
             ensure!(began.elapsed() < REQUEST_TIMEOUT, "the groups did not become stable");
-            for at in 0..crew.groups.len() {
-                crew.heartbeat(at)?;
+            for at in 0..client.groups.len() {
+                client.heartbeat(at)?;
             }
         }
-        Ok(crew)
+        Ok(client)
     }
 
-    /// All members of a group report, and take over what they are told.
+    /// Sends a heartbeat for each member of a group, and applies the returned assignments.
     fn heartbeat(&mut self, at: usize) -> anyhow::Result<()> {
         let group = self.groups.get_mut(at).context("no such group")?;
         for member in &group.members {
@@ -153,16 +156,17 @@ impl Crew {
                 .with_topic_partitions(Some(member.partitions.clone()));
             self.connection.send(&request, HEARTBEAT_VERSION)?;
         }
+
         for member in &mut group.members {
-            let answer = self.connection.receive::<ConsumerGroupHeartbeatRequest>(HEARTBEAT_VERSION)?;
-            let error = answer.error_code.err();
+            let response = self.connection.receive::<ConsumerGroupHeartbeatRequest>(HEARTBEAT_VERSION)?;
+            let error = response.error_code.err();
             if member.epoch == 0 && error.is_some_and(|error| error.is_retriable()) {
-                // The coordinators of a new cluster need a moment; the member tries again.
+                // A new cluster's coordinator may still be loading. The next heartbeat retries.
                 continue;
             }
-            ensure!(error.is_none(), "a member was refused: {error:?} {:?}", answer.error_message);
-            member.epoch = answer.member_epoch;
-            if let Some(assignment) = answer.assignment {
+            ensure!(error.is_none(), "a member was refused: {error:?} {:?}", response.error_message);
+            member.epoch = response.member_epoch;
+            if let Some(assignment) = response.assignment {
                 let partitions = assignment.topic_partitions.into_iter().flat_map(|topic| {
                     let id = topic.topic_id;
                     let one = move |partition| {
@@ -173,27 +177,28 @@ impl Crew {
                 member.partitions = partitions.collect();
             }
         }
-        group.heard_at = Instant::now();
+        group.last_heartbeat_at = Instant::now();
         Ok(())
     }
 
-    /// Has one group after the other commit, each member an offset; how long each group waited, in
-    /// milliseconds.
+    /// Commits one offset per member, cycling through the groups. Returns the latency of each group's commits
+    /// in milliseconds.
     fn commit(mut self, offsets_per_second: f64, time: Duration) -> anyhow::Result<Vec<f64>> {
         let began = Instant::now();
         let pause = Duration::from_secs_f64(MEMBERS as f64 / offsets_per_second);
         let mut latencies = Vec::new();
+
         for (turn, at) in (0..self.groups.len()).cycle().enumerate() {
             let due = began + pause * u32::try_from(turn)?;
             std::thread::sleep(due.saturating_duration_since(Instant::now()));
             if began.elapsed() >= time {
                 break;
             }
-            if self.groups.get(at).is_some_and(|group| group.heard_at.elapsed() >= HEARTBEAT) {
+            if self.groups.get(at).is_some_and(|group| group.last_heartbeat_at.elapsed() >= HEARTBEAT) {
                 self.heartbeat(at)?;
             }
             let group = self.groups.get(at).context("no such group")?;
-            let asked = Instant::now();
+            let requested_at = Instant::now();
             for member in &group.members {
                 let partitions = member.partitions.iter().flat_map(|topic| &topic.partitions);
                 let offset = |partition: &i32| {
@@ -212,11 +217,11 @@ impl Crew {
                 self.connection.send(&request, COMMIT_VERSION)?;
             }
             for _ in &group.members {
-                let answer = self.connection.receive::<OffsetCommitRequest>(COMMIT_VERSION)?;
-                let mut results = answer.topics.iter().flat_map(|topic| &topic.partitions);
-                ensure!(results.all(|result| result.error_code == 0), "a commit was refused: {answer:?}");
+                let response = self.connection.receive::<OffsetCommitRequest>(COMMIT_VERSION)?;
+                let mut results = response.topics.iter().flat_map(|topic| &topic.partitions);
+                ensure!(results.all(|result| result.error_code == 0), "a commit was refused: {response:?}");
             }
-            latencies.push(asked.elapsed().as_secs_f64() * 1e3);
+            latencies.push(requested_at.elapsed().as_secs_f64() * 1e3);
         }
         Ok(latencies)
     }

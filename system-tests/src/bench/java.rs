@@ -1,5 +1,5 @@
-//! Kafka's own `ProducerPerformance` and `ConsumerPerformance`, as a check that is independent of this runner's
-//! clients.
+//! Kafka's own `ProducerPerformance` and `ConsumerPerformance`, as a check that is independent of this
+//! runner's clients.
 
 use std::process::Command;
 
@@ -21,13 +21,15 @@ pub(super) fn measure(subject: &mut Subject, round: &Round<'_>) -> anyhow::Resul
         command.args(["--num-records", &records.to_string()]);
         command
     };
+
     // With `--record-size`, the tool spends most of its time on random letters.
-    let payload = round.folder.join("payload");
+    let payload = round.directory.join("payload");
     std::fs::write(&payload, vec![b'v'; plan.record_bytes])?;
     let mut producer = tool("ProducerPerformance");
     producer.args(["--throughput", "-1", "--payload-file"]).arg(payload);
     let produced = output(producer.args(["--command-property", "batch.size=65536"]))?;
     let consumed = output(&mut tool("ConsumerPerformance"))?;
+
     Ok(vec![
         ("java: produced, MiB/s", producer_rate(&produced, records).context(produced)?),
         ("java: consumed, MiB/s", consumer_rate(&consumed, records).context(consumed)?),

@@ -1,4 +1,4 @@
-//! The rows that send single records at a steady rate.
+//! The benchmarks that send single records at a steady rate.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ use crate::wait::TIMEOUT;
 const INTERVAL: Duration = Duration::from_millis(2);
 const SINGLE_RECORDS_INTERVAL: Duration = Duration::from_micros(500);
 
-/// The times from each record's scheduled send, so that a delay also counts for the records behind it.
+/// Latencies measured from each record's scheduled send time, to avoid coordinated omission.
 pub(super) struct Latencies {
     pub(super) acknowledged: Vec<Duration>,
     pub(super) consumed: Vec<Duration>,
@@ -47,9 +47,11 @@ pub(super) fn measure(
     let producers = load.open(&leader.into(), topic)?;
     let mut consumer = Consumer::open(&leader.into(), topic, PARTITIONS)?;
     consumer.read_to_end()?;
+
     let each = records.div_ceil(partitions);
     let start = Instant::now() + 10 * INTERVAL;
     let scheduled = |partition: u32, number: u32| start + interval * (number * partitions + partition);
+
     std::thread::scope(|scope| {
         let consumed = scope.spawn(|| {
             let first_offsets = consumer.offsets.clone();
@@ -95,7 +97,7 @@ fn pipelined(leader: SocketAddr, round: &Round<'_>) -> anyhow::Result<Measured> 
     let producer = load.open(&leader.into(), &round.topic)?.pop().context("no producer")?;
     let records = round.latency_time.div_duration_f64(SINGLE_RECORDS_INTERVAL) as u32;
     let mut latencies = producer.paced(records, SINGLE_RECORDS_INTERVAL)?;
-    // The first tenth belongs to the connection being made.
+    // Discard the first tenth as connection warm-up.
     latencies.drain(..latencies.len() / 10);
     Ok(vec![
         ("single records: p50, ms", percentile_ms(&mut latencies, 50)),

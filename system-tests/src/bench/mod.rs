@@ -1,7 +1,7 @@
-//! Brokers side by side: the same load on each alternately, so that a noisy machine is noisy for all.
+//! Compares brokers under the same load. Their rounds are interleaved, so that noise affects all alike.
 //!
-//! Two clients make it. librdkafka is what people use, and often the limit itself; the raw one costs next to
-//! nothing.
+//! There are two clients: librdkafka, which is realistic but often the bottleneck, and a raw client that uses
+//! almost no CPU.
 
 mod chart;
 mod client;
@@ -43,7 +43,7 @@ pub use saturated::run_saturated;
 pub(crate) use summary::{Stored, markdown};
 
 const PARTITIONS: i32 = 6;
-/// Records of a raw client's batch: 64 KiB with those of 1,000 bytes.
+/// The records per batch of the raw client: about 64 KiB with 1,000-byte records.
 const BATCH_RECORDS: usize = 64;
 
 /// The figures of one measurement, by name.
@@ -52,7 +52,7 @@ type Measured = Vec<(&'static str, f64)>;
 /// The parameters of a benchmark.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
-    /// Nodes of each cluster; every partition is on all of them.
+    /// The number of nodes in each cluster, which is also the replication factor.
     pub nodes: u8,
     /// The number of rounds per broker.
     pub rounds: u32,
@@ -70,17 +70,17 @@ impl Plan {
     }
 }
 
-/// Measures the default rows on every target, a round each alternately.
+/// Runs the default benchmarks on every target, interleaving their rounds.
 ///
 /// # Errors
 /// When a cluster does not start or a client fails.
 pub fn run(
-    folder: &Path,
-    casts: &[ClusterSpec],
+    directory: &Path,
+    specs: &[ClusterSpec],
     plan: Plan,
-    say: impl Fn(&str),
+    report: impl Fn(&str),
 ) -> anyhow::Result<Vec<Figure>> {
-    run_rows(folder, casts, plan, &Selection::of(&DEFAULT_ROWS), say)
+    run_rows(directory, specs, plan, &Selection::of(&DEFAULT_ROWS), report)
 }
 
 /// A benchmark that runs on one target at a time.
@@ -90,7 +90,7 @@ pub enum Solo {
     Groups(GroupPlan),
     /// The producers' wait for a new leader.
     Failover,
-    /// So many partitions.
+    /// Creation, idle cost and restart with this many partitions.
     Partitions(u32),
 }
 
@@ -99,16 +99,16 @@ pub enum Solo {
 /// # Errors
 /// When a cluster does not start, or a client fails.
 pub fn run_solo(
-    folder: &Path,
-    casts: &[ClusterSpec],
+    directory: &Path,
+    specs: &[ClusterSpec],
     (solo, rounds): (Solo, u32),
-    say: impl Fn(&str),
+    report: impl Fn(&str),
 ) -> anyhow::Result<Vec<Figure>> {
     let mut samples = Samples::default();
-    for cast in casts {
-        let target = cast.name();
-        say(&format!("measuring {target}"));
-        let start = |layout| Cluster::start(&folder.join(target.replace(' ', "-")), &layout, cast);
+    for spec in specs {
+        let target = spec.name();
+        report(&format!("measuring {target}"));
+        let start = |layout| Cluster::start(&directory.join(target.replace(' ', "-")), &layout, spec);
         let figures = match solo {
             Solo::Groups(plan) => {
                 groups::measure(&start(Layout { plain: true, ..Layout::new(1, 1) })?, plan)?
@@ -132,7 +132,7 @@ fn in_parallel<I: Send, T: Send>(
     })
 }
 
-/// Waits until every partition of `topic` is as `wanted`.
+/// Waits until every partition of `topic` satisfies `wanted`.
 fn until_all(cluster: &Cluster, topic: &str, wanted: impl Fn(&PartitionView) -> bool) -> anyhow::Result<()> {
     let operator = cluster.operator();
     Ok(wait::until(TIMEOUT, || {

@@ -1,4 +1,4 @@
-//! The figures as bars, on a page that needs no network.
+//! Renders the figures as bar charts in a self-contained HTML page.
 
 use maud::{Markup, html};
 
@@ -6,7 +6,7 @@ use super::Figure;
 use super::figure::names;
 use crate::report::document;
 
-/// Bars are this long in their own units and as wide as the page on a screen.
+/// The width of a bar's SVG viewBox, which is scaled to the page.
 const WIDTH: f64 = 1000.0;
 const BAR_HEIGHT: f64 = 18.0;
 
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bar_is_as_long_as_its_median_says() {
+    fn bar_length_is_proportional_to_the_median() {
         let figure = |target: &str, median| Figure {
             target: target.into(),
             name: "speed",

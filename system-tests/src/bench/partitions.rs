@@ -27,6 +27,7 @@ pub(super) fn measure(
 ) -> anyhow::Result<Vec<(&'static str, f64)>> {
     let empty_processors = idle_processors(cluster)?;
     let empty_mib = resident_mib(cluster)?;
+
     let began = Instant::now();
     let before_s = cpu_s(cluster)?;
     let topics = create(cluster, partitions)?;
@@ -34,7 +35,8 @@ pub(super) fn measure(
         ("all replicas made and in sync, s", began.elapsed().as_secs_f64()),
         ("broker CPU s for that", cpu_s(cluster)? - before_s),
     ];
-    // Checkpoints and snapshots follow.
+
+    // Let checkpoints and snapshots finish before measuring the idle cost.
     wait::pause(IDLE);
     let replicas = f64::from(partitions) * f64::from(NODES);
     figures.extend([
@@ -42,21 +44,22 @@ pub(super) fn measure(
         ("idle processors used, with them", idle_processors(cluster)?),
         ("resident for each replica, KiB", (resident_mib(cluster)? - empty_mib) * 1024.0 / replicas),
     ]);
+
     for (_, id) in (0..rounds).zip((1..=NODES.into()).cycle()) {
         let node = cluster.node(id)?;
-        let asked = Instant::now();
+        let requested_at = Instant::now();
         node.stop(TIMEOUT)?;
-        figures.push(("a broker stops, s", asked.elapsed().as_secs_f64()));
+        figures.push(("a broker stops, s", requested_at.elapsed().as_secs_f64()));
         let started = Instant::now();
         node.start()?;
-        figures.push(("start to first answer, s", raw::first_answer(node.address)?.as_secs_f64()));
+        figures.push(("start to first answer, s", raw::time_to_first_response(node.address)?.as_secs_f64()));
         topics.iter().try_for_each(|topic| until_all(cluster, topic, PartitionView::is_whole))?;
         figures.push(("start to all replicas in sync, s", started.elapsed().as_secs_f64()));
     }
     Ok(figures)
 }
 
-/// Makes topics with so many partitions together, and waits until every broker has their logs.
+/// Creates topics with `partitions` partitions in total, and waits until every broker has their logs.
 fn create(cluster: &Cluster, partitions: u32) -> anyhow::Result<Vec<String>> {
     let operator = cluster.operator();
     let mut topics = Vec::new();
@@ -66,6 +69,7 @@ fn create(cluster: &Cluster, partitions: u32) -> anyhow::Result<Vec<String>> {
         operator.create_topic(&topic)?;
         topics.push(topic.name);
     }
+
     for node in cluster.nodes() {
         wait::until(TIMEOUT, || {
             let began = Instant::now();

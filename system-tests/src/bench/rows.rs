@@ -13,7 +13,7 @@ use crate::target::ClusterSpec;
 
 /// The name that selects every row but [`SINGLE_RECORDS`].
 pub(crate) const ALL: &str = "all";
-/// The rows of a run that names none.
+/// The workloads that run by default.
 pub(crate) const DEFAULT_ROWS: [&str; 4] = [RESTART, "raw", "librdkafka", SINGLE_RECORDS];
 
 const RESTART: &str = "restart";
@@ -44,7 +44,7 @@ pub(super) struct Round<'a> {
     /// A topic name for the row to use. The topic is deleted afterwards.
     pub(super) topic: String,
     /// A directory on the same filesystem as the brokers' data.
-    pub(super) folder: &'a Path,
+    pub(super) directory: &'a Path,
 }
 
 const fn row(
@@ -73,7 +73,7 @@ impl Row {
     }
 }
 
-/// The rows, in the order in which they run. `recovery` is last, because it leaves a JVM cold.
+/// The workloads, in running order. `recovery` is last, because its restart undoes the JVM's warm-up.
 #[rustfmt::skip]
 pub(crate) static ROWS: [Row; 17] = [
     row(RESTART, |subject, _| subject.restart(), "Restart of an empty node, and idle memory"),
@@ -117,17 +117,22 @@ impl Selection {
 
 /// Measures the selected rows. Those on disk get clusters of their own, after the others have stopped.
 pub(crate) fn run_rows(
-    folder: &Path,
-    casts: &[ClusterSpec],
+    directory: &Path,
+    specs: &[ClusterSpec],
     plan: Plan,
     selection: &Selection,
-    say: impl Fn(&str),
+    report: impl Fn(&str),
 ) -> anyhow::Result<Vec<Figure>> {
-    let mut run =
-        Run { casts, plan, latency_time: selection.latency_time, samples: Samples::default(), say: &say };
+    let mut run = Run {
+        specs,
+        plan,
+        latency_time: selection.latency_time,
+        samples: Samples::default(),
+        report: &report,
+    };
     let (on_disk, others): (Vec<_>, Vec<_>) = selection.rows.iter().copied().partition(|row| row.is_on_disk);
     if !others.is_empty() {
-        for subject in run.measure(folder, &others)? {
+        for subject in run.measure(directory, &others)? {
             run.samples.add(&subject.target, "peak resident, MiB", subject.peak_resident_mib()?);
         }
     }
@@ -140,35 +145,36 @@ pub(crate) fn run_rows(
 }
 
 struct Run<'a> {
-    casts: &'a [ClusterSpec],
+    specs: &'a [ClusterSpec],
     plan: Plan,
     latency_time: Duration,
     samples: Samples,
-    say: &'a dyn Fn(&str),
+    report: &'a dyn Fn(&str),
 }
 
 impl Run<'_> {
-    fn measure(&mut self, folder: &Path, rows: &[&Row]) -> anyhow::Result<Vec<Subject>> {
+    fn measure(&mut self, directory: &Path, rows: &[&Row]) -> anyhow::Result<Vec<Subject>> {
         let has = |name| rows.iter().any(|row| row.name == name);
         let mut subjects = Vec::new();
-        for cast in self.casts {
-            (self.say)(&format!("starting {}", cast.name()));
-            let mut subject = Subject::start(folder, cast, self.plan.nodes, has(TLS))?;
+        for spec in self.specs {
+            (self.report)(&format!("starting {}", spec.name()));
+            let mut subject = Subject::start(directory, spec, self.plan.nodes, has(TLS))?;
             // Restarts come before the warm-up, which they would undo.
             for _ in (0..RESTARTS).filter(|_| has(RESTART)) {
                 let measured = subject.restart()?;
                 self.add(&subject.target, measured);
             }
             if self.plan.warm_up_bytes > 0 {
-                (self.say)(&format!("warming up {}", subject.target));
+                (self.report)(&format!("warming up {}", subject.target));
                 subject.warm_up(self.plan)?;
             }
             subjects.push(subject);
         }
+
         for row in rows.iter().filter(|row| row.name != RESTART) {
             let first = u32::from(!row.warms_up || self.plan.warm_up_bytes == 0);
             for number in first..=self.plan.rounds {
-                self.round(row, number, folder, &mut subjects)?;
+                self.round(row, number, directory, &mut subjects)?;
             }
         }
         Ok(subjects)
@@ -179,18 +185,19 @@ impl Run<'_> {
         &mut self,
         row: &Row,
         number: u32,
-        folder: &Path,
+        directory: &Path,
         subjects: &mut [Subject],
     ) -> anyhow::Result<()> {
         let topic = format!("{}-{}", row.name, if row.keeps_topic { 0 } else { number });
-        let round = Round { plan: self.plan, latency_time: self.latency_time, topic, folder };
+        let round = Round { plan: self.plan, latency_time: self.latency_time, topic, directory };
+
         for index in 0..subjects.len() {
             wait_until_idle(subjects)?;
             let Some(subject) = subjects.get_mut(index) else { break };
             let step = format!("{}, round {number} of {}: {}", row.name, self.plan.rounds, subject.target);
             let measured = (row.measure)(subject, &round).with_context(|| step.clone())?;
             let values = Vec::from_iter(measured.iter().map(|(_, value)| rounded(*value)));
-            (self.say)(&format!("{step}: {}", values.join(", ")));
+            (self.report)(&format!("{step}: {}", values.join(", ")));
             if number > 0 {
                 self.add(&subject.target, measured);
             }
@@ -198,6 +205,7 @@ impl Run<'_> {
                 subject.delete_topic(&round.topic)?;
             }
         }
+
         if let Some((target, measure)) = row.baseline.filter(|_| number > 0) {
             wait_until_idle(subjects)?;
             self.add(target, measure(&round)?);

@@ -13,7 +13,7 @@ use crate::wait::{self, Probe, TIMEOUT};
 use crate::workload::{Clock, Load};
 
 const TOPIC: &str = "stored";
-/// Its producer's failed write saturates the directory.
+/// The topic whose failed write saturates the directory.
 const TRIGGER: &str = "trigger";
 /// The names of the healthy rate, the saturated rate and their ratio, for librdkafka and for the raw client.
 const FIGURES: [[&str; 3]; 2] = [
@@ -26,20 +26,21 @@ const FIGURES: [[&str; 3]; 2] = [
 /// # Errors
 /// When a cluster does not start, a client fails, or the target has no saturated state.
 pub fn run_saturated(
-    folder: &Path,
-    casts: &[ClusterSpec],
+    directory: &Path,
+    specs: &[ClusterSpec],
     plan: Plan,
-    say: impl Fn(&str),
+    report: impl Fn(&str),
 ) -> anyhow::Result<Vec<Figure>> {
     let size_bytes = 2 * plan.round_bytes + 256 * MIB;
     let layout = Layout::new(1, 1).directory_bytes(size_bytes).property("log.segment.bytes", 256 * MIB);
+
     let mut samples = Samples::default();
-    for cast in casts {
-        let target = cast.name();
-        let cluster = Cluster::start(&folder.join(target.replace(' ', "-")), &layout, cast)?;
+    for spec in specs {
+        let target = spec.name();
+        let cluster = Cluster::start(&directory.join(target.replace(' ', "-")), &layout, spec)?;
         prepare(&cluster, plan)?;
         for round in 1..=plan.rounds {
-            say(&format!("round {round} of {}: {target}", plan.rounds));
+            report(&format!("round {round} of {}: {target}", plan.rounds));
             let healthy = consume(&cluster)?;
             saturate(&cluster)?;
             let saturated = consume(&cluster)?;

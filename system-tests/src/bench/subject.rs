@@ -45,16 +45,21 @@ impl Rate {
 }
 
 impl Subject {
-    pub(super) fn start(folder: &Path, cast: &ClusterSpec, nodes: u8, has_tls: bool) -> anyhow::Result<Self> {
+    pub(super) fn start(
+        directory: &Path,
+        spec: &ClusterSpec,
+        nodes: u8,
+        has_tls: bool,
+    ) -> anyhow::Result<Self> {
         let layout = Layout { plain: true, ..Layout::new(nodes, 1) }
             .property("log.segment.bytes", 256 * MIB)
             .property("log.segment.delete.delay.ms", 300)
             .property("log.cleaner.backoff.ms", 100)
             .property("offsets.topic.segment.bytes", 100 * MIB)
             .property("transaction.state.log.segment.bytes", 100 * MIB);
-        let target = cast.name();
-        let home = folder.join(target.replace(' ', "-"));
-        let mut cluster = Cluster::start(&home, &layout, cast)?;
+        let target = spec.name();
+        let home = directory.join(target.replace(' ', "-"));
+        let mut cluster = Cluster::start(&home, &layout, spec)?;
         let node = first_node(&mut cluster)?;
         let leader = node.address;
         let tls = has_tls.then(|| tls::add_listener(node, &home)).transpose()?;
@@ -67,7 +72,7 @@ impl Subject {
         let node = first_node(&mut self.cluster)?;
         node.stop(TIMEOUT)?;
         node.start()?;
-        let took = raw::first_answer(node.address)?;
+        let took = raw::time_to_first_response(node.address)?;
         self.cluster.wait_until_ready()?;
         let resident = resident_mib(&self.cluster)?;
         Ok(vec![
@@ -109,7 +114,7 @@ impl Subject {
     pub(super) fn delete_topic(&self, topic: &str) -> anyhow::Result<()> {
         self.cluster.operator().delete_topic(topic)?;
         Ok(wait::until(TIMEOUT, || {
-            let left = replica_folders(self.cluster.nodes(), topic)?.len();
+            let left = replica_directories(self.cluster.nodes(), topic)?.len();
             Ok(Probe::holds(left == 0, || format!("{left} directories of a deleted topic are left")))
         })?)
     }
@@ -143,17 +148,17 @@ pub(super) fn first_node(cluster: &mut Cluster) -> anyhow::Result<&mut Node> {
 }
 
 /// The replica directories of `topic`, including deleted ones.
-pub(super) fn replica_folders(nodes: &[Node], topic: &str) -> anyhow::Result<Vec<PathBuf>> {
-    let mut folders = Vec::new();
-    for directory in nodes.iter().flat_map(|node| &node.directories) {
-        for entry in std::fs::read_dir(directory.path()).context("listing a log directory")? {
+pub(super) fn replica_directories(nodes: &[Node], topic: &str) -> anyhow::Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    for log_directory in nodes.iter().flat_map(|node| &node.directories) {
+        for entry in std::fs::read_dir(log_directory.path()).context("listing a log directory")? {
             let entry = entry?;
             if entry.file_name().to_string_lossy().starts_with(&format!("{topic}-")) {
-                folders.push(entry.path());
+                found.push(entry.path());
             }
         }
     }
-    Ok(folders)
+    Ok(found)
 }
 
 /// Waits up to a second for background work, such as JIT compilation, to end.

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use serde::{Deserialize, Serialize};
 
 use super::Figure;
-use super::figure::each;
+use super::figure::distinct;
 
 /// A figure in the JSON output.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -41,10 +41,10 @@ pub(super) struct Comparison<'a> {
 
 impl<'a> Comparison<'a> {
     pub(super) fn new(figures: &'a [Stored]) -> Self {
-        let mut targets = each(figures.iter().map(|figure| figure.target.as_str())).into_iter();
+        let mut targets = distinct(figures.iter().map(|figure| figure.target.as_str())).into_iter();
         Self {
             figures,
-            names: each(figures.iter().map(|figure| figure.name.as_str())),
+            names: distinct(figures.iter().map(|figure| figure.name.as_str())),
             sizes: figures.iter().map(|figure| figure.nodes).collect(),
             first: targets.next().unwrap_or_default(),
             others: targets.collect(),
@@ -65,7 +65,7 @@ pub(super) fn size_label(nodes: Option<u8>) -> String {
     nodes.map_or_else(String::new, |nodes| format!("{nodes} node{}", if nodes == 1 { "" } else { "s" }))
 }
 
-/// librdkafka's figures were released without the name of their row.
+/// Adds the `librdkafka:` prefix, which the released names of those figures lack.
 pub(super) fn label(name: &str) -> String {
     let is_librdkafka =
         ["produced", "consumed", "broker CPU s per"].iter().any(|start| name.starts_with(start));
@@ -79,15 +79,17 @@ pub(super) fn rounded(value: f64) -> String {
     format!("{value:.decimals$}")
 }
 
-/// A line for each figure and each target that the first is compared with, and three columns for each run.
+/// Formats one row per figure and compared target, with three columns per cluster size.
 pub(crate) fn markdown(figures: &[Stored]) -> String {
     let comparison = Comparison::new(figures);
     let second = comparison.others.first().copied().unwrap_or_default();
+
     let mut text = "| median |".to_owned();
     for nodes in &comparison.sizes {
         let _ = write!(text, " {} {} | {second} | ratio |", size_label(*nodes), comparison.first);
     }
     let _ = writeln!(text, "\n|---|{}", "---:|".repeat(3 * comparison.sizes.len()));
+
     for name in &comparison.names {
         for other in &comparison.others {
             let pairs =

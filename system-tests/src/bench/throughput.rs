@@ -1,4 +1,4 @@
-//! The rows that produce or consume as fast as the brokers allow.
+//! The benchmarks that produce or consume as fast as the brokers allow.
 
 use std::time::Duration;
 
@@ -104,6 +104,7 @@ pub(super) fn five_groups(subject: &mut Subject, round: &Round<'_>) -> anyhow::R
     let operator = subject.cluster.operator();
     subject.create(&subject.topic(topic))?;
     Load::idempotent(round.plan.shape()).fill(subject.leader, topic, round.plan.round_bytes)?;
+
     let groups = [1, 2, 3, 4, 5].map(|number| format!("group-{number}"));
     for group in &groups {
         // The first commit waits for the offsets topic.
@@ -111,6 +112,7 @@ pub(super) fn five_groups(subject: &mut Subject, round: &Round<'_>) -> anyhow::R
             Ok(Probe::Ready(operator.commit_offsets(group, (topic, PARTITIONS), 0, "")?))
         })?;
     }
+
     wait::pause(BACKLOG_AGE);
     let consumed = subject.rate(|| {
         let read = in_parallel(&groups, |group| {
@@ -135,10 +137,12 @@ pub(super) fn connections(subject: &mut Subject, round: &Round<'_>) -> anyhow::R
         let half = NewTopic::spread(topic, CONNECTIONS, round.plan.nodes.into()).replicas;
         subject.create(&NewTopic::new(topic, [half.clone(), half].concat()))?;
     }
+
     let producers = (0..CONNECTIONS).zip(nodes.iter().cycle()).map(|(first, leader)| {
         Producer::open(&leader.address.into(), topic, [(first, BATCH), (first + CONNECTIONS, BATCH)], false)
     });
     let mut producers = producers.collect::<anyhow::Result<Vec<_>>>()?;
+
     let each = (round.plan.round_bytes / 16).div_ceil(BATCH.value_bytes() * producers.len() as u64);
     let produced = subject.rate(|| {
         for _ in 0..each {

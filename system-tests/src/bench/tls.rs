@@ -13,12 +13,12 @@ use crate::wait::TIMEOUT;
 
 const PORT: u16 = 29_095;
 
-/// Restarts `node` with a TLS listener, whose key store is written into `folder`.
-pub(super) fn add_listener(node: &mut Node, folder: &Path) -> anyhow::Result<Endpoint> {
+/// Restarts `node` with a TLS listener, whose key store is written into `directory`.
+pub(super) fn add_listener(node: &mut Node, directory: &Path) -> anyhow::Result<Endpoint> {
     let address = SocketAddr::new(node.address.ip(), PORT);
     let key = KeyPair::generate()?;
     let certificate = CertificateParams::new([address.ip().to_string()])?.self_signed(&key)?;
-    let key_store = folder.join("key-store.pem");
+    let key_store = directory.join("key-store.pem");
     std::fs::write(&key_store, key.serialize_pem() + &certificate.pem())?;
     let listener = format!("SSL://{address}");
     let additions = [

@@ -4,7 +4,7 @@ use std::fs;
 
 use anyhow::Context as _;
 
-/// The kernel counts CPU time for /proc in these, on every architecture.
+/// `USER_HZ`, the unit of CPU times in /proc.
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The CPU time of a process so far, in seconds.

@@ -6,10 +6,10 @@ use crate::workload::RecordId;
 
 const PLACES_NAMED: usize = 4;
 
-/// Something that clients saw and that must never be.
+/// A violation of Kafka's guarantees, as observed by clients.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Anomaly {
-    /// Acknowledged and gone.
+    /// An acknowledged record is missing.
     #[error("{record} was acknowledged in partition {partition} at {} ({:.3} s) and is lost", offset.map_or("an unknown offset".into(), |offset| format!("offset {offset}")), acknowledged_at.as_secs_f64())]
     Lost {
         /// The record.
@@ -18,10 +18,10 @@ pub enum Anomaly {
         partition: i32,
         /// The offset that was acknowledged.
         offset: Option<i64>,
-        /// When.
+        /// When it was acknowledged.
         acknowledged_at: Duration,
     },
-    /// Elsewhere than acknowledged.
+    /// A record is at a different partition or offset than was acknowledged.
     #[error("{record} was acknowledged at {}:{} but is at {}:{}", acknowledged.0, acknowledged.1, found.0, found.1)]
     Misplaced {
         /// The record.
@@ -51,7 +51,7 @@ pub enum Anomaly {
         /// Its offset.
         offset: i64,
     },
-    /// A record of an aborted transaction, handed to a reader of committed ones.
+    /// A `read_committed` consumer received a record of an aborted transaction.
     #[error("{record} at {partition}:{offset} is of an aborted transaction and was read ({:.3} s)", read_at.as_secs_f64())]
     Aborted {
         /// The record.
@@ -73,7 +73,7 @@ pub enum Anomaly {
         /// The records read there.
         records: [RecordId; 2],
     },
-    /// An idempotent producer's record that is there several times.
+    /// An idempotent producer's record appears more than once.
     #[error("{record} is there {} times: {:?}", places.len(), places.get(..PLACES_NAMED).unwrap_or(places))]
     Duplicated {
         /// The record.
@@ -81,7 +81,7 @@ pub enum Anomaly {
         /// Partitions and offsets.
         places: Vec<(i32, i64)>,
     },
-    /// An idempotent producer's records in another order than sent.
+    /// An idempotent producer's records are out of order.
     #[error("p{producer}#{} at {partition}:{} comes after p{producer}#{} at {partition}:{}", sequences[1], offsets[1], sequences[0], offsets[0])]
     Reordered {
         /// The partition.
@@ -93,19 +93,19 @@ pub enum Anomaly {
         /// Their offsets.
         offsets: [i64; 2],
     },
-    /// A reader that went back without a new assignment.
+    /// A consumer's offset went backwards or repeated within one assignment.
     #[error("reader {reader} was given {partition}:{} after {partition}:{} ({:.3} s)", offsets[1], offsets[0], read_at.as_secs_f64())]
     WentBack {
         /// The reader.
         reader: u32,
         /// The partition.
         partition: i32,
-        /// The offset before, and the one after.
+        /// The previous offset, and the one read next.
         offsets: [i64; 2],
-        /// When.
+        /// When the second offset was read.
         read_at: Duration,
     },
-    /// A record of a transaction that was not over yet.
+    /// A record was read while its transaction was still open.
     #[error("{record} at {partition}:{offset} was read at {:.3} s, in a transaction that took records until {:.3} s", read_at.as_secs_f64(), open_until.as_secs_f64())]
     Intermediate {
         /// The record.
@@ -119,19 +119,19 @@ pub enum Anomaly {
         /// When the last record of its transaction was sent.
         open_until: Duration,
     },
-    /// A transaction that is there in part.
+    /// Only part of a transaction is visible.
     #[error("of transaction {transaction} of p{producer}, {there} is there and {missing} is not")]
     Torn {
         /// The producer.
         producer: u32,
-        /// The producer's count of its transactions.
+        /// The transaction's number within its producer.
         transaction: u32,
         /// A record that was read.
         there: RecordId,
-        /// One that was acknowledged and was not.
+        /// An acknowledged record that was not read.
         missing: RecordId,
     },
-    /// A reader that was not given a record that others found.
+    /// A consumer skipped a record that other consumers read.
     #[error("reader {reader} was not given {record} at {partition}:{offset}, but what follows it ({:.3} s)", read_at.as_secs_f64())]
     Skipped {
         /// The reader.
@@ -142,13 +142,13 @@ pub enum Anomaly {
         partition: i32,
         /// Its offset.
         offset: i64,
-        /// When what follows was read.
+        /// When the consumer read past the record.
         read_at: Duration,
     },
 }
 
 impl Anomaly {
-    /// When clients saw it, or last saw the record.
+    /// When the anomaly was observed, or when a lost record was acknowledged.
     #[must_use]
     pub const fn at(&self) -> Option<Duration> {
         match self {

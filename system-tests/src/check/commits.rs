@@ -7,8 +7,8 @@ use std::time::Duration;
 use super::Finding;
 use crate::workload::{Commit, Read, Resumption};
 
-/// Compares the acknowledged commits with where members resumed, and with the offsets that the coordinator has
-/// at the end, if it was asked.
+/// Checks acknowledged commits against the offsets at which members resumed, and against the coordinator's
+/// final offsets, if `fetched`.
 pub(crate) fn rewound(
     group: &str,
     commits: &[Commit],
@@ -37,21 +37,22 @@ pub(crate) fn rewound(
                 let earlier = reads.iter().filter(|read| read.partition == partition && read.offset < offset);
                 earlier.map(|read| read.offset + 1).max().unwrap_or(0)..=offset
             };
-            let committed = undone(&commits, offset, assigned_at, candidates);
+            let committed = lost_commit(&commits, offset, assigned_at, candidates);
             findings.extend(committed.map(|committed| finding(committed, offset, true)));
         }
         if let Some(fetched) = fetched {
             let offset = fetched.get(&partition).copied().unwrap_or(-1);
-            let committed = undone(&commits, offset, Duration::MAX, || offset..=offset);
+            let committed = lost_commit(&commits, offset, Duration::MAX, || offset..=offset);
             findings.extend(committed.map(|committed| finding(committed, offset, false)));
         }
     }
     findings
 }
 
-/// The highest offset above `offset` that was acknowledged before `at`. Nothing if the client itself may have
-/// replaced that by one of the `candidates`: it retries commits out of order, and one that failed may still arrive.
-fn undone(
+/// The highest commit above `offset` that was acknowledged before `at`. Returns `None` if the client itself
+/// may have overwritten it with one of the `candidates`: it retries commits out of order, and a failed commit
+/// may still take effect.
+fn lost_commit(
     commits: &[Commit],
     offset: i64,
     at: Duration,
@@ -104,7 +105,7 @@ mod tests {
             read_at: Duration::ZERO,
         };
         let reads: Vec<_> = (0..10).map(read).collect();
-        // The member that went back commits again, which must not excuse it.
+        // The member commits again after rewinding, which must not hide the rewind.
         let commits = [commit(5, true, 1), commit(9, true, 3), commit(7, true, 5)];
         let resumes = |offset, at_s| {
             let resumption = Resumption { partition: 0, offset, assigned_at: Duration::from_secs(at_s) };

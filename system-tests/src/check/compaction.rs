@@ -5,12 +5,12 @@ use std::collections::HashMap;
 use super::{Finding, Index, Rules};
 use crate::workload::{Fate, History, Key, RecordId, Sent};
 
-/// What is known of the end of one key's history.
+/// The final state of one key.
 #[derive(Default)]
 struct Latest {
-    /// The offset and id of its last record that was read at the end.
+    /// The offset and ID of the key's last record in the final read.
     present: Option<(i64, RecordId)>,
-    /// The sequence of its last tombstone that may have been written and have expired.
+    /// The sequence of the key's last tombstone that may have been written and since expired.
     expired: Option<u64>,
 }
 

@@ -3,7 +3,7 @@
 use super::Anomaly;
 use crate::workload::{Key, RecordId};
 
-/// An [`Anomaly`] of a history, or a violation that takes more than a history to see.
+/// An [`Anomaly`], or a violation that a client history alone cannot show.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Finding {
     #[error(transparent)]

@@ -1,4 +1,4 @@
-//! A history's records by identity and by place.
+//! Indexes a history's records by ID and by partition and offset.
 
 use super::Rules;
 use crate::workload::{History, RecordId, Sent};

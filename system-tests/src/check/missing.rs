@@ -8,7 +8,7 @@ use super::index::{Index, Place};
 use super::removals::Candidate;
 use crate::workload::{History, Outcome, Sent};
 
-/// The most that a record takes in a log beyond its value: its key and framing, and a batch header of its own.
+/// The maximum overhead of a record in the log: its key, its framing and a whole batch header.
 const OVERHEAD_BYTES_MAX: u64 = 128;
 
 /// Decides whether retention, DeleteRecords or compaction may have removed a record.
@@ -35,7 +35,7 @@ impl<'a> Explanations<'a> {
     }
 
     /// Whether retention or DeleteRecords may have removed a record.
-    fn is_expendable(&self, sent: &Sent, (partition, offset): Place) -> bool {
+    fn may_be_deleted(&self, sent: &Sent, (partition, offset): Place) -> bool {
         let records = self.ends.get(&partition).map_or(0, |end| end.saturating_sub(offset).max(0));
         let bytes_from = records.unsigned_abs().saturating_mul(self.rules.record_bytes + OVERHEAD_BYTES_MAX);
         let record = Candidate { partition, offset, sent_at: sent.sent_at, bytes_from };
@@ -44,7 +44,7 @@ impl<'a> Explanations<'a> {
 
     /// Whether a record that is still there could be removed at any moment.
     pub(super) fn is_removable(&self, sent: &Sent, place: Place) -> bool {
-        self.is_expendable(sent, place) || self.compaction.may_remove(sent, self.rules)
+        self.may_be_deleted(sent, place) || self.compaction.may_remove(sent, self.rules)
     }
 
     /// The acknowledged records that were not read at the end, and that nothing may have removed.
@@ -62,13 +62,14 @@ impl<'a> Explanations<'a> {
                 continue;
             }
 
-            // An idempotent producer's record lies behind its earlier ones.
+            // Without an acknowledged offset, use a lower bound: an idempotent producer's records are in
+            // order.
             let earlier =
                 last.get(&writer).filter(|(sequence, _)| history.idempotent && *sequence < id.sequence);
             let offset = sent.offset().or(earlier.map(|(_, offset)| offset.saturating_add(1))).unwrap_or(0);
-            // The start offset never excuses a record, but retention leaves no gap after it.
+            // Being below the log start offset is necessary for a deletion, but not sufficient.
             let is_before_start = history.starts.get(&sent.partition).is_some_and(|start| offset < *start);
-            let is_deleted = is_before_start && self.is_expendable(sent, (sent.partition, offset));
+            let is_deleted = is_before_start && self.may_be_deleted(sent, (sent.partition, offset));
             if !is_deleted && !self.compaction.may_remove(sent, self.rules) {
                 missing.push(sent);
             }

@@ -1,7 +1,7 @@
 //! The invariants of a history, under any faults.
 //!
-//! The anomalies are those of Jepsen's Kafka tests, put in the words of an operator. Every check is pure: it
-//! looks at a [`History`] and names the records, partitions, offsets and times of what is wrong in it.
+//! The anomalies are those of Jepsen's Kafka tests. Every check is a pure function of a [`History`], and
+//! reports the records, partitions, offsets and times involved.
 
 mod anomaly;
 mod commits;
@@ -30,21 +30,21 @@ pub(crate) use summary::summary;
 
 use crate::workload::{Fate, History, Keys, Read, RecordId, Sent};
 
-/// What a history is held against.
+/// The expectations that a history is checked against.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rules {
     pub(crate) removals: Removals,
     pub(crate) keys: Keys,
     pub(crate) record_bytes: u64,
-    /// The reader who read everything at the end. Without one, a record that anyone has read is present.
+    /// The consumer that did the final full read. With `None`, a record that any consumer read is present.
     pub(crate) final_reader: Option<u32>,
-    /// The time up to which records have aged.
+    /// The current time, for computing the age of records.
     pub(crate) now: Duration,
 }
 
 /// Everything that is wrong in `history`, the worst first.
 ///
-/// The caller vouches for [`History::starts`], and a record that any reader got counts as present.
+/// This trusts [`History::starts`], and counts a record that any consumer read as present.
 /// [`TestContext::verify`](crate::scenario::TestContext::verify) assumes neither.
 #[must_use]
 pub fn check(history: &History) -> Vec<Anomaly> {
@@ -81,8 +81,8 @@ pub(crate) fn findings(history: &History, rules: &Rules) -> Vec<Finding> {
     anomalies.into_iter().map(Finding::from).chain(returned).collect()
 }
 
-/// The records that every group must get, with their partitions and offsets: those that are there at the end,
-/// and that nothing may remove until [`Rules::now`].
+/// The records that every group must receive, with their partitions and offsets: those in the final read that
+/// are not eligible for removal by [`Rules::now`].
 pub(crate) fn deliverable(history: &History, rules: &Rules) -> Vec<(RecordId, (i32, i64))> {
     let index = Index::of(history, rules);
     let explanations = Explanations::of(history, &index, rules);
@@ -111,7 +111,7 @@ fn after_loss(history: &History, until: Duration, rules: &Rules) -> History {
     }
 }
 
-/// An acknowledged record that is not there, though every partition was read to its end.
+/// Finds committed records that are missing although every partition was read to its end.
 fn lost(history: &History, missing: &[&Sent]) -> Vec<Anomaly> {
     let committed = missing.iter().filter(|sent| history.fate(&sent.stamp) == Fate::Committed);
     committed
@@ -124,7 +124,7 @@ fn lost(history: &History, missing: &[&Sent]) -> Vec<Anomaly> {
         .collect()
 }
 
-/// A record that is elsewhere than its acknowledgement said.
+/// Finds records that are not at their acknowledged offset.
 fn misplaced(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
     history
         .sent
@@ -142,7 +142,7 @@ fn misplaced(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
 
 /// A record that should not be readable: damaged, never sent, or of an aborted transaction.
 fn unaccounted(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
-    let judge = |read: &Read| {
+    let check_read = |read: &Read| {
         let partition = read.partition;
         let offset = read.offset;
         let read_at = read.read_at;
@@ -157,7 +157,7 @@ fn unaccounted(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
             read_at,
         })
     };
-    history.read.iter().filter_map(judge).collect()
+    history.read.iter().filter_map(check_read).collect()
 }
 
 /// Two reads of one offset that found different records.
@@ -177,7 +177,7 @@ fn disagreements(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
     anomalies
 }
 
-/// A record that is there more than once.
+/// Finds records that appear more than once.
 fn duplicates(index: &Index<'_>) -> Vec<Anomaly> {
     let several =
         index.places.chunk_by(|(first, _), (second, _)| first == second).filter(|all| all.len() > 1);
@@ -191,7 +191,7 @@ fn duplicates(index: &Index<'_>) -> Vec<Anomaly> {
         .collect()
 }
 
-/// A producer's later record that lies before an earlier one in the same partition.
+/// Finds records of one producer that are out of order within a partition.
 fn reordered(index: &Index<'_>) -> Vec<Anomaly> {
     let mut last: BTreeMap<(i32, u32), (u64, i64)> = BTreeMap::new();
     let mut anomalies = Vec::new();
@@ -212,7 +212,7 @@ fn reordered(index: &Index<'_>) -> Vec<Anomaly> {
     anomalies
 }
 
-/// Each read with the offset that its reader got before it, in the same partition and assignment.
+/// Pairs each read with its consumer's previous offset in the same partition and assignment.
 fn successive(history: &History) -> impl Iterator<Item = (i64, &Read)> {
     let mut last = BTreeMap::new();
     history.read.iter().filter_map(move |read| {
@@ -222,7 +222,7 @@ fn successive(history: &History) -> impl Iterator<Item = (i64, &Read)> {
     })
 }
 
-/// A reader that was given an offset again, or an earlier one, without a new assignment.
+/// Finds consumers whose offset repeated or went backwards within one assignment.
 fn went_back(history: &History) -> Vec<Anomaly> {
     let mut anomalies = Vec::new();
     for (before, read) in successive(history) {
@@ -238,16 +238,17 @@ fn went_back(history: &History) -> Vec<Anomaly> {
     anomalies
 }
 
-/// A reader that was not given a record between two others, though it is there.
+/// Finds consumers that skipped an existing record.
 fn skipped(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
     if history.compacted {
         return Vec::new();
     }
+
     let mut anomalies = Vec::new();
     for (before, read) in successive(history).filter(|(before, read)| before + 1 < read.offset) {
         let partition = read.partition;
         let offset = read.offset;
-        // Records before the start were read earlier by others. If nothing explains their removal, they are lost.
+        // Ignore records below the log start offset. An unexplained removal is reported as a loss instead.
         let before = before.max(history.starts.get(&partition).map_or(-1, |start| start - 1));
         if let Some((place, record)) =
             index.record_from((partition, before + 1)).filter(|(place, _)| *place < (partition, offset))

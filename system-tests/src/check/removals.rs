@@ -10,10 +10,10 @@ use super::settings::{
 use crate::operator::{Change, Effect, Entry};
 use crate::workload::Clock;
 
-/// Brokers learn of a change of the metadata after the controller has confirmed it.
+/// The time allowed for a confirmed metadata change to reach the brokers.
 const PROPAGATION: Duration = Duration::from_secs(2);
 
-/// A retention limit, and the time from which records were no longer written under it.
+/// A retention limit, and the time until which it applied.
 #[derive(Clone, Copy, Debug)]
 struct Limit {
     value: u64,
@@ -45,7 +45,7 @@ pub(crate) struct Removals {
     clock_skew: Duration,
     /// Whether the topic has ever been compacted.
     pub(crate) is_compacted: bool,
-    /// The records that were sent until then may be lost, and their offsets used again.
+    /// Records sent up to this time may be lost, and their offsets reused.
     pub(crate) lost_until: Option<Duration>,
 }
 
@@ -113,7 +113,7 @@ impl Removals {
     /// Whether retention or DeleteRecords may have removed a record by `now`.
     pub(super) fn permit(&self, record: Candidate, now: Duration) -> bool {
         let Candidate { partition, offset, sent_at, bytes_from } = record;
-        // A broker that is cut off keeps an old limit, so the age and size count as they are now.
+        // A partitioned broker may still apply an old limit, so compare it with the current age and size.
         let exceeds = |limits: &[Limit], value: u64| {
             limits.iter().any(|limit| sent_at <= limit.until && value >= limit.value)
         };
@@ -123,7 +123,7 @@ impl Removals {
             || exceeds(&self.retention_bytes, bytes_from)
     }
 
-    /// Whether a replica may start at `start`, if it holds `bytes` from there on.
+    /// Whether `start` is a legitimate log start offset for a replica that holds `bytes`.
     pub(super) fn permit_start(&self, partition: i32, start: i64, bytes: u64, now: Duration) -> bool {
         let last = Candidate { partition, offset: start - 1, sent_at: Duration::ZERO, bytes_from: bytes };
         start <= 0 || self.lost_until.is_some() || self.permit(last, now)
@@ -139,7 +139,7 @@ impl Removals {
     }
 }
 
-/// Nothing for a negative value, which stands for no limit.
+/// Parses a limit. Returns `None` for a negative value, which means unlimited.
 fn number(period: &Period) -> Option<u64> {
     period.value.trim().parse().ok()
 }

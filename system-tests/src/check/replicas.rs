@@ -94,13 +94,13 @@ mod tests {
     }
 
     #[test]
-    fn a_later_start_needs_a_reason() {
+    fn an_unexplained_higher_log_start_offset_is_found() {
         assert_eq!(compare(&ALL, replica(2, 2, &ALL[2..]), &Removals::default()), [lacks(0)]);
         assert_eq!(compare(&ALL, replica(2, 2, &ALL[2..]), &Removals::below([(0, 2)].into())), []);
     }
 
     #[test]
-    fn offloaded_records_are_not_missed() {
+    fn offloaded_records_do_not_count_as_missing() {
         let offloaded = ReplicaContents { start: 0, ..replica(2, 2, &ALL[2..]) };
         assert_eq!(compare(&ALL, offloaded, &Removals::default()), []);
     }

@@ -8,7 +8,7 @@ use crate::operator::{Change, Effect, Entry};
 /// A topic's property and its default.
 pub(super) struct Property {
     key: &'static str,
-    /// The brokers' properties that give the default, by precedence, each with the factor to the topic's unit.
+    /// The broker properties that supply the default, in order of precedence, with unit conversion factors.
     broker_keys: &'static [(&'static str, i64)],
     default: &'static str,
 }
@@ -106,7 +106,7 @@ fn in_force(values: &[String]) -> Vec<Period> {
     values.iter().map(|value| Period { value: value.clone(), until: None }).collect()
 }
 
-/// Adds a value, which ends the others if it has certainly replaced them.
+/// Starts a period with `value`. A confirmed change also ends the earlier periods, at `replaced_at`.
 fn change(periods: &mut Vec<Period>, value: &str, replaced_at: Option<Instant>) {
     for period in periods.iter_mut() {
         period.until = period.until.or(replaced_at);

@@ -1,4 +1,4 @@
-//! Each check finds its anomaly in a made history, and nothing in a sound one.
+//! Each check must find its anomaly in a synthetic history, and nothing in a valid one.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ fn read(sequence: u64, offset: i64) -> Read {
 }
 
 /// Three records, written and read.
-fn sound() -> History {
+fn valid_history() -> History {
     History {
         topic: "t".into(),
         idempotent: true,
@@ -37,13 +37,13 @@ fn sound() -> History {
 }
 
 #[test]
-fn nothing_is_wrong_in_a_sound_history() {
-    assert_eq!(check(&sound()), []);
+fn a_valid_history_has_no_anomalies() {
+    assert_eq!(check(&valid_history()), []);
 }
 
 #[test]
 fn a_lost_record_is_found() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.read.remove(1);
     assert!(matches!(check(&history)[..], [Anomaly::Lost { offset: Some(1), .. }]));
     history.starts.insert(0, 2);
@@ -55,7 +55,7 @@ fn a_lost_record_is_found() {
 
 #[test]
 fn a_record_of_unknown_outcome_may_be_there_or_not() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.sent[1].outcome = Outcome::Unknown { error: "timed out".into() };
     assert_eq!(check(&history), []);
     history.read.remove(1);
@@ -63,8 +63,8 @@ fn a_record_of_unknown_outcome_may_be_there_or_not() {
 }
 
 #[test]
-fn a_record_whose_offset_is_unknown_must_be_there_all_the_same() {
-    let mut history = sound();
+fn a_record_acknowledged_without_an_offset_must_be_present() {
+    let mut history = valid_history();
     history.sent[1].outcome = Outcome::Acknowledged { offset: None };
     assert_eq!(check(&history), []);
     history.read.remove(1);
@@ -77,14 +77,14 @@ fn a_record_whose_offset_is_unknown_must_be_there_all_the_same() {
 
 #[test]
 fn a_misplaced_record_is_found() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.sent[2].outcome = Outcome::Acknowledged { offset: Some(7) };
     assert!(matches!(check(&history)[..], [Anomaly::Misplaced { acknowledged: (0, 7), found: (0, 2), .. }]));
 }
 
 #[test]
 fn a_damaged_record_is_found() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.sent.pop();
     history.read[2].stamp = None;
     assert!(matches!(check(&history)[..], [Anomaly::Damaged { offset: 2, .. }]));
@@ -92,14 +92,14 @@ fn a_damaged_record_is_found() {
 
 #[test]
 fn a_record_that_was_never_sent_is_found() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.read.push(read(9, 3));
     assert!(matches!(check(&history)[..], [Anomaly::NeverSent { offset: 3, .. }]));
 }
 
 #[test]
-fn an_aborted_record_is_found_when_read_and_not_missed_when_not() {
-    let mut history = sound();
+fn an_aborted_record_is_an_anomaly_only_when_read() {
+    let mut history = valid_history();
     history.sent[2] = sent(2, 2, Some(5));
     history.read[2].stamp = Some(history.sent[2].stamp);
     history.transactions.insert((0, 5), Fate::Aborted);
@@ -115,7 +115,7 @@ fn an_aborted_record_is_found_when_read_and_not_missed_when_not() {
 
 #[test]
 fn readers_that_disagree_are_found() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.sent.push(sent(3, 3, None));
     history.read.extend([read(3, 3), Read { reader: 2, ..read(1, 2) }]);
     let anomalies = check(&history);
@@ -127,7 +127,7 @@ fn readers_that_disagree_are_found() {
 
 #[test]
 fn a_duplicate_is_found_only_where_producers_are_idempotent() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.read.push(read(2, 3));
     assert!(matches!(check(&history)[..], [Anomaly::Duplicated { .. }]));
     history.idempotent = false;
@@ -136,7 +136,7 @@ fn a_duplicate_is_found_only_where_producers_are_idempotent() {
 
 #[test]
 fn records_out_of_order_are_found() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.sent = vec![sent(1, 0, None), sent(0, 1, None)];
     history.read = vec![read(1, 0), read(0, 1)];
     assert!(matches!(check(&history)[..], [Anomaly::Reordered { sequences: [1, 0], .. }]));
@@ -144,7 +144,7 @@ fn records_out_of_order_are_found() {
 
 #[test]
 fn a_reader_that_goes_back_is_found_unless_it_was_assigned_anew() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.read.push(read(1, 1));
     assert!(matches!(check(&history)[..], [Anomaly::WentBack { offsets: [2, 1], .. }]));
     history.read[3].assignment = 1;
@@ -152,8 +152,8 @@ fn a_reader_that_goes_back_is_found_unless_it_was_assigned_anew() {
 }
 
 #[test]
-fn compaction_may_take_a_record_only_for_a_later_one_of_its_key() {
-    let mut history = sound();
+fn compaction_may_remove_only_superseded_records() {
+    let mut history = valid_history();
     history.sent = vec![sent(0, 0, None), sent(1, 1, None), sent(100, 2, None)];
     history.read = vec![read(100, 2)];
     assert!(matches!(check(&history)[..], [Anomaly::Lost { .. }, Anomaly::Lost { .. }]));
@@ -163,7 +163,7 @@ fn compaction_may_take_a_record_only_for_a_later_one_of_its_key() {
 
 #[test]
 fn a_record_that_was_read_in_an_open_transaction_is_found() {
-    let mut history = sound();
+    let mut history = valid_history();
     for (at, sent) in history.sent.iter_mut().enumerate() {
         sent.stamp.transaction = Some(5);
         history.read[at].stamp = Some(sent.stamp);
@@ -180,8 +180,8 @@ fn a_record_that_was_read_in_an_open_transaction_is_found() {
 }
 
 #[test]
-fn a_transaction_that_is_there_in_part_is_found_though_its_end_is_unknown() {
-    let mut history = sound();
+fn a_partly_visible_transaction_with_unknown_outcome_is_found() {
+    let mut history = valid_history();
     for at in [1, 2] {
         history.sent[at].stamp.transaction = Some(5);
         history.read[at].stamp = Some(history.sent[at].stamp);
@@ -195,8 +195,8 @@ fn a_transaction_that_is_there_in_part_is_found_though_its_end_is_unknown() {
 }
 
 #[test]
-fn a_reader_that_passes_over_a_record_is_found() {
-    let mut history = sound();
+fn a_skipped_record_is_found() {
+    let mut history = valid_history();
     history.read.extend([Read { reader: 2, ..read(0, 0) }, Read { reader: 2, ..read(2, 2) }]);
     assert!(matches!(check(&history)[..], [Anomaly::Skipped { reader: 2, offset: 1, .. }]));
     history.read[4].assignment = 1;
@@ -214,7 +214,7 @@ fn is_lost(findings: &[Finding], offset: i64) -> bool {
 
 #[test]
 fn a_start_offset_excuses_nothing_by_itself() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.read.remove(0);
     history.starts.insert(0, 1);
     assert!(is_lost(&findings(&history, &strict()), 0));
@@ -227,14 +227,14 @@ fn a_start_offset_excuses_nothing_by_itself() {
 
 #[test]
 fn a_record_that_only_an_earlier_reader_got_is_lost() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.read[2].reader = 0;
     assert!(is_lost(&findings(&history, &strict()), 2));
 }
 
 #[test]
 fn a_declared_loss_excuses_only_earlier_records() {
-    let mut history = sound();
+    let mut history = valid_history();
     let later = Sent { sent_at: Duration::from_secs(9), ..sent(3, 1, None) };
     history.sent.push(later);
     history.read = vec![Read { reader: 0, ..read(1, 1) }, read(0, 0), read(3, 1)];
@@ -248,7 +248,7 @@ fn a_declared_loss_excuses_only_earlier_records() {
 #[test]
 fn a_deleted_key_may_vanish_with_its_expired_tombstone_but_never_returns() {
     // Record 20 is the tombstone of record 0's key.
-    let mut history = History { compacted: true, ..sound() };
+    let mut history = History { compacted: true, ..valid_history() };
     history.sent = vec![sent(0, 0, None), sent(20, 1, None)];
     let fresh = Rules { keys: Keys::WithTombstones { partitions: 1 }, ..strict() };
     let expired = Rules { removals: Removals::internal([].into_iter()), ..fresh.clone() };
@@ -266,7 +266,7 @@ fn a_deleted_key_may_vanish_with_its_expired_tombstone_but_never_returns() {
 }
 
 #[test]
-fn groups_are_owed_only_the_records_that_stay() {
+fn groups_must_receive_only_records_that_cannot_be_removed() {
     let rules = Rules { removals: Removals::below([(0, 2)].into()), ..strict() };
-    assert_eq!(deliverable(&sound(), &rules), [(id(2), (0, 2))]);
+    assert_eq!(deliverable(&valid_history(), &rules), [(id(2), (0, 2))]);
 }

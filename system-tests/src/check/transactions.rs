@@ -6,17 +6,17 @@ use std::time::Duration;
 use super::{Anomaly, Index};
 use crate::workload::{Fate, History, RecordId, Sent};
 
-/// Producer, and the producer's count of its transactions.
+/// A producer and its transaction number.
 type Key = (u32, u32);
 
-/// A record that was read while its transaction still took records.
+/// Finds records that were read before their transaction's last record was sent.
 pub(super) fn intermediate(history: &History) -> Vec<Anomaly> {
     let mut open_until: HashMap<Key, Duration> = HashMap::new();
     for (key, sent) in transactional(history) {
         let last = open_until.entry(key).or_default();
         *last = (*last).max(sent.sent_at);
     }
-    let judge = |read: &crate::workload::Read| {
+    let check_read = |read: &crate::workload::Read| {
         let stamp = read.stamp?;
         let open_until = open_until.get(&(stamp.id.producer, stamp.transaction?))?;
         (read.read_at < *open_until).then_some(Anomaly::Intermediate {
@@ -27,10 +27,10 @@ pub(super) fn intermediate(history: &History) -> Vec<Anomaly> {
             open_until: *open_until,
         })
     };
-    history.read.iter().filter_map(judge).collect()
+    history.read.iter().filter_map(check_read).collect()
 }
 
-/// A transaction of which one record is there and another is not, though nobody knows how it ended.
+/// Finds transactions with an unknown outcome that are only partly visible.
 pub(super) fn torn(history: &History, index: &Index<'_>, missing: &[&Sent]) -> Vec<Anomaly> {
     let mut absent: BTreeMap<Key, RecordId> = BTreeMap::new();
     // What is missing of a committed transaction is reported as lost.

@@ -18,7 +18,7 @@ const WARM_UP_TOPIC_ID: &str = "d2FybS11cC10b3BpYy1pZA";
 /// Running nodes. Dropping it ends their processes and removes their files.
 pub(super) struct Process {
     pub(super) cluster: Cluster,
-    _folder: RunFolder,
+    _run_directory: RunFolder,
 }
 
 impl Process {
@@ -33,8 +33,11 @@ impl Process {
             layout = pairs.fold(layout, |layout, (key, value)| layout.property(key, value));
         }
 
-        let folder = RunFolder::create().context("creating the run's directory")?;
-        Ok(Self { cluster: Cluster::start(folder.path(), &layout, spec)?, _folder: folder })
+        let run_directory = RunFolder::create().context("creating the run's directory")?;
+        Ok(Self {
+            cluster: Cluster::start(run_directory.path(), &layout, spec)?,
+            _run_directory: run_directory,
+        })
     }
 
     /// The address of the first broker.
@@ -49,7 +52,7 @@ pub(super) struct Broker {
     controller: IpAddr,
     /// Strings that are particular to this node, each with the name that replaces it in responses.
     pub(super) names: Vec<(String, String)>,
-    /// A loopback port that the tool holds, for requests that carry an endpoint.
+    /// A loopback address that the tool keeps bound, for requests that carry an endpoint.
     pub(super) held: SocketAddr,
     _listener: TcpListener,
 }
@@ -60,6 +63,7 @@ impl Broker {
         ensure!(address.ip().is_loopback(), "{address} is not a loopback address");
         let mut client = Client::open(address)?;
         load_coordinators(&mut client)?;
+
         let cluster = select(&client.call("DescribeCluster", 0, &json!({}))?, "ClusterId");
         let mut directories = select(&client.call("DescribeLogDirs", 2, &json!({}))?, "Results.*.LogDir");
         directories.sort_by_key(notation::text);
@@ -71,6 +75,7 @@ impl Broker {
         let home = directories.first().and_then(Value::as_str).and_then(|path| path.split_once("/node-"));
         names.extend(home.map(|(home, _)| (home.to_owned(), "<home>".to_owned())));
         names.push((address.ip().to_string(), "<address>".into()));
+
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("binding a loopback port")?;
         Ok(Self {
             address,
@@ -107,7 +112,7 @@ fn load_coordinators(client: &mut Client) -> anyhow::Result<()> {
             succeeds,
         )?;
     }
-    // This uses up producer id 0, which a response could not tell from the field's default.
+    // Use up producer ID 0, which is indistinguishable from the field's default in a response.
     client.call_until("InitProducerId", 4, &json!({"TransactionalId": null}), succeeds)?;
     client.call_until("OffsetFetch", 7, &json!({"GroupId": "warm-up"}), succeeds)?;
     let is_loaded = |response: &Value| !errors(response).iter().any(|error| error.contains("Coordinator"));

@@ -31,7 +31,7 @@ pub(super) fn is_key(name: &str) -> bool {
     KEYS.contains(&name)
 }
 
-/// Whether a field holds text for people, whose wording is free.
+/// Whether a field holds a human-readable message, whose wording may differ.
 fn is_message(name: &str) -> bool {
     name.ends_with("ErrorMessage") || name == "StatusDetail"
 }
@@ -62,7 +62,7 @@ impl Difference {
         self.path.is_empty() || self.path.ends_with("ErrorCode")
     }
 
-    /// The difference without its keys and numbers, which is the same wherever one fault shows.
+    /// The difference without keys and values, used to group differences that have the same cause.
     pub(super) fn cause(&self) -> String {
         let fields = self.path.split('[').map(|piece| piece.rsplit(']').next().unwrap_or(piece));
         let class = |value: &str| match value {
@@ -92,8 +92,8 @@ pub(super) fn differences(kafka: &Value, plimsoll: &Value) -> Vec<Difference> {
     found
 }
 
-/// Joins the adjacent ranges of records that are delivered again. Kafka lists them one by one if their batch was
-/// acknowledged in part.
+/// Joins the adjacent ranges of records that are delivered again. Kafka lists them one by one if their batch
+/// was acknowledged in part.
 fn join_redeliveries(value: &mut Value) {
     if let Some(Value::Array(ranges)) = value.get_mut("AcquiredRecords") {
         let number = |range: &Value, name: &str| range.get(name).and_then(Value::as_i64).unwrap_or(0);

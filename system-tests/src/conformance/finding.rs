@@ -1,4 +1,4 @@
-//! The differences of a sequence that no list covers, and their report.
+//! Finds and reports differences that are not listed as intended or known.
 
 use std::fmt::Write as _;
 
@@ -20,7 +20,7 @@ pub(super) struct Finding {
     pub(super) sequence: String,
     pub(super) index: usize,
     pub(super) step: Step,
-    /// The same text wherever one fault shows.
+    /// The key by which findings with the same cause are grouped.
     pub(super) cause: String,
     differences: Vec<Difference>,
     kafka: Value,
@@ -59,6 +59,7 @@ impl Lists {
                     needed: Vec::new(),
                 });
             }
+
             if sequence.is_generated() && (has_diverged || !findings.is_empty()) {
                 break;
             }
@@ -66,8 +67,8 @@ impl Lists {
         findings
     }
 
-    /// The differences of a step that no list covers, and whether an error code is among the listed. A
-    /// listed difference in an error code also covers the other fields of the response, which follow from it.
+    /// A step's unlisted differences, and whether any listed one is in an error code. Such a difference also
+    /// excuses the response's other fields, which depend on the error.
     fn unlisted(
         &self,
         sequence: &Sequence,

@@ -24,14 +24,14 @@ pub(super) struct Implementation<'a> {
     pub(super) directory: &'a Path,
 }
 
-/// A source of outcomes.
+/// Where responses come from: a running broker or its recordings.
 #[derive(Clone, Copy)]
 pub(super) enum Source<'a> {
     Live(&'a Implementation<'a>),
     Recorded(&'a Recordings),
 }
 
-/// A source with one thread's connection to its node, and that thread's cluster. After an error, they are replaced.
+/// Runs sequences for one thread. Its connection and cluster are reused, and replaced after an error.
 pub(super) struct Runner<'a> {
     source: Source<'a>,
     client: Option<Client>,
@@ -59,7 +59,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// The outcomes of a sequence, and the first step whose condition is unmet or whose outcome changes in a second run.
+    /// The outcomes of a sequence, and the first step whose condition is unmet or whose outcome changes in a
+    /// second run.
     pub(super) fn run_twice(&mut self, sequence: &Sequence) -> anyhow::Result<(Vec<Value>, Option<String>)> {
         let first = self.run(sequence, &[])?;
         let second = self.run(sequence, &[])?;

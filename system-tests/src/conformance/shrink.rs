@@ -1,6 +1,6 @@
 //! Reduction of a failing sequence to the steps that it needs.
 
-/// Removes ever smaller runs of `items` for as long as the rest still `fails`. The last item stays.
+/// Removes ever smaller chunks of `items`, as long as the rest still `fails`. The last item is kept.
 pub(super) fn shrink<T: Clone>(
     mut items: Vec<T>,
     mut fails: impl FnMut(&[T]) -> anyhow::Result<bool>,

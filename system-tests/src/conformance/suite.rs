@@ -74,6 +74,7 @@ impl Suite {
     pub(crate) fn record(&self) -> anyhow::Result<bool> {
         let is_lasting = self.options.files.is_empty() && !self.selected.iter().any(Sequence::is_generated);
         ensure!(is_lasting, "only the written cases in {} can be recorded", self.options.directory.display());
+
         let directory = self.options.directory.join("recorded");
         let mut recordings = Recordings::read(&directory)?;
         let (kafka, _process) = self.kafka()?;
@@ -81,6 +82,7 @@ impl Suite {
         let new_runner = || Runner::new(Source::Live(&kafka));
         let mut is_complete = true;
         let jobs = self.jobs(Source::Live(&kafka));
+
         // A case that fails does not discard the recordings of the others, which can take many minutes.
         let run_twice = |runner: &mut Runner<'_>, case: &Sequence| match runner.run_twice(case) {
             Err(error) if wait::is_interrupted() => Err(error),
@@ -154,6 +156,7 @@ impl Suite {
         if !self.options.is_strict {
             lists.known_faults = List::read(&directory.join("known-faults.md"))?;
         }
+
         let target = Plimsoll::prepare(|line| eprintln!("{line}"))?;
         let (plimsoll, process) = self.launch(ClusterSpec::new(target)).context("starting Plimsoll")?;
         let new_worker = || Worker {
@@ -167,6 +170,7 @@ impl Suite {
                 None => error,
             }
         })?;
+
         let ran_all_cases =
             self.cases.iter().all(|case| self.selected.iter().any(|other| other.name == case.name));
         let stale: Vec<_> =
@@ -177,7 +181,8 @@ impl Suite {
         Ok(failed == 0 && stale.is_empty())
     }
 
-    /// Runs the sequences and prints each cause of differences once. Returns the number of sequences that differ.
+    /// Runs the sequences and prints each cause of differences once. Returns the number of sequences that
+    /// differ.
     fn find_and_report<'a>(
         &self,
         jobs: Jobs,
@@ -198,12 +203,14 @@ impl Suite {
             eprintln!("{:5.1} s  {} {outcome}", started.elapsed().as_secs_f64(), sequence.name);
             Ok(result.ok())
         })?;
+
         let failed =
             results.iter().filter(|(_, found)| found.as_ref().is_none_or(|found| !found.is_empty())).count();
         let mut causes = group_by_cause(results.into_iter().filter_map(|(_, findings)| findings).flatten());
         if self.options.shrinks && self.options.steps.is_empty() {
             self.shrink(&mut causes, jobs, &new_worker)?;
         }
+
         for (first, others) in causes.iter().filter_map(|findings| findings.split_first()) {
             println!("{}", finding::report(first, others));
         }
@@ -261,6 +268,7 @@ fn select(options: &Options, library: &Library, cases: &[Sequence]) -> anyhow::R
     if names.is_empty() && options.seeds.is_empty() {
         return Ok(cases.to_vec());
     }
+
     let mut selected = Vec::new();
     for name in &names {
         let before = selected.len();
@@ -273,6 +281,7 @@ fn select(options: &Options, library: &Library, cases: &[Sequence]) -> anyhow::R
     for seed in options.seeds.clone() {
         selected.push(library.generate(seed)?);
     }
+
     for sequence in selected.iter_mut().filter(|_| !options.steps.is_empty()) {
         let step =
             |at: &usize| sequence.steps.get(*at).cloned().with_context(|| format!("there is no step {at}"));

@@ -11,7 +11,7 @@ use super::runner::Runner;
 use super::script::{Scope, Sequence, Step};
 use super::{notation, shrink};
 
-/// The number of times that Kafka runs a sequence before Plimsoll's outcome counts as one that it never gives.
+/// The maximum number of Kafka runs in which to look for an outcome that matches Plimsoll's.
 const KAFKA_RUNS: usize = 3;
 
 /// The number of sequences that run at once.
@@ -29,7 +29,7 @@ pub(super) struct Worker<'a> {
 }
 
 impl Worker<'_> {
-    /// Runs a sequence once on Plimsoll. Kafka's answers can depend on timing and hash order, so a live Kafka
+    /// Runs a sequence once on Plimsoll. Kafka's results can depend on timing and hash order, so a live Kafka
     /// gets further runs to produce the same outcomes.
     pub(super) fn check(&mut self, sequence: &Sequence, verbose: bool) -> anyhow::Result<Vec<Finding>> {
         let kafka = self.kafka.run(sequence, &[]).context("Apache Kafka")?;
@@ -37,6 +37,7 @@ impl Worker<'_> {
         if verbose {
             print_transcript(sequence, &kafka, &plimsoll);
         }
+
         let mut findings = self.lists.findings(sequence, &kafka, &plimsoll);
         let mut previous = kafka;
         for _ in 1..KAFKA_RUNS {
@@ -62,7 +63,7 @@ impl Worker<'_> {
         finding: &Finding,
     ) -> anyhow::Result<Vec<(usize, Step)>> {
         let steps = sequence.steps.iter().cloned().enumerate().take(finding.index + 1);
-        // Steps that a condition depends on stay, or it would run into its timeout.
+        // Keep all steps up to the last `until` condition, which would otherwise time out.
         let is_conditional = |step: &Step| step.request().is_some_and(|request| !request.until.is_empty());
         let kept = steps.clone().take(finding.index).rposition(|(_, step)| is_conditional(&step));
         let (start, rest): (Vec<_>, Vec<_>) = steps.partition(|(position, _)| Some(*position) <= kept);
@@ -119,6 +120,7 @@ pub(super) fn for_each<'a, State, T: Send>(
             results.extend(done.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?);
         }
     }
+
     results
         .sort_by_cached_key(|(sequence, _)| sequences.iter().position(|other| other.name == sequence.name));
     Ok(results)

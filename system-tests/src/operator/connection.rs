@@ -12,13 +12,13 @@ use kafka_protocol::protocol::{
 
 /// The `client.id` of every request.
 pub(crate) const CLIENT_ID: &str = "system-tests";
-/// The largest answer that an operator's request can bring.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
+/// The maximum size of a response.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
-/// Why a broker gave no usable answer.
+/// A failure to get a valid response from a broker.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// Not reachable, hung up or too slow: ask another broker, or again later.
+    /// The connection failed or timed out. Retry later, or on another broker.
     #[error("{broker} does not respond")]
     Io {
         /// The broker that was asked.
@@ -26,7 +26,7 @@ pub enum CallError {
         /// The socket error.
         source: io::Error,
     },
-    /// Bytes that are no response to the request: a fault of the broker.
+    /// The response cannot be decoded, which is a broker bug.
     #[error("{broker} gives a response that cannot be read: {reason}")]
     Malformed {
         /// The broker that was asked.
@@ -38,21 +38,21 @@ pub enum CallError {
 
 impl CallError {
     /// Whether the request may have taken effect. After a refused connection it has not.
-    pub(super) fn may_be_done(&self) -> bool {
+    pub(super) fn may_have_taken_effect(&self) -> bool {
         !matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused)
     }
 }
 
-/// A request whose response can be read.
-pub(crate) trait Answered: Request<Response: Decodable + HeaderVersion> {}
+/// A request whose response can be decoded.
+pub(crate) trait DecodableRequest: Request<Response: Decodable + HeaderVersion> {}
 
-impl<R: Request<Response: Decodable + HeaderVersion>> Answered for R {}
+impl<R: Request<Response: Decodable + HeaderVersion>> DecodableRequest for R {}
 
 /// Sends `request` to `broker` and reads its response.
 ///
 /// # Errors
-/// When the broker does not answer within `timeout`, or not in Kafka's form.
-pub(super) fn call<R: Answered>(
+/// When the broker does not respond within `timeout`, or the response is malformed.
+pub(super) fn call<R: DecodableRequest>(
     broker: SocketAddr,
     request: &R,
     version: i16,
@@ -63,7 +63,7 @@ pub(super) fn call<R: Answered>(
     connection.receive::<R>(version)
 }
 
-/// A connection on which several requests may wait for their responses, which come in order.
+/// A connection that supports pipelined requests.
 #[derive(Debug)]
 pub(crate) struct Connection {
     broker: SocketAddr,
@@ -71,7 +71,7 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Connects to a broker, which may take `timeout` for each response.
+    /// Connects to a broker. `timeout` applies to connecting and to each read and write.
     pub(crate) fn open(broker: SocketAddr, timeout: Duration) -> Result<Self, CallError> {
         let open = || {
             let stream = TcpStream::connect_timeout(&broker, timeout)?;
@@ -84,20 +84,20 @@ impl Connection {
     }
 
     /// Sends a request.
-    pub(crate) fn send<R: Answered>(&mut self, request: &R, version: i16) -> Result<(), CallError> {
+    pub(crate) fn send<R: DecodableRequest>(&mut self, request: &R, version: i16) -> Result<(), CallError> {
         let frame = encode(request, version).map_err(|error| self.malformed(error.to_string()))?;
         self.stream.write_all(&frame).map_err(|source| self.io(source))
     }
 
-    /// Reads the response to the oldest request that has none yet.
-    pub(crate) fn receive<R: Answered>(&mut self, version: i16) -> Result<R::Response, CallError> {
-        let mut answer = read_frame(&mut self.stream).map_err(|source| self.io(source))?;
-        ResponseHeader::decode(&mut answer, R::Response::header_version(version))
+    /// Reads the response to the oldest outstanding request.
+    pub(crate) fn receive<R: DecodableRequest>(&mut self, version: i16) -> Result<R::Response, CallError> {
+        let mut payload = read_frame(&mut self.stream).map_err(|source| self.io(source))?;
+        ResponseHeader::decode(&mut payload, R::Response::header_version(version))
             .map_err(|error| self.malformed(error.to_string()))?;
         let response =
-            R::Response::decode(&mut answer, version).map_err(|error| self.malformed(error.to_string()))?;
-        if answer.has_remaining() {
-            return Err(self.malformed(format!("{} bytes are left over", answer.remaining())));
+            R::Response::decode(&mut payload, version).map_err(|error| self.malformed(error.to_string()))?;
+        if payload.has_remaining() {
+            return Err(self.malformed(format!("{} bytes are left over", payload.remaining())));
         }
         Ok(response)
     }
@@ -130,12 +130,12 @@ fn read_frame(stream: &mut TcpStream) -> io::Result<Bytes> {
     let mut length = [0; 4];
     stream.read_exact(&mut length)?;
     let length = u32::from_be_bytes(length) as usize;
-    if length > ANSWER_BYTES_MAX {
+    if length > RESPONSE_BYTES_MAX {
         return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a response of {length} bytes")));
     }
-    let mut answer = vec![0; length];
-    stream.read_exact(&mut answer)?;
-    Ok(answer.into())
+    let mut payload = vec![0; length];
+    stream.read_exact(&mut payload)?;
+    Ok(payload.into())
 }
 
 #[cfg(test)]
@@ -147,14 +147,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_who_was_reached_may_have_done_it() {
+    fn a_request_may_have_taken_effect_unless_the_connection_was_refused() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        let ask = || call(address, &ApiVersionsRequest::default(), 0, Duration::from_secs(10)).unwrap_err();
+        let call_node =
+            || call(address, &ApiVersionsRequest::default(), 0, Duration::from_secs(10)).unwrap_err();
         let silent = std::thread::spawn(move || drop(listener.accept()));
-        assert!(ask().may_be_done());
+        assert!(call_node().may_have_taken_effect());
         // The listener is gone.
         silent.join().unwrap();
-        assert!(!ask().may_be_done());
+        assert!(!call_node().may_have_taken_effect());
     }
 }

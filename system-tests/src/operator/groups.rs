@@ -4,7 +4,7 @@ use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 
 use super::topics::{RESOURCE_GROUP, text};
-use super::{Operator, OperatorError, accepted};
+use super::{Operator, OperatorError, check_error_code};
 
 impl Operator {
     pub(crate) fn configure_group(&self, group: &str, configs: &[(&str, &str)]) -> Result<(), OperatorError> {
@@ -23,9 +23,9 @@ impl Operator {
             .with_resource_name(text(group))
             .with_configuration_keys(None);
         let response =
-            self.ask(node, &DescribeConfigsRequest::default().with_resources(vec![resource]), 4)?;
+            self.call_node(node, &DescribeConfigsRequest::default().with_resources(vec![resource]), 4)?;
         for result in &response.results {
-            accepted(
+            check_error_code(
                 || format!("describing group {group}"),
                 result.error_code,
                 result.error_message.as_deref(),

@@ -27,7 +27,7 @@ pub(crate) enum Change {
     DeclareLoss(String),
     /// The load on this topic has tombstones.
     DeclareTombstones(String),
-    /// Records may seem so much older to a broker than they are.
+    /// A broker's clock may make records appear this much older than they are.
     DeclareClockSkew(Duration),
 }
 
@@ -58,8 +58,8 @@ impl Journal {
         self.0.lock().push(Entry { change, effect: Effect::Confirmed, at: Instant::now() });
     }
 
-    /// Makes a request, and notes it unless it certainly had no effect.
-    pub(super) fn note(
+    /// Runs a request, and records it unless it certainly had no effect.
+    pub(super) fn record(
         &self,
         change: Change,
         request: impl FnOnce() -> Result<(), OperatorError>,
@@ -107,11 +107,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_invalid_request_is_not_noted_and_one_that_timed_out_is() {
+    fn a_timed_out_request_is_recorded_and_an_invalid_one_is_not() {
         let journal = Journal::default();
         for code in [ResponseError::InvalidConfig, ResponseError::RequestTimedOut] {
             let refusal = OperatorError::Refused { operation: String::new(), code, message: String::new() };
-            journal.note(Change::DeleteTopic("t".into()), || Err(refusal)).unwrap_err();
+            journal.record(Change::DeleteTopic("t".into()), || Err(refusal)).unwrap_err();
         }
         let effects: Vec<_> = journal.entries().iter().map(|entry| entry.effect).collect();
         assert_eq!(effects, [Effect::Possible]);

@@ -8,7 +8,7 @@ use kafka_protocol::messages::{
 };
 
 use super::topics::{TIMEOUT_MS, name, text};
-use super::{Operator, OperatorError, accepted};
+use super::{Operator, OperatorError, check_error_code};
 
 pub(super) const READ_COMMITTED: i8 = 1;
 
@@ -33,12 +33,12 @@ impl Operator {
         let topic = TopicData::default()
             .with_topic_name(name("__cluster_metadata"))
             .with_partitions(vec![PartitionData::default()]);
-        let response = self.ask_any(&DescribeQuorumRequest::default().with_topics(vec![topic]), 0)?;
+        let response = self.call_any(&DescribeQuorumRequest::default().with_topics(vec![topic]), 0)?;
         let operation = || "describing the quorum".to_owned();
-        accepted(operation, response.error_code, None)?;
+        check_error_code(operation, response.error_code, None)?;
         let log = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
         let code = log.as_ref().map_or(ResponseError::UnknownTopicOrPartition.code(), |log| log.error_code);
-        accepted(operation, code, None)?;
+        check_error_code(operation, code, None)?;
         let log = log.unwrap_or_default();
         let lagging = log.current_voters.iter().filter(|voter| voter.log_end_offset < log.high_watermark);
         let lagging = lagging.map(|voter| voter.replica_id.0).collect();
@@ -51,13 +51,13 @@ impl Operator {
     /// When no broker responds or the whole request is refused.
     pub fn elect_preferred_leaders(&self) -> Result<(), OperatorError> {
         let request = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(TIMEOUT_MS);
-        accepted(|| "electing preferred leaders".into(), self.ask_any(&request, 2)?.error_code, None)
+        check_error_code(|| "electing preferred leaders".into(), self.call_any(&request, 2)?.error_code, None)
     }
 
     /// The broker that coordinates `group`.
     pub(crate) fn group_coordinator(&self, group: &str) -> Result<i32, OperatorError> {
-        let response = self.ask_any(&FindCoordinatorRequest::default().with_key(text(group)), 3)?;
-        accepted(|| format!("finding the coordinator of {group}"), response.error_code, None)?;
+        let response = self.call_any(&FindCoordinatorRequest::default().with_key(text(group)), 3)?;
+        check_error_code(|| format!("finding the coordinator of {group}"), response.error_code, None)?;
         Ok(response.node_id.0)
     }
 
@@ -79,7 +79,7 @@ impl Operator {
             .with_partition_max_bytes(1 << 20);
         let topic = FetchTopic::default().with_topic(name(topic)).with_partitions(vec![partition]);
         let request = FetchRequest::default().with_isolation_level(READ_COMMITTED).with_topics(vec![topic]);
-        let response = self.ask(node, &request, 12)?;
+        let response = self.call_node(node, &request, 12)?;
         let codes =
             response.responses.iter().flat_map(|topic| &topic.partitions).map(|found| found.error_code);
         Ok(codes.chain([response.error_code]).find_map(ResponseError::try_from_code))

@@ -8,14 +8,14 @@ use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDi
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
 
 use super::topics::{name, text};
-use super::{Operator, OperatorError, accepted};
+use super::{Operator, OperatorError, check_error_code};
 
 /// One log directory as its broker describes it.
 #[derive(Clone, Debug)]
 pub struct LogDir {
     /// Its path, as configured.
     pub path: PathBuf,
-    /// The error that stands in place of the details, such as that of an offline directory.
+    /// The directory's error, for example if it is offline. The broker then omits the details.
     pub error: Option<ResponseError>,
     /// The size of its filesystem.
     pub total_bytes: Option<u64>,
@@ -38,21 +38,22 @@ impl Operator {
         let directory =
             AlterReplicaLogDir::default().with_path(text(&path.to_string_lossy())).with_topics(vec![moved]);
         let response =
-            self.ask(node, &AlterReplicaLogDirsRequest::default().with_dirs(vec![directory]), 2)?;
+            self.call_node(node, &AlterReplicaLogDirsRequest::default().with_dirs(vec![directory]), 2)?;
         response.results.iter().flat_map(|result| &result.partitions).try_for_each(|result| {
-            accepted(|| format!("moving {topic}-{}", result.partition_index), result.error_code, None)
+            check_error_code(|| format!("moving {topic}-{}", result.partition_index), result.error_code, None)
         })
     }
 
     /// The log directories of the broker `node`.
     ///
     /// # Errors
-    /// When that broker does not answer.
+    /// When that broker does not respond.
     pub fn log_dirs(&self, node: i32) -> Result<Vec<LogDir>, OperatorError> {
         let request = DescribeLogDirsRequest::default().with_topics(None);
-        let answer = self.ask(node, &request, 4)?;
+        let response = self.call_node(node, &request, 4)?;
+
         let bytes = |bytes: i64| u64::try_from(bytes).ok();
-        let described = answer.results.into_iter().map(|dir| LogDir {
+        let described = response.results.into_iter().map(|dir| LogDir {
             path: dir.log_dir.as_str().into(),
             error: ResponseError::try_from_code(dir.error_code),
             total_bytes: bytes(dir.total_bytes),

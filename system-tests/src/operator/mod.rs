@@ -21,8 +21,8 @@ use std::time::Duration;
 
 use kafka_protocol::error::ResponseError;
 
-use connection::Answered;
 pub use connection::CallError;
+use connection::DecodableRequest;
 pub(crate) use connection::{CLIENT_ID, Connection, encode};
 pub(crate) use journal::{Change, Effect, Entry, Journal};
 pub use leaders::QuorumView;
@@ -33,7 +33,7 @@ pub use topics::{NewTopic, PartitionView};
 /// The timeout of one request. The caller waits for its effect.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Why something that an operator asked for was not done.
+/// A failed admin operation.
 #[derive(Debug, thiserror::Error)]
 pub enum OperatorError {
     /// The broker, or the last of several, gave no response.
@@ -42,14 +42,14 @@ pub enum OperatorError {
     /// The cluster has no such node.
     #[error("there is no node {0}")]
     Unknown(i32),
-    /// The cluster refused; the code is the protocol's.
+    /// The cluster returned an error code.
     #[error("{operation} was refused: {code}{}{message}", if message.is_empty() { "" } else { ": " })]
     Refused {
         /// The operation.
         operation: String,
         /// Kafka's error code.
         code: ResponseError,
-        /// The broker's own words, where it gave any.
+        /// The broker's error message, if any.
         message: String,
     },
 }
@@ -65,24 +65,25 @@ impl OperatorError {
     }
 }
 
-/// An operator with the addresses of every broker.
+/// An admin client that knows every broker's address.
 #[derive(Clone, Debug)]
 pub struct Operator {
     brokers: Vec<(i32, SocketAddr)>,
-    /// The place of the broker that answered last: one that hangs is not asked first every time.
-    answering: Arc<AtomicUsize>,
+    /// The index of the broker that responded last. It is tried first, to avoid waiting on a hung one again.
+    last_responder: Arc<AtomicUsize>,
     journal: Arc<Journal>,
 }
 
-// Released callers may rely on these. The journal's lock would remove them, but a panic leaves it usable.
+// These auto traits are part of the released API. The journal's mutex lacks them, but stays usable after a
+// panic.
 impl std::panic::UnwindSafe for Operator {}
 impl std::panic::RefUnwindSafe for Operator {}
 
 impl Operator {
-    /// An operator who knows these brokers, by node id.
+    /// Creates a client for these node IDs and addresses.
     #[must_use]
     pub fn new(brokers: Vec<(i32, SocketAddr)>) -> Self {
-        Self { brokers, answering: Arc::default(), journal: Arc::default() }
+        Self { brokers, last_responder: Arc::default(), journal: Arc::default() }
     }
 
     /// Notes this operator's changes in a cluster's journal.
@@ -94,29 +95,30 @@ impl Operator {
         &self.journal
     }
 
-    /// Asks one broker after the other, from the one that answered last, until one answers.
-    fn ask_any<R: Answered>(&self, request: &R, version: i16) -> Result<R::Response, OperatorError> {
-        self.ask_in_turn(request, version).map(|(response, _)| response)
+    /// Tries each broker in turn, starting with the last one that responded.
+    fn call_any<R: DecodableRequest>(&self, request: &R, version: i16) -> Result<R::Response, OperatorError> {
+        self.call_with_failover(request, version).map(|(response, _)| response)
     }
 
-    /// As [`ask_any`](Self::ask_any), but says also whether another may have done it before, and not said so.
-    fn ask_in_turn<R: Answered>(
+    /// Like [`call_any`](Self::call_any), but also returns whether an earlier attempt may have taken effect.
+    fn call_with_failover<R: DecodableRequest>(
         &self,
         request: &R,
         version: i16,
     ) -> Result<(R::Response, bool), OperatorError> {
         let mut last = OperatorError::Unknown(0);
-        let mut is_repeated = false;
-        let first = self.answering.load(Ordering::Relaxed);
-        let from_there = self.brokers.iter().enumerate().cycle().skip(first).take(self.brokers.len());
-        for (place, (node, _)) in from_there {
-            match self.ask(*node, request, version) {
+        let mut may_be_duplicate = false;
+        let first = self.last_responder.load(Ordering::Relaxed);
+        let rotated = self.brokers.iter().enumerate().cycle().skip(first).take(self.brokers.len());
+        for (index, (node, _)) in rotated {
+            match self.call_node(*node, request, version) {
                 Ok(response) => {
-                    self.answering.store(place, Ordering::Relaxed);
-                    return Ok((response, is_repeated));
+                    self.last_responder.store(index, Ordering::Relaxed);
+                    return Ok((response, may_be_duplicate));
                 }
                 Err(error) => {
-                    is_repeated |= matches!(&error, OperatorError::Unreachable(call) if call.may_be_done());
+                    may_be_duplicate |=
+                        matches!(&error, OperatorError::Unreachable(call) if call.may_have_taken_effect());
                     last = error;
                 }
             }
@@ -124,8 +126,13 @@ impl Operator {
         Err(last)
     }
 
-    /// Asks one broker.
-    fn ask<R: Answered>(&self, node: i32, request: &R, version: i16) -> Result<R::Response, OperatorError> {
+    /// Sends a request to one broker.
+    fn call_node<R: DecodableRequest>(
+        &self,
+        node: i32,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, OperatorError> {
         Ok(connection::call(self.address(node)?, request, version, REQUEST_TIMEOUT)?)
     }
 
@@ -135,8 +142,8 @@ impl Operator {
     }
 }
 
-/// Turns an error code of a response into a refusal.
-fn accepted(
+/// Converts a response's error code into a `Result`.
+fn check_error_code(
     operation: impl FnOnce() -> String,
     code: i16,
     message: Option<&str>,

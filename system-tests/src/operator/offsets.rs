@@ -8,7 +8,7 @@ use kafka_protocol::messages::offset_commit_request::{
 use kafka_protocol::messages::{GroupId, OffsetCommitRequest, OffsetFetchRequest};
 
 use super::topics::{name, text};
-use super::{Operator, OperatorError, accepted};
+use super::{Operator, OperatorError, check_error_code};
 
 impl Operator {
     /// The offsets that `group` has committed for `topic`, by partition.
@@ -18,8 +18,8 @@ impl Operator {
         topic: &str,
     ) -> Result<BTreeMap<i32, i64>, OperatorError> {
         let request = OffsetFetchRequest::default().with_group_id(GroupId(text(group))).with_topics(None);
-        let response = self.ask(self.group_coordinator(group)?, &request, 7)?;
-        accepted(|| format!("fetching the offsets of {group}"), response.error_code, None)?;
+        let response = self.call_node(self.group_coordinator(group)?, &request, 7)?;
+        check_error_code(|| format!("fetching the offsets of {group}"), response.error_code, None)?;
         let topics = response.topics.into_iter().filter(|found| found.name.as_str() == topic);
         let partitions = topics.flat_map(|found| found.partitions);
         Ok(partitions.map(|partition| (partition.partition_index, partition.committed_offset)).collect())
@@ -45,8 +45,10 @@ impl Operator {
             .with_partitions((0..partitions).map(partition).collect());
         let request =
             OffsetCommitRequest::default().with_group_id(GroupId(text(group))).with_topics(vec![topic]);
-        let response = self.ask(self.group_coordinator(group)?, &request, 8)?;
+        let response = self.call_node(self.group_coordinator(group)?, &request, 8)?;
         let mut results = response.topics.iter().flat_map(|topic| &topic.partitions);
-        results.try_for_each(|result| accepted(|| format!("committing for {group}"), result.error_code, None))
+        results.try_for_each(|result| {
+            check_error_code(|| format!("committing for {group}"), result.error_code, None)
+        })
     }
 }

@@ -11,7 +11,7 @@ use kafka_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
 
 use super::leaders::READ_COMMITTED;
 use super::topics::name;
-use super::{Connection, Operator, OperatorError, REQUEST_TIMEOUT, accepted};
+use super::{Connection, Operator, OperatorError, REQUEST_TIMEOUT, check_error_code};
 use crate::batch::batches;
 
 const LIST_OFFSETS_VERSION: i16 = 8;
@@ -19,7 +19,7 @@ const FETCH_VERSION: i16 = 12;
 const FETCH_BYTES: i32 = 4 << 20;
 
 const CONSUMER: BrokerId = BrokerId(-1);
-/// Kafka's id for debugging clients, which followers answer too.
+/// Kafka's debugging replica ID, for which followers also serve ListOffsets.
 const DEBUGGING_CLIENT: BrokerId = BrokerId(-2);
 
 /// The key of a control record that aborts a transaction: version 0, type 0.
@@ -29,7 +29,7 @@ const ABORT_MARKER: &[u8] = &[0; 4];
 #[derive(Clone, Copy, Debug)]
 enum Position {
     Start,
-    /// The first offset that is not only in remote storage.
+    /// The local log start offset. Earlier records are only in remote storage.
     LocalStart,
     LastStable,
     HighWatermark,
@@ -79,7 +79,8 @@ impl Operator {
         let mut all = BTreeMap::new();
         for (leader, partitions) in by_leader {
             let mut reader = self.replica_reader(leader)?;
-            // In this order, a write that happens meanwhile cannot make an earlier position seem to lag.
+            // Query the highest offset first, so that a concurrent write cannot make the others appear to
+            // lag.
             let ends = reader.offsets(topic, &partitions, Position::End)?;
             let high_watermarks = reader.offsets(topic, &partitions, Position::HighWatermark)?;
             let last_stable = reader.offsets(topic, &partitions, Position::LastStable)?;
@@ -104,8 +105,8 @@ impl Operator {
     }
 }
 
-/// Reads the replicas of one broker, leaders or not, as a `read_committed` consumer in its rack does (KIP-392).
-/// librdkafka cannot be told which replica to read.
+/// Reads the replicas of one broker, leaders or not, as a `read_committed` consumer in its rack does
+/// (KIP-392). librdkafka cannot be told which replica to read.
 pub(crate) struct ReplicaReader {
     node: i32,
     connection: Connection,
@@ -166,10 +167,10 @@ impl ReplicaReader {
         let response = self.connection.receive::<FetchRequest>(FETCH_VERSION)?;
 
         let operation = || format!("fetching {topic}-{partition} at offset {offset} from node {}", self.node);
-        accepted(operation, response.error_code, None)?;
+        check_error_code(operation, response.error_code, None)?;
         let fetched = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
         let fetched = fetched.with_context(|| format!("{} returned no partition", operation()))?;
-        accepted(operation, fetched.error_code, None)?;
+        check_error_code(operation, fetched.error_code, None)?;
         Ok(fetched)
     }
 
@@ -201,7 +202,7 @@ impl ReplicaReader {
         for found in response.topics.into_iter().flat_map(|topic| topic.partitions) {
             let index = found.partition_index;
             let operation = || format!("listing the offsets of {topic}-{index} on node {}", self.node);
-            accepted(operation, found.error_code, None)?;
+            check_error_code(operation, found.error_code, None)?;
             offsets.insert(index, found.offset);
         }
         Ok(offsets)

@@ -1,4 +1,4 @@
-//! Topics: made, looked at, configured, moved, emptied and deleted.
+//! Creates, describes, configures, reassigns and deletes topics, and deletes their records.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::{Change, Operator, OperatorError, accepted};
+use super::{Change, Operator, OperatorError, check_error_code};
 
 pub(super) const TIMEOUT_MS: i32 = 10_000;
 const RESOURCE_TOPIC: i8 = 2;
@@ -29,14 +29,14 @@ const RESOURCE_BROKER: i8 = 4;
 pub(super) const RESOURCE_GROUP: i8 = 32;
 const OPERATION_SET: i8 = 0;
 
-/// A topic to make.
+/// A topic to create.
 #[derive(Clone, Debug)]
 pub struct NewTopic {
     /// Its name.
     pub name: String,
     /// The replicas of each partition, the preferred leader first.
     pub replicas: Vec<Vec<i32>>,
-    /// Its own configuration.
+    /// The topic-level configs.
     pub configs: BTreeMap<String, String>,
 }
 
@@ -47,20 +47,20 @@ impl NewTopic {
         Self { name: name.into(), replicas, configs: BTreeMap::new() }
     }
 
-    /// A topic with a partition led by each of three nodes and copied to all; two of them must have a record.
+    /// A topic with three partitions, one led by each node, three replicas and `min.insync.replicas=2`.
     #[must_use]
     pub fn on_three_nodes(name: impl Into<String>) -> Self {
         Self::spread(name, 3, 3).config("min.insync.replicas", 2)
     }
 
-    /// A topic whose partitions are led by so many nodes in turn, and copied to all.
+    /// A topic replicated to all `nodes`, with leaders assigned round-robin.
     #[must_use]
     pub fn spread(name: impl Into<String>, partitions: i32, nodes: i32) -> Self {
-        let replicas = |partition| (partition..partition + nodes).map(|place| place % nodes + 1).collect();
+        let replicas = |partition| (partition..partition + nodes).map(|index| index % nodes + 1).collect();
         Self::new(name, (0..partitions).map(replicas).collect())
     }
 
-    /// Sets one of the topic's own properties.
+    /// Sets a topic-level config.
     #[must_use]
     pub fn config(mut self, key: &str, value: impl ToString) -> Self {
         self.configs.insert(key.into(), value.to_string());
@@ -77,7 +77,7 @@ pub struct PartitionView {
     pub leader: Option<i32>,
     /// Every replica.
     pub replicas: Vec<i32>,
-    /// Those in sync.
+    /// The in-sync replicas.
     pub in_sync: Vec<i32>,
 }
 
@@ -118,13 +118,13 @@ impl From<MetadataResponsePartition> for PartitionView {
 }
 
 impl Operator {
-    /// Makes a topic.
+    /// Creates a topic.
     ///
     /// # Errors
-    /// When no broker answers or the cluster refuses.
+    /// When no broker responds or the cluster refuses.
     pub fn create_topic(&self, topic: &NewTopic) -> Result<(), OperatorError> {
         let change = Change::CreateTopic(topic.name.clone(), topic.configs.clone());
-        self.journal.note(change, || self.request_creation(topic))
+        self.journal.record(change, || self.request_creation(topic))
     }
 
     fn request_creation(&self, topic: &NewTopic) -> Result<(), OperatorError> {
@@ -143,12 +143,13 @@ impl Operator {
             .with_assignments(assignments.collect())
             .with_configs(configs.collect());
         let request = CreateTopicsRequest::default().with_topics(vec![creatable]).with_timeout_ms(TIMEOUT_MS);
-        let (response, is_repeated) = self.ask_in_turn(&request, 7)?;
+
+        let (response, may_be_duplicate) = self.call_with_failover(&request, 7)?;
         for result in response.topics {
-            if is_repeated && result.error_code == ResponseError::TopicAlreadyExists.code() {
+            if may_be_duplicate && result.error_code == ResponseError::TopicAlreadyExists.code() {
                 continue;
             }
-            accepted(
+            check_error_code(
                 || format!("creating topic {}", topic.name),
                 result.error_code,
                 result.error_message.as_deref(),
@@ -162,8 +163,8 @@ impl Operator {
         let grown =
             CreatePartitionsTopic::default().with_name(name(topic)).with_count(count).with_assignments(None);
         let request = CreatePartitionsRequest::default().with_topics(vec![grown]).with_timeout_ms(TIMEOUT_MS);
-        self.ask_any(&request, 3)?.results.iter().try_for_each(|result| {
-            accepted(
+        self.call_any(&request, 3)?.results.iter().try_for_each(|result| {
+            check_error_code(
                 || format!("adding partitions to {topic}"),
                 result.error_code,
                 result.error_message.as_deref(),
@@ -174,21 +175,21 @@ impl Operator {
     /// Deletes a topic.
     ///
     /// # Errors
-    /// When no broker answers or the cluster refuses.
+    /// When no broker responds or the cluster refuses.
     pub fn delete_topic(&self, topic: &str) -> Result<(), OperatorError> {
-        self.journal.note(Change::DeleteTopic(topic.into()), || self.request_deletion(topic))
+        self.journal.record(Change::DeleteTopic(topic.into()), || self.request_deletion(topic))
     }
 
     fn request_deletion(&self, topic: &str) -> Result<(), OperatorError> {
         let request = DeleteTopicsRequest::default()
             .with_topics(vec![DeleteTopicState::default().with_name(Some(name(topic)))])
             .with_timeout_ms(TIMEOUT_MS);
-        let (response, is_repeated) = self.ask_in_turn(&request, 6)?;
+        let (response, may_be_duplicate) = self.call_with_failover(&request, 6)?;
         for result in response.responses {
-            if is_repeated && result.error_code == ResponseError::UnknownTopicOrPartition.code() {
+            if may_be_duplicate && result.error_code == ResponseError::UnknownTopicOrPartition.code() {
                 continue;
             }
-            accepted(
+            check_error_code(
                 || format!("deleting topic {topic}"),
                 result.error_code,
                 result.error_message.as_deref(),
@@ -197,19 +198,19 @@ impl Operator {
         Ok(())
     }
 
-    /// The partitions of a topic, or nothing where the cluster does not know it.
+    /// The partitions of a topic, or `None` if the topic is unknown.
     ///
     /// # Errors
-    /// When no broker answers or the cluster refuses.
+    /// When no broker responds or the cluster refuses.
     pub fn partitions(&self, topic: &str) -> Result<Option<Vec<PartitionView>>, OperatorError> {
         let request = MetadataRequest::default()
             .with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(name(topic)))]))
             .with_allow_auto_topic_creation(false);
-        let Some(found) = self.ask_any(&request, 12)?.topics.into_iter().next() else { return Ok(None) };
+        let Some(found) = self.call_any(&request, 12)?.topics.into_iter().next() else { return Ok(None) };
         if found.error_code == ResponseError::UnknownTopicOrPartition.code() {
             return Ok(None);
         }
-        accepted(|| format!("describing topic {topic}"), found.error_code, None)?;
+        check_error_code(|| format!("describing topic {topic}"), found.error_code, None)?;
         let mut partitions: Vec<_> = found.partitions.into_iter().map(PartitionView::from).collect();
         partitions.sort_by_key(|partition| partition.partition);
         Ok(Some(partitions))
@@ -218,16 +219,16 @@ impl Operator {
     /// The number of live brokers that `node` reports.
     ///
     /// # Errors
-    /// When that broker does not answer.
+    /// When that broker does not respond.
     pub fn brokers_known_to(&self, node: i32) -> Result<usize, OperatorError> {
         let request = MetadataRequest::default().with_topics(Some(Vec::new()));
-        Ok(self.ask(node, &request, 12)?.brokers.len())
+        Ok(self.call_node(node, &request, 12)?.brokers.len())
     }
 
     /// The leader of every partition of the cluster, by `topic-partition`.
     ///
     /// # Errors
-    /// When no broker answers.
+    /// When no broker responds.
     pub fn leaders(&self) -> Result<BTreeMap<String, Option<i32>>, OperatorError> {
         let leaders = self.all_partitions()?.into_iter().map(|(topic, partition)| {
             (format!("{topic}-{}", partition.partition), partition.leader.filter(|_| partition.is_led()))
@@ -237,7 +238,7 @@ impl Operator {
 
     /// Every partition of the cluster, with the name of its topic.
     pub(crate) fn all_partitions(&self) -> Result<Vec<(String, PartitionView)>, OperatorError> {
-        let topics = self.ask_any(&MetadataRequest::default().with_topics(None), 12)?.topics;
+        let topics = self.call_any(&MetadataRequest::default().with_topics(None), 12)?.topics;
         let partitions = topics.into_iter().flat_map(|topic| {
             let name = topic.name.unwrap_or_default();
             topic.partitions.into_iter().map(move |partition| (name.as_str().to_owned(), partition.into()))
@@ -248,10 +249,10 @@ impl Operator {
     /// Sets properties of a topic.
     ///
     /// # Errors
-    /// When no broker answers or the cluster refuses.
+    /// When no broker responds or the cluster refuses.
     pub fn configure_topic(&self, topic: &str, configs: &[(&str, &str)]) -> Result<(), OperatorError> {
         let change = Change::ConfigureTopic(topic.into(), owned(configs));
-        self.journal.note(change, || self.configure(RESOURCE_TOPIC, topic, configs))
+        self.journal.record(change, || self.configure(RESOURCE_TOPIC, topic, configs))
     }
 
     /// Sets dynamic properties of one broker, or the cluster's defaults.
@@ -263,7 +264,7 @@ impl Operator {
         // A broker's own properties must be sent to that broker.
         let brokers = self.brokers.iter().filter(|(id, _)| node.is_none_or(|node| node == *id));
         let name = node.map(|id| id.to_string()).unwrap_or_default();
-        self.journal.note(Change::ConfigureBrokers(node, owned(configs)), || {
+        self.journal.record(Change::ConfigureBrokers(node, owned(configs)), || {
             Self::new(brokers.copied().collect()).configure(RESOURCE_BROKER, &name, configs)
         })
     }
@@ -290,8 +291,9 @@ impl Operator {
             .with_resource_name(text(name))
             .with_configs(configs.collect());
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-        for result in self.ask_any(&request, 1)?.responses {
-            accepted(
+
+        for result in self.call_any(&request, 1)?.responses {
+            check_error_code(
                 || format!("configuring {kind} {name}"),
                 result.error_code,
                 result.error_message.as_deref(),
@@ -300,10 +302,10 @@ impl Operator {
         Ok(())
     }
 
-    /// Gives a partition other replicas; the move continues after the response.
+    /// Starts a partition reassignment, without waiting for it to complete.
     ///
     /// # Errors
-    /// When no broker answers or the cluster refuses.
+    /// When no broker responds or the cluster refuses.
     pub fn reassign(&self, topic: &str, partition: i32, replicas: &[i32]) -> Result<(), OperatorError> {
         let moved = ReassignablePartition::default()
             .with_partition_index(partition)
@@ -312,11 +314,11 @@ impl Operator {
             AlterPartitionReassignmentsRequest::default().with_timeout_ms(TIMEOUT_MS).with_topics(vec![
                 ReassignableTopic::default().with_name(name(topic)).with_partitions(vec![moved]),
             ]);
-        let answer = self.ask_any(&request, 0)?;
+        let response = self.call_any(&request, 0)?;
         let what = || format!("reassigning {topic}-{partition}");
-        accepted(what, answer.error_code, answer.error_message.as_deref())?;
-        for result in answer.responses.into_iter().flat_map(|topic| topic.partitions) {
-            accepted(what, result.error_code, result.error_message.as_deref())?;
+        check_error_code(what, response.error_code, response.error_message.as_deref())?;
+        for result in response.responses.into_iter().flat_map(|topic| topic.partitions) {
+            check_error_code(what, result.error_code, result.error_message.as_deref())?;
         }
         Ok(())
     }
@@ -324,23 +326,23 @@ impl Operator {
     /// Makes the records of a partition before `offset` unreadable.
     ///
     /// # Errors
-    /// When the partition has no leader, the leader does not answer, or it refuses.
+    /// When the partition has no leader, the leader does not respond, or it refuses.
     pub fn delete_records(&self, topic: &str, partition: i32, offset: i64) -> Result<(), OperatorError> {
         let what = || format!("deleting the records of {topic}-{partition} before {offset}");
         let leader = self
             .partitions(topic)?
             .and_then(|partitions| partitions.into_iter().find(|found| found.partition == partition)?.leader);
         let Some(leader) = leader else {
-            return accepted(what, ResponseError::LeaderNotAvailable.code(), None);
+            return check_error_code(what, ResponseError::LeaderNotAvailable.code(), None);
         };
         let bounds = DeleteRecordsPartition::default().with_partition_index(partition).with_offset(offset);
         let request = DeleteRecordsRequest::default().with_timeout_ms(TIMEOUT_MS).with_topics(vec![
             DeleteRecordsTopic::default().with_name(name(topic)).with_partitions(vec![bounds]),
         ]);
-        self.journal.note(Change::DeleteRecords { topic: topic.into(), partition, offset }, || {
+        self.journal.record(Change::DeleteRecords { topic: topic.into(), partition, offset }, || {
             let mut results =
-                self.ask(leader, &request, 2)?.topics.into_iter().flat_map(|topic| topic.partitions);
-            results.try_for_each(|result| accepted(what, result.error_code, None))
+                self.call_node(leader, &request, 2)?.topics.into_iter().flat_map(|topic| topic.partitions);
+            results.try_for_each(|result| check_error_code(what, result.error_code, None))
         })
     }
 }

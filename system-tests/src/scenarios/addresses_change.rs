@@ -1,4 +1,4 @@
-//! Nodes return at other addresses.
+//! Nodes restart with new IP addresses.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ pub(crate) const VOTERS_MOVE: Scenario = Scenario {
     play: change_voters,
 };
 
-/// The time for which a name keeps its old address.
+/// The time for which a host name still resolves to the old address.
 const STALE_TIME: Duration = Duration::from_secs(3);
 
 fn roll_with_new_addresses(context: &TestContext) -> anyhow::Result<()> {
@@ -75,7 +75,7 @@ fn change_voters(context: &TestContext) -> anyhow::Result<()> {
     context.finish(&cluster)
 }
 
-/// Creates a topic while node `away` is down, which takes both other voters.
+/// Creates a topic while node `away` is down, which requires both other voters.
 fn quorum_decides(context: &TestContext, cluster: &Cluster, round: usize, away: i32) -> anyhow::Result<()> {
     context.create(cluster, &NewTopic::new(format!("round-{round}"), vec![vec![away % 3 + 1]]))
 }

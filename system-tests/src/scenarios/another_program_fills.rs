@@ -35,7 +35,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.give_up(flood);
     commit(context, &cluster, 2)?;
 
-    // From here on the program has the reserve, so commits would be refused.
+    // From here on the program takes the broker's reserve too, so offset commits would fail.
     fill(context, &cluster)?;
     delete(context, &cluster, first)?;
     fill(context, &cluster)?;

@@ -1,4 +1,4 @@
-//! The space of last resort.
+//! The ballast file is released when a directory fills, and restored afterwards.
 
 use anyhow::{Context as _, ensure};
 
@@ -19,7 +19,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 const BALLAST_BYTES: u64 = 8 * MIB;
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    // Without the key, a directory that holds logs starts saturated.
+    // Without this property, a directory that holds logs would start saturated.
     let layout = Layout::new(1, 1).property("log.dir.ballast.startup.failure", "shutdown");
     let mut cluster = context.cluster(&Layout { ballast_bytes: BALLAST_BYTES, ..layout })?;
     context.step("the ballast is there", || {

@@ -1,4 +1,4 @@
-//! The time of day jumps, while timers continue.
+//! The wall clock jumps, while the monotonic clock is unaffected.
 
 use crate::cluster::{Cluster, Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
@@ -19,7 +19,7 @@ const HOUR_S: i64 = 3600;
 fn run(context: &TestContext) -> anyhow::Result<()> {
     let layout = Layout { clocks: true, ..Layout::new(3, 1) }.directory_bytes(256 * MIB);
     let mut cluster = context.cluster(&layout)?;
-    // The brokers' clocks are in the records, and their age decides what is kept.
+    // With LogAppendTime, the brokers' clocks set the timestamps that retention uses.
     let topic = NewTopic::on_three_nodes(ORDERS)
         .config("message.timestamp.type", "LogAppendTime")
         .config("retention.ms", 24 * HOUR_S * 1000);
@@ -47,7 +47,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.finish(&cluster)
 }
 
-/// The machines boot with a time that is further ahead than a record's timestamp may be.
+/// Restarts the nodes with clocks further ahead than timestamp validation allows, then corrects them.
 fn correct_after_start(context: &TestContext, cluster: &mut Cluster) -> anyhow::Result<()> {
     set(context, cluster, &[1, 2, 3], 3 * HOUR_S)?;
     context.kill_all(cluster)?;
@@ -65,7 +65,7 @@ fn correct_after_start(context: &TestContext, cluster: &mut Cluster) -> anyhow::
     context.verify(cluster, payments.stop(), Vec::new()).map(drop)
 }
 
-/// The nodes notice within a second, long before the producers have come far.
+/// Shifts the nodes' clocks. This takes effect within a second, so there is no need to wait for it.
 fn set(context: &TestContext, cluster: &Cluster, nodes: &[i32], ahead_s: i64) -> anyhow::Result<()> {
     context.step(&format!("the clocks of nodes {nodes:?} are {ahead_s} s ahead"), || {
         let mut set = cluster.nodes().iter().filter(|node| nodes.contains(&node.id));

@@ -14,7 +14,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     play: run,
 };
 
-/// More than the directory holds.
+/// A number of records that exceeds the directory's capacity.
 const MORE_THAN_FITS: u64 = 5_000;
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
@@ -27,6 +27,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let load = Load { records_per_second: Some(1_000), compacted: true, ..Load::new("accounts", 1) };
     let accounts = context.load_with(&cluster, &load, LoadOptions::default().tombstones(true))?;
     context.progress("compaction makes room for more than fits", &accounts, MORE_THAN_FITS)?;
+
     let disk = cluster.disk(1, 0)?;
     context.step("something else fills the disk", || disk.fill())?;
     // Compaction may free enough for the directory to come back by itself.
@@ -34,9 +35,11 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         let log = cluster.nodes().first().map(Node::log).unwrap_or_default();
         Ok(Probe::holds(log.contains("log directory is full"), || "the broker has not logged it".into()))
     })?;
+
     context.step("give the space back", || disk.unfill())?;
     context.has_space("accounts has space again", &cluster, "accounts")?;
     context.progress("compaction makes room again", &accounts, MORE_THAN_FITS)?;
+
     context.verify(&cluster, accounts.stop(), Vec::new())?;
     context.finish(&cluster)
 }

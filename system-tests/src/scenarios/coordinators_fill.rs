@@ -1,4 +1,4 @@
-//! The disk below a group's offsets and below transactions is full.
+//! The disk that holds `__consumer_offsets` and `__transaction_state` fills up.
 
 use crate::cluster::Layout;
 use crate::operator::NewTopic;
@@ -25,6 +25,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let ledger = context.load(&cluster, &load)?;
     let group = Group::start(&cluster.bootstrap(), "billing", "ledger", 2, context.clock())?;
     context.progress("transactions go through", &ledger, 200)?;
+
     let disk = cluster.disk(1, 0)?;
     for _ in 0..2 {
         context.step("fill the disk", || disk.fill())?;
@@ -33,6 +34,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         context.has_space("ledger has space again", &cluster, "ledger")?;
         context.progress("transactions go through", &ledger, 200)?;
     }
+
     context.verify_with_groups(&cluster, ledger.stop(), vec![group])?;
     context.finish(&cluster)
 }

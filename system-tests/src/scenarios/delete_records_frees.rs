@@ -13,7 +13,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     play: run,
 };
 
-/// The offset that stands for all that is committed.
+/// In DeleteRecords, -1 means the high watermark.
 const ALL: i64 = -1;
 
 fn run(context: &TestContext) -> anyhow::Result<()> {

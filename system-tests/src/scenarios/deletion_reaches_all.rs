@@ -1,4 +1,4 @@
-//! A topic is deleted while one of its replicas is away.
+//! A topic is deleted while one of its replicas is down.
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::NewTopic;

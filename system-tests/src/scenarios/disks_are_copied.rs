@@ -1,4 +1,4 @@
-//! Snapshots of running nodes are started beside them.
+//! Copies of running nodes are started from disk snapshots, alongside the originals.
 
 use anyhow::ensure;
 
@@ -42,7 +42,7 @@ fn start_copy(context: &TestContext) -> anyhow::Result<()> {
 
     context.kill(&mut cluster, leader)?;
     orders.go_on(context, 1500)?;
-    context.step("the copy has not taken its place", || has_no_place(&cluster, &copy, leader))?;
+    context.step("the copy has not taken its place", || ensure_not_registered(&cluster, &copy, leader))?;
     context.start(&mut cluster, leader)?;
     context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
     context.quorum_in_sync(&cluster)?;
@@ -53,7 +53,7 @@ fn start_copy(context: &TestContext) -> anyhow::Result<()> {
     context.finish(&cluster)
 }
 
-fn has_no_place(cluster: &Cluster, copy: &CopiedNode, id: i32) -> anyhow::Result<()> {
+fn ensure_not_registered(cluster: &Cluster, copy: &CopiedNode, id: i32) -> anyhow::Result<()> {
     let host = cluster.operator().advertised_host(id)?;
     ensure!(host != Some(copy.ip.to_string()), "the copy is registered as broker {id}");
     Ok(())
@@ -87,7 +87,7 @@ fn restore_beside(context: &TestContext) -> anyhow::Result<()> {
     orders.go_on(context, 300)?;
     context.step("the original cluster is unchanged", || {
         ensure!(original.quorum()?.epoch == epoch, "the quorum has had an election");
-        (1..).zip(&copies).try_for_each(|(id, copy)| has_no_place(&cluster, copy, id))
+        (1..).zip(&copies).try_for_each(|(id, copy)| ensure_not_registered(&cluster, copy, id))
     })?;
     context.until_healthy(&cluster)?;
     orders.verify(context, &cluster)?;

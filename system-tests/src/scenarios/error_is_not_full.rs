@@ -1,4 +1,4 @@
-//! A disk with plenty of room answers with I/O errors.
+//! A disk with plenty of free space returns I/O errors.
 
 use anyhow::{Context as _, ensure};
 
@@ -24,6 +24,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         &Load { records_per_second: Some(200), record_bytes: 1 << 10, ..Load::new("orders", 2) },
     )?;
     context.progress("records are written", &orders, 200)?;
+
     let node = cluster.nodes().first().context("no node")?;
     let disk = node.directories.first().context("no directory")?;
     context.step("every write to data-0 fails", || disk.break_writes())?;
@@ -36,6 +37,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         let led = led()?;
         Ok(crate::wait::Probe::holds(led == 1, || format!("{led} have one")))
     })?;
+
     context.step("the disk is repaired", || disk.repair())?;
     context.progress("the other partition continues", &orders, 400)?;
     ensure!(led()? == 1, "the directory came back without a restart");

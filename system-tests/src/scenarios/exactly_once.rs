@@ -28,7 +28,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let load = Load { records_per_second: Some(200), transaction_records: Some(10), ..load };
     let orders = context.load(&cluster, &load)?;
     let pipeline = Pipeline::start(&cluster.bootstrap(), "orders", "invoices", 2)?;
-    copies(context, &pipeline)?;
+    wait_for_copies(context, &pipeline)?;
+
     for node in 1..=3 {
         let disk = |cluster: &Cluster, fill: bool| {
             let node = cluster.nodes().iter().find(|found| found.id == node).context("no such node")?;
@@ -36,20 +37,21 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
             if fill { disk.fill() } else { disk.unfill() }
         };
         context.step(&format!("fill node {node}'s directory"), || disk(&cluster, true))?;
-        copies(context, &pipeline)?;
+        wait_for_copies(context, &pipeline)?;
         context.step("give the space back", || disk(&cluster, false))?;
         is_whole(context, &cluster)?;
         context.step(&format!("kill node {node}"), || {
             cluster.node(node)?.kill();
             Ok(())
         })?;
-        copies(context, &pipeline)?;
+        wait_for_copies(context, &pipeline)?;
         context.step(&format!("start node {node}"), || {
             cluster.node(node)?.start()?;
             cluster.wait_until_ready()
         })?;
         is_whole(context, &cluster)?;
     }
+
     let history = context.verify(&cluster, orders.stop(), Vec::new())?;
     let expected = invoices(&history);
     let ends = (0..PARTITIONS).map(|partition| (partition, 0)).collect();
@@ -64,7 +66,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.finish(&cluster)
 }
 
-fn copies(context: &TestContext, pipeline: &Pipeline) -> anyhow::Result<()> {
+fn wait_for_copies(context: &TestContext, pipeline: &Pipeline) -> anyhow::Result<()> {
     let goal = pipeline.copied() + 300;
     context.until("orders are copied", || {
         let copied = pipeline.copied();
@@ -80,7 +82,7 @@ fn is_whole(context: &TestContext, cluster: &Cluster) -> anyhow::Result<()> {
 fn invoices(orders: &History) -> Written {
     let copy = |read: &Read| {
         let outcome = Outcome::Acknowledged { offset: None };
-        // Nobody has timed these.
+        // The pipeline records no send times, so use the time of the read.
         let sent_at = read.read_at;
         let done_at = read.read_at;
         Some(Sent { stamp: read.stamp?, partition: read.partition, outcome, sent_at, done_at })

@@ -1,4 +1,4 @@
-//! A disk has room for bytes, but not for files.
+//! A disk runs out of inodes while it still has free blocks.
 
 use anyhow::Context as _;
 

@@ -1,4 +1,4 @@
-//! Five nodes, each a controller too, of which only one is well.
+//! Only one of five combined broker and controller nodes is healthy.
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};

@@ -20,7 +20,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 
 const PARTITIONS: i32 = 12;
 const METADATA_BYTES: usize = 4000;
-/// Twice this many commits are more than twice the ballast.
+/// The commits in each of two phases. Together they write more than twice the ballast's size.
 const COMMITS: i64 = 200;
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
@@ -50,7 +50,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
 
     let disks = || cluster.nodes().iter().flat_map(|node| &node.directories);
     context.until("without a reserve, a commit fails with a retriable error", || {
-        // Compaction may free space that is taken again here.
+        // Refill on every attempt, because compaction may have freed space.
         disks().try_for_each(Disk::fill)?;
         let result = cluster.operator().commit_offsets("audit", ("orders", 1), 2 * COMMITS - 1, "");
         let code = result.err().and_then(|error| error.code());

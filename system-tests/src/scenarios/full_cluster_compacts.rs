@@ -13,7 +13,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     play: run,
 };
 
-/// More than a directory holds.
+/// A number of records that exceeds a directory's capacity.
 const MORE_THAN_FITS: u64 = 3_200;
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
@@ -31,13 +31,16 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         ..Load::new("accounts", 1)
     };
     let accounts = context.load(&cluster, &load)?;
+
     context.directory_state(&mut cluster, 1, "saturated")?;
     context.kill_all(&mut cluster)?;
     context.progress("compaction makes room", &accounts, MORE_THAN_FITS)?;
+
     let leader = context.replicated_leader(&cluster, "accounts")?;
     context.directory_state(&mut cluster, leader, "saturated")?;
     context.power_cycle(&mut cluster, leader)?;
     context.progress("compaction makes room again", &accounts, MORE_THAN_FITS)?;
+
     let written = accounts.stop();
     context.has_space("every replica has space and is in sync", &cluster, "accounts")?;
     context.verify(&cluster, written, Vec::new())?;

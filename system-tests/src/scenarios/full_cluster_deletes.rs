@@ -23,12 +23,14 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.create(&cluster, &topic.config("segment.bytes", 1024 * MIB))?;
     let load = Load { records_per_second: Some(600), ..Load::new("orders", 1) };
     let written = context.fill_every_node(&cluster, &load)?.abandon();
+
     let half = i64::try_from(written.acknowledged() / 2)?;
     let delete = |cluster: &crate::cluster::Cluster| {
         context.until("delete the first half", || {
             Ok(Probe::Ready(cluster.operator().delete_records("orders", 0, half)?))
         })
     };
+
     let leader = context.replicated_leader(&cluster, "orders")?;
     delete(&cluster)?;
     context.kill_all(&mut cluster)?;

@@ -37,6 +37,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         })
     })?;
     context.is_full("the disks are still full", &cluster, "orders")?;
+
     context.until("delete the consumed records", || {
         committed
             .iter()

@@ -28,6 +28,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.create(&cluster, &NewTopic::new(ORDERS, vec![vec![survivor]]))?;
     context.create(&cluster, &NewTopic::new("invoices", vec![vec![survivor]]))?;
     let pipeline = Pipeline::start(&cluster.bootstrap(), ORDERS, "invoices", 1)?;
+
     let mut total = 0;
     let mut copy_more = |cluster: &Cluster| {
         total += context.write(cluster, ORDERS, 20)?.acknowledged();
@@ -38,10 +39,12 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         })
     };
     copy_more(&cluster)?;
+
     // A controlled shutdown removes the broker from the metadata before its connections close.
     context.stop(&mut cluster, dying)?;
     wait::pause(CLIENT_REFRESH);
     copy_more(&cluster)?;
+
     drop(pipeline);
     context.start(&mut cluster, dying)?;
     context.finish(&cluster)

@@ -1,4 +1,4 @@
-//! A disk does not answer any more.
+//! A disk hangs.
 
 use crate::cluster::Layout;
 use crate::operator::{NewTopic, PartitionView};
@@ -26,7 +26,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
 
     let disk = cluster.disk(1, hanging)?;
     context.step("its disk hangs", || disk.hang())?;
-    // More than all threads that a broker has for requests.
+    // Enough records to show that the hung disk has not blocked all of the broker's request threads.
     context.progress("the other directory continues", &calm, 1_000)?;
     context.step("the disk responds", || disk.repair())?;
     context.progress("the partition that was stuck continues", &stuck, 200)?;

@@ -1,4 +1,4 @@
-//! A broker is killed again and again on its way into a full disk and out of it.
+//! A broker is killed at each stage of filling its disk and recovering.
 
 use crate::cluster::{Cluster, Layout, MIB};
 use crate::operator::NewTopic;
@@ -38,14 +38,17 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         node.start()?;
         cluster.wait_until_ready()
     })?;
+
     context.give_up(flood);
     context.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
     kill(context, &mut cluster, "kill the broker at once and start it")?;
     context.space_is_back(&cluster, 48 * MIB)?;
     context.has_space("the other topic has space again", &cluster, "orders")?;
+
     kill(context, &mut cluster, "kill the broker, which has just returned, and start it")?;
     context.has_space("it has space again", &cluster, "orders")?;
     context.progress("it takes records", &orders, 100)?;
+
     context.verify(&cluster, orders.stop(), Vec::new())?;
     context.finish(&cluster)
 }

@@ -1,4 +1,4 @@
-//! A disk says that it wrote, and did not.
+//! A disk silently drops writes.
 
 use quotafs::fault::{Effect, Operation, Rule};
 
@@ -16,7 +16,8 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 };
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    // All of it is in the active segment: what lies before is taken for durable, here as in Apache Kafka.
+    // Keep all data in the active segment. As in Apache Kafka, recovery assumes that earlier ones are
+    // durable.
     let layout = Layout::new(3, 1).directory_bytes(256 * MIB).property("log.segment.bytes", 128 * MIB);
     let mut cluster = context.cluster(&layout)?;
     let topic = NewTopic::new("orders", vec![vec![2, 3, 1]]).config("min.insync.replicas", 2);
@@ -24,11 +25,13 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let load = Load { records_per_second: Some(300), record_bytes: 4 << 10, ..Load::new("orders", 1) };
     let orders = context.load(&cluster, &load)?;
     context.progress("records are written", &orders, 300)?;
+
     context.step("node 1's disk drops what is written to it", || {
         let lies = Rule::new("lies", Effect::Lost).on([Operation::Write]).at("orders-*/*.log");
         cluster.disk(1, 0)?.set_faults([lies])
     })?;
     context.progress("records are written", &orders, 300)?;
+
     context.step("node 1 is killed, its disk fault removed, and started", || {
         cluster.node(1)?.kill();
         cluster.disk(1, 0)?.repair()?;
@@ -37,6 +40,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     context.partitions("node 1 has caught up", &cluster, "orders", PartitionView::is_whole)?;
     let orders = orders.stop();
+
     context
         .step("node 1 is to be the only replica", || Ok(cluster.operator().reassign("orders", 0, &[1])?))?;
     context.partitions("it is", &cluster, "orders", |partition| partition.in_sync == [1])?;

@@ -7,7 +7,7 @@ use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::workload::Load;
 
-/// Each has four files.
+/// Each partition has four files.
 const PARTITIONS: i32 = 2500;
 
 pub(crate) const SCENARIO: Scenario = Scenario {

@@ -21,6 +21,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let mut cluster = context.cluster_with_controller(&layout)?;
     let operator = cluster.operator();
     context.create(&cluster, &NewTopic::new(ORDERS, vec![vec![2, 3]]))?;
+
     context.stop(&mut cluster, 3)?;
     context.partitions("the leader is alone", &cluster, ORDERS, |partition| partition.in_sync == [2])?;
     context.step("a value for one broker is refused", || {
@@ -29,11 +30,14 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         ensure!(code == Some(ResponseError::InvalidConfig), "the error code is {code:?}");
         Ok(())
     })?;
+
     context.step("lower it for the cluster", || Ok(operator.configure_brokers(None, &[(MIN_ISR, "1")])?))?;
     let written = context.write(&cluster, ORDERS, 100)?;
+
     context.stop(&mut cluster, 2)?;
     context.partitions("there is no leader", &cluster, ORDERS, |partition| !partition.is_led())?;
     context.step("raise it again", || Ok(operator.configure_brokers(None, &[(MIN_ISR, "2")])?))?;
+
     // The stale replica returns first.
     context.start(&mut cluster, 3)?;
     context.start(&mut cluster, 2)?;

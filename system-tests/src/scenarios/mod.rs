@@ -1,4 +1,4 @@
-//! One scenario a file.
+//! The built-in scenarios.
 
 pub(crate) mod addresses_change;
 pub(crate) mod another_program_fills;

@@ -28,6 +28,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         .create(&cluster, &NewTopic::new("orders", vec![vec![1, 2, 3]]).config("min.insync.replicas", 2))?;
     let orders = context.load(&cluster, &Load { records_per_second: Some(200), ..Load::new("orders", 1) })?;
     context.progress("the producers are at work", &orders, 200)?;
+
     context.step("kill node 3", || {
         cluster.node(3)?.kill();
         Ok(())
@@ -35,12 +36,14 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context
         .partitions("it is out of sync", &cluster, "orders", |partition| !partition.in_sync.contains(&3))?;
     context.progress("the producers continue", &orders, 600)?;
+
     let operator = cluster.operator();
     context.step("throttle its replica", || {
         operator.configure_brokers(None, &[("follower.replication.throttled.rate", "1")])?;
         Ok(operator.configure_topic("orders", &[(THROTTLED, "0:3")])?)
     })?;
     context.start(&mut cluster, 3)?;
+
     context.step("ask node 2 to stop", || {
         cluster.node(2)?.signal(Signal::TERM);
         Ok(())
@@ -48,12 +51,14 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     wait::pause(Duration::from_secs(3));
     context.progress("the producers continue", &orders, 200)?;
     anyhow::ensure!(cluster.node(2)?.is_running(), "node 2 has not waited");
+
     context.step("let node 3 catch up", || Ok(operator.configure_topic("orders", &[(THROTTLED, "")])?))?;
     context.until("node 2 stops", || {
         Ok(Probe::holds(!cluster.node(2)?.is_running(), || "it runs".to_owned()))
     })?;
     context.progress("the producers continue", &orders, 200)?;
     let orders = orders.stop();
+
     context.step("start node 2", || cluster.node(2)?.start())?;
     context.partitions("all replicas are in sync", &cluster, "orders", PartitionView::is_whole)?;
     context.verify(&cluster, orders, Vec::new())?;

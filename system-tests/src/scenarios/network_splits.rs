@@ -21,20 +21,24 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.create(&cluster, &NewTopic::on_three_nodes("orders"))?;
     let orders = context.load(&cluster, &Load { records_per_second: Some(300), ..Load::new("orders", 3) })?;
     context.progress("records are written", &orders, 300)?;
+
     context.step("cut node 1 off", || cluster.split(&[1]))?;
     context.partitions("the others lead its partitions", &cluster, "orders", |partition| {
         partition.is_led() && !partition.in_sync.contains(&1)
     })?;
     context.progress("the producers continue", &orders, 300)?;
+
     context.step("fill node 2", || cluster.disk(2, 0)?.fill())?;
     context.directory_state(&mut cluster, 2, "saturated")?;
     context.partitions("node 3 leads every partition", &cluster, "orders", |partition| {
         partition.leader == Some(3)
     })?;
+
     context.step("the network partition heals", || cluster.split(&[]))?;
     context.progress("the producers continue", &orders, 300)?;
     context.step("node 2 has space again", || cluster.disk(2, 0)?.unfill())?;
     context.partitions("every replica is in sync", &cluster, "orders", PartitionView::is_whole)?;
+
     context.verify(&cluster, orders.stop(), Vec::new())?;
     context.finish(&cluster)
 }

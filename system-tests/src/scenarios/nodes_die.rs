@@ -1,4 +1,4 @@
-//! Nodes are killed, one after the other, two of three at once, and all.
+//! Nodes are killed one at a time, then two of three, then all.
 
 use crate::cluster::{Cluster, Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};

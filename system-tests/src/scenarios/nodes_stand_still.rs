@@ -1,4 +1,4 @@
-//! Processes stall for longer than anyone waits for them, and then continue as if nothing had been.
+//! Each node is paused for longer than its session timeout, and then resumes with stale state.
 
 use rustix::process::Signal;
 
@@ -43,6 +43,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
             Ok(Probe::holds(is_in_sync, || format!("{partitions:?}")))
         })?;
     }
+
     orders.verify(context, &cluster)?;
     context.finish(&cluster)
 }

@@ -27,6 +27,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let flood = context.load(&cluster, &Load::new("flood", 1))?;
     context.is_full("flood fills its directory", &cluster, "flood")?;
     context.progress("calm continues", &calm, 100)?;
+
     context.create(&cluster, &NewTopic::new("meanwhile", vec![vec![1]; 4]))?;
     for partition in 0..4 {
         // Apache Kafka lists no replicas for a failed directory, so flood-0 cannot be looked up again.
@@ -43,8 +44,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
     context.space_is_back(&cluster, 24 * MIB)?;
 
-    // A broker spreads new partitions over its healthy directories: this one is among them again when it gets
-    // some.
+    // New partitions go only to healthy directories, so getting one shows that this directory has recovered.
     let operator = cluster.operator();
     let mut topics = 0;
     let after = context.until("new topics go to the directory that was full", || {
@@ -62,6 +62,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     let after = context.load(&cluster, &Load { records_per_second: Some(200), ..Load::new(after, 8) })?;
     context.progress("they take records", &after, 200)?;
+
     context.verify(&cluster, after.stop(), Vec::new())?;
     context.verify(&cluster, calm.stop(), Vec::new())?;
     context.finish(&cluster)

@@ -1,4 +1,4 @@
-//! The power goes while disks are full.
+//! All nodes lose power while one has a full disk.
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
@@ -13,7 +13,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 };
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    // Kafka acknowledges what is in the memory of all replicas; this topic's records are on their disks, too.
+    // `acks=all` only guarantees the replicas' page caches, so the topic also sets `flush.messages=1`.
     let layout = Layout { power_loss: true, ..Layout::new(3, 1) }.directory_bytes(256 * MIB);
     let mut cluster = context.cluster(&layout)?;
     let orders = NewTopic::on_three_nodes("orders").config("flush.messages", 1);

@@ -49,7 +49,7 @@ fn crowd(context: &TestContext) -> anyhow::Result<()> {
     let leader = context.quorum_in_sync(&cluster)?;
     context.kill(&mut cluster, leader % 3 + 1)?;
 
-    // The node that returns needs new connections to a leader that has none to spare for clients.
+    // The restarted node must connect to a quorum leader whose `max.connections` is used up by clients.
     let address = cluster.find(leader)?.address;
     let clients = context.step("clients take every connection of the active controller's node", || {
         Ok((0..2 * CONNECTIONS_MAX).map(|_| TcpStream::connect(address)).collect::<Result<Vec<_>, _>>()?)

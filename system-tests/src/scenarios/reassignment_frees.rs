@@ -21,6 +21,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.create(&cluster, &topic("calm"))?;
     let flood = context.load(&cluster, &Load { records_per_second: Some(1_000), ..Load::new("flood", 2) })?;
     context.partitions("node 1 is full", &cluster, "flood", |partition| !partition.in_sync.contains(&1))?;
+
     context.step("move its replicas to node 3", || {
         let operator = cluster.operator();
         operator.reassign("flood", 0, &[3, 2])?;
@@ -32,6 +33,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.partitions("node 1 is in sync again", &cluster, "calm", PartitionView::is_whole)?;
     let calm = context.load(&cluster, &Load { records_per_second: Some(200), ..Load::new("calm", 2) })?;
     context.progress("it takes records", &calm, 200)?;
+
     context.verify(&cluster, calm.stop(), Vec::new())?;
     context.verify(&cluster, flood.stop(), Vec::new())?;
     context.finish(&cluster)

@@ -1,4 +1,4 @@
-//! A node must not start, and has to say why.
+//! A node must refuse to start, with a message that names the cause.
 
 use anyhow::ensure;
 

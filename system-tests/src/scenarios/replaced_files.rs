@@ -25,6 +25,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.create(&cluster, &NewTopic::new("notes", vec![vec![1]; 2]))?;
     let notes = context.load(&cluster, &Load { records_per_second: Some(500), ..Load::new("notes", 2) })?;
     context.progress("there are several segments", &notes, 500)?;
+
     context.step("delete the checkpoints and all indexes", || {
         disk(&cluster)?.remove("*-checkpoint notes-*/*index notes-*/*-checkpoint")
     })?;
@@ -42,10 +43,12 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         },
     )?;
     context.partitions("nothing is written any more", &cluster, "notes", |partition| !partition.is_led())?;
+
     context.step("restore them on the running broker", || cluster.node(1)?.restore_files())?;
     context.partitions("the topic has a leader again", &cluster, "notes", PartitionView::is_whole)?;
     context.progress("the producer continues", &notes, 200)?;
     let notes = notes.stop();
+
     context.step("restart the broker", || {
         cluster.node(1)?.stop(TIMEOUT)?;
         cluster.node(1)?.start()?;

@@ -14,25 +14,31 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     play: run,
 };
 
-const ROOMY_BYTES: u64 = 512 * MIB;
-/// Places in `Node::disks`.
+const LARGE_DISK_BYTES: u64 = 512 * MIB;
+/// Indices into `Node::disks`.
 const COMBINATIONS: [&[usize]; 7] = [&[0], &[1], &[2], &[0, 1], &[0, 2], &[1, 2], &[0, 1, 2]];
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    let mut cluster = context.cluster(&Layout::new(3, 2).directory_bytes(ROOMY_BYTES))?;
+    let mut cluster = context.cluster(&Layout::new(3, 2).directory_bytes(LARGE_DISK_BYTES))?;
     let load = Load { record_bytes: 2048, ..Orders::load() };
     let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &load)?;
     let places = places(&cluster)?;
+
     for full in COMBINATIONS {
-        let is_as_its_disk = |partition: &PartitionView| {
+        let isr_matches_disk_state = |partition: &PartitionView| {
             let is_full = places.get(&partition.partition).is_some_and(|place| full.contains(place));
             partition.is_led() && partition.in_sync.contains(&1) != is_full
         };
         let serves = |cluster: &Cluster| {
             orders.go_on(context, 100)?;
-            context.partitions("node 1 is in sync where it has space", cluster, ORDERS, is_as_its_disk)
+            context.partitions(
+                "node 1 is in sync where it has space",
+                cluster,
+                ORDERS,
+                isr_matches_disk_state,
+            )
         };
-        // Less than the ballast: giving that up frees nothing.
+        // The quota is smaller than the ballast, so releasing the ballast frees nothing.
         context.step(&format!("disks {full:?} of node 1 are full"), || resize(&mut cluster, full, 4096))?;
         serves(&cluster)?;
         context.step("kill it and start it", || {
@@ -45,9 +51,10 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
             cluster.revive()
         })?;
         serves(&cluster)?;
-        context.step("there is space again", || resize(&mut cluster, full, ROOMY_BYTES))?;
+        context.step("there is space again", || resize(&mut cluster, full, LARGE_DISK_BYTES))?;
         context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
     }
+
     orders.verify(context, &cluster)?;
     context.finish(&cluster)
 }

@@ -1,4 +1,4 @@
-//! Every replica of a topic is full, and all its records are in the segments that were being written.
+//! Every replica of a topic is full, and all its records are in active segments.
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::NewTopic;
@@ -45,7 +45,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     context.has_space("every replica is in sync again", &cluster, "flood")?;
     let acknowledged = written.acknowledged();
-    // The checks allow the old retention a moment after its change.
+    // The checker tolerates the old retention briefly after a change, so also compare the counts.
     let read = context.verify(&cluster, written, Vec::new())?.read.len() as u64;
     anyhow::ensure!(read == acknowledged, "{read} of {acknowledged} records are there");
     context.finish(&cluster)

@@ -18,10 +18,12 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     // Small records, so that no disk fills by itself on a slow machine.
     let load = Load { record_bytes: 1000, ..Orders::load() };
     let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &load)?;
+
     context.step("fill node 1", || cluster.disk(1, 0)?.fill())?;
     context.partitions("node 1 leads nothing", &cluster, ORDERS, |partition| {
         partition.is_led() && partition.leader != Some(1)
     })?;
+
     for node in 1..=3 {
         context.step(&format!("upgrade node {node}"), || {
             cluster.node(node)?.upgrade(TIMEOUT)?;
@@ -33,6 +35,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
         orders.go_on(context, 300)?;
     }
+
     orders.verify(context, &cluster)?;
     context.finish(&cluster)
 }

@@ -1,4 +1,4 @@
-//! Controllers are far apart.
+//! The links between controllers have a high latency.
 
 use std::time::Duration;
 

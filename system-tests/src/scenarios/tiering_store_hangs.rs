@@ -30,7 +30,7 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
     context.progress("records are written", &producers, 400)?;
     context.is_offloaded(cluster, "orders")?;
 
-    // The disks fill within seconds. They must be nearly empty when the next records are counted.
+    // Let the disks drain first, or they could fill before the progress check below completes.
     producers.set_paused(true);
     context.space_is_back(cluster, 20 * MIB)?;
     context.step("the store hangs", || store.set_hung(true))?;
@@ -44,10 +44,12 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
             Ok(Probe::holds(full >= 2, || format!("{full} are")))
         })
     })();
-    // No node could be killed while it waits for the store.
+
+    // Resume the store even after a failure, because a node that is blocked on it cannot be killed.
     context.step("the store responds", || store.set_hung(false))?;
     filled?;
     context.progress("the producers resume", &producers, 1200)?;
+
     let written = producers.stop();
     context.has_space("every replica is in sync and has space", cluster, "orders")?;
     context.metric_is(cluster, 1, "remote_storage_up", 1)?;

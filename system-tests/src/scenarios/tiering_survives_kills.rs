@@ -35,6 +35,7 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
     let load =
         Load { records_per_second: Some(110), transaction_records: Some(25), ..Load::new("ledger", 1) };
     let producers = context.load(cluster, &load)?;
+
     for _ in 0..3 {
         let abandoned = store.objects(UNFINISHED).unwrap_or_default();
         context.progress("transactions go through", &producers, 200)?;
@@ -46,6 +47,7 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
         context.power_cycle(cluster, leader)?;
         context.partitions("every replica is in sync", cluster, "ledger", PartitionView::is_whole)?;
     }
+
     let operator = cluster.operator();
     context.until("lift the quota", || {
         Ok(Probe::Ready(operator.configure_brokers(None, &[(COPY_QUOTA, "1000000000")])?))
@@ -64,11 +66,13 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
             "its log does not say so".to_owned()
         }))
     })?;
+
     context.until("move the partition to node 3", || {
         Ok(Probe::Ready(operator.reassign("ledger", 0, &[3])?))
     })?;
     context.partitions("node 3 leads", cluster, "ledger", |partition| partition.replicas == [3])?;
     context.progress("transactions go through", &producers, 200)?;
+
     context.verify_from_zero(cluster, producers.stop())?;
     context.until("no unfinished upload is left", || {
         let left = store.objects(UNFINISHED)?;

@@ -20,6 +20,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.create(&cluster, &NewTopic::on_three_nodes("ledger"))?;
     let ledger =
         context.load(&cluster, &Load { topic: "ledger".into(), transaction_records: Some(10), ..load })?;
+
     let recovers = |cluster: &Cluster| {
         for topic in [ORDERS, "ledger", "__consumer_offsets", "__transaction_state"] {
             context.partitions(&format!("{topic} is in sync"), cluster, topic, PartitionView::is_whole)?;
@@ -29,6 +30,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         context.quorum_in_sync(cluster)
     };
     recovers(&cluster)?;
+
     for node in 1..=3 {
         let topic = format!("scratch{node}");
         context.create(&cluster, &NewTopic::spread(&topic, 1, 3))?;
@@ -43,6 +45,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         context.start(&mut cluster, controller)?;
         recovers(&cluster)?;
     }
+
     for node in 1..=3 {
         context.on_disk(
             &format!("node {node} has freed the deleted topics"),

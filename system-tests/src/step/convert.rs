@@ -10,7 +10,7 @@ use crate::plan::{ClusterShape, Consumer, Plan, PlanStep, Producer, Start, Task}
 use crate::workload::{GroupType, Load};
 
 /// The pause after each step. No condition shows when a fault has had its full effect.
-const DWELL: Duration = Duration::from_secs(2);
+const STEP_PAUSE: Duration = Duration::from_secs(2);
 /// The time for which to retry a request that the cluster may refuse, for example while the only in-sync
 /// replica is down.
 pub(crate) const REFUSAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,11 +21,13 @@ pub(crate) fn standard_plan(name: &str, cluster: ClusterShape) -> Plan {
     let mut plan = Plan::new(name, cluster);
     // A node may be started after its disk was filled.
     plan.broker.insert("log.dir.ballast.startup.failure".into(), "saturate".into());
+
     let topic = |name| {
         let topic = NewTopic::spread(name, 3, cluster.nodes.into());
         topic.config("min.insync.replicas", cluster.nodes.min(2)).config("retention.bytes", 8 * MIB)
     };
     plan.topics = vec![topic("orders"), topic("ledger"), flood(cluster.nodes)];
+
     let orders = Load { records_per_second: Some(300), record_bytes: 4 << 10, ..Load::new("orders", 3) };
     let ledger = Load {
         records_per_second: Some(200),
@@ -35,6 +37,7 @@ pub(crate) fn standard_plan(name: &str, cluster: ClusterShape) -> Plan {
     };
     let loads = [(orders, true), (ledger, true), (flooding(), false)];
     plan.producers = loads.map(|(load, check)| Producer { check, ..Producer::new(load) }).into();
+
     plan.consumers = vec![Consumer {
         group: "billing".into(),
         topic: "orders".into(),
@@ -52,14 +55,14 @@ impl Script {
 
     pub(crate) fn plan(&self) -> Plan {
         let mut plan = standard_plan("steps", self.shape());
-        // These files were written for topics that node 1 leads.
+        // `steps.json` files assume that node 1 leads every partition.
         plan.topics
             .iter_mut()
             .flat_map(|topic| &mut topic.replicas)
             .for_each(|replicas| replicas.sort_unstable());
         let mut has_faults = false;
         for step in &self.steps {
-            let start = Start::After(if plan.steps.is_empty() { Duration::ZERO } else { DWELL });
+            let start = Start::After(if plan.steps.is_empty() { Duration::ZERO } else { STEP_PAUSE });
             // A healthy cluster has no reason to refuse anything.
             let may_fail =
                 has_faults && (step.can_be_refused() || matches!(step, Step::Pause(_) | Step::Continue(_)));
@@ -68,7 +71,7 @@ impl Script {
             let timeout = step.can_be_refused().then_some(REFUSAL_TIMEOUT);
             plan.steps.push(PlanStep { start, task: Task::Do(action), timeout, may_fail });
         }
-        plan.steps.push(Task::Sleep(DWELL).into());
+        plan.steps.push(Task::Sleep(STEP_PAUSE).into());
         plan
     }
 }
@@ -88,6 +91,7 @@ impl Step {
             }
             _ => (0, 0),
         };
+
         let on_disk = [
             Self::Fill,
             Self::Unfill,
@@ -116,6 +120,7 @@ impl Step {
             Self::DeleteRecords,
             Self::Rejoin,
         ];
+
         let mut candidates =
             on_disk.map(|step| step(place)).into_iter().chain(on_node.map(|step| step(node))).chain(others);
         candidates.find(|step| Action::from(*step) == *action)
@@ -128,6 +133,7 @@ impl From<Step> for Action {
             |action, place: Place| Self::Disk(action, place.node.into(), Disks::Index(place.directory));
         let node = |action, id: i32| Self::Node(action, id.into());
         let flood = |action| Self::Topic(action, FLOOD.into());
+
         match step {
             Step::Fill(place) => disk(DiskAction::Fill, place),
             Step::Unfill(place) => disk(DiskAction::Free, place),

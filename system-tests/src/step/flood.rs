@@ -6,15 +6,15 @@ use crate::workload::Load;
 pub(crate) const FLOOD: &str = "flood";
 const PARTITIONS: i32 = 3;
 
-/// The topic for a cluster of so many nodes.
+/// The topic that fills the disks, replicated to all `nodes`.
 #[must_use]
 pub fn flood(nodes: u8) -> NewTopic {
     let ids: Vec<_> = (1..=i32::from(nodes)).collect();
     NewTopic::new(FLOOD, vec![ids; 3]).config("min.insync.replicas", 1)
 }
 
-/// The load that fills it. It is not idempotent, because idempotent producers may fail when the topic is
-/// recreated.
+/// The load on the [`flood()`] topic. It is not idempotent, because idempotent producers may fail when the
+/// topic is recreated.
 #[must_use]
 pub fn flooding() -> Load {
     let load = Load { records_per_second: Some(300), ..Load::new(FLOOD, PARTITIONS) };

@@ -25,11 +25,11 @@ use crate::wait::TIMEOUT;
 pub struct Place {
     /// The node.
     pub node: i32,
-    /// Which of its log directories.
+    /// The index of the log directory.
     pub directory: usize,
 }
 
-/// Steps with the cluster that they are for.
+/// A list of steps, and the cluster to run them on.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Script {
     /// The number of nodes.
@@ -38,7 +38,7 @@ pub struct Script {
     pub directories: usize,
     /// The size of each directory.
     pub directory_bytes: u64,
-    /// Whether nodes can be cut off.
+    /// Whether the network can be partitioned.
     #[serde(default)]
     pub links: bool,
     /// The steps.
@@ -46,7 +46,7 @@ pub struct Script {
 }
 
 impl Script {
-    /// The cluster.
+    /// The cluster's layout.
     #[must_use]
     pub fn layout(&self) -> Layout {
         let layout = Layout::new(self.nodes, self.directories).directory_bytes(self.directory_bytes);
@@ -60,7 +60,7 @@ impl Script {
             |place| [Step::Mend(place), Step::Unfill(place), Step::Resize(place, 4 * self.directory_bytes)];
         let heal = |node| {
             let places = (0..self.directories).map(move |directory| Place { node, directory });
-            // A directory that met an I/O error is only used again by a new process.
+            // After an I/O error, a directory stays offline until the broker restarts.
             let was_broken = |step: &Step| matches!(step, Step::Break(place) if place.node == node);
             let restart = self.steps.iter().any(was_broken).then_some(Step::Kill(node));
             places.flat_map(room).chain([Step::Continue(node)]).chain(restart).chain([Step::Start(node)])
@@ -120,7 +120,7 @@ impl Script {
         Ok(())
     }
 
-    /// Saves the steps, to be done again by `system-tests soak --steps FILE`.
+    /// Saves the steps, for replay with `system-tests soak --steps FILE`.
     ///
     /// # Errors
     /// When the file cannot be written.
@@ -130,65 +130,65 @@ impl Script {
     }
 }
 
-/// One thing done to a cluster.
+/// A fault or an operator action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Step {
-    /// Something else uses up the directory.
+    /// Fills the directory's disk, as another program would.
     Fill(Place),
-    /// And gives the space back.
+    /// Frees the space that [`Fill`](Self::Fill) took.
     Unfill(Place),
-    /// The directory becomes as small as what is in it.
+    /// Shrinks the disk to its current usage.
     Shrink(Place),
-    /// The same, by and by.
+    /// Shrinks the disk gradually to its usage.
     Squeeze(Place),
-    /// The directory gets this many bytes.
+    /// Resizes the disk to this many bytes.
     Resize(Place, u64),
-    /// The disk gets slow.
+    /// Limits the disk's throughput.
     Slow(Place),
-    /// The disk does not answer.
+    /// Makes calls on the disk hang.
     Hang(Place),
-    /// Every write to the disk fails.
+    /// Makes every write to the disk fail.
     Break(Place),
-    /// The disk is as good as new.
+    /// Removes the disk's faults.
     Mend(Place),
-    /// The topic that fills the disks is deleted and made again.
+    /// Deletes and recreates `flood`, the topic that fills the disks.
     Relieve,
-    /// Its records are deleted.
+    /// Deletes the records of `flood`.
     DeleteRecords,
-    /// It keeps only this many bytes of each partition.
+    /// Sets `retention.bytes` on `flood`.
     Retain(u64),
-    /// Its replicas leave the node.
+    /// Reassigns the replicas of `flood` away from the node.
     Evacuate(i32),
-    /// The process is gone from one moment to the next.
+    /// Kills the node with SIGKILL.
     Kill(i32),
-    /// The process ends in good order.
+    /// Shuts the node down gracefully.
     Stop(i32),
-    /// The process is started, if it does not run.
+    /// Starts the node, unless it is running.
     Start(i32),
-    /// The process ends in good order, and the program that comes next is started.
+    /// Shuts the node down gracefully, and starts the upgraded binary.
     Upgrade(i32),
-    /// The process stalls.
+    /// Pauses the node with SIGSTOP.
     Pause(i32),
-    /// And continues.
+    /// Resumes the node with SIGCONT.
     Continue(i32),
-    /// The other nodes cannot reach the node, nor it them.
+    /// Partitions the node from the others.
     Cut(i32),
-    /// Every node reaches every other.
+    /// Heals all network partitions.
     Rejoin,
 }
 
 impl Step {
-    /// Whether it is asked of the cluster, which may refuse while nodes are away.
+    /// Whether the step is an admin request that may fail while nodes are down.
     #[must_use]
     pub const fn can_be_refused(self) -> bool {
         matches!(self, Self::DeleteRecords | Self::Retain(_) | Self::Evacuate(_))
     }
 
-    /// Does it.
+    /// Applies the step to the cluster.
     ///
     /// # Errors
-    /// When the node or the directory does not exist, or the system refuses.
+    /// When the node or the directory does not exist, or the action fails.
     pub fn apply(self, cluster: &mut Cluster) -> anyhow::Result<()> {
         match self {
             // For a node that is down, these have nothing to do.

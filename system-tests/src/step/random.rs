@@ -13,17 +13,17 @@ enum NodeState {
     Running,
     Paused,
     Down,
-    /// The others cannot reach it.
+    /// The node is partitioned from the others.
     Cut,
     /// This directory hangs.
     Hanging(usize),
     /// Writes to this directory fail.
     Broken(usize),
-    /// It has given up a directory that is sound again.
+    /// The disk is repaired, but its directory stays offline until the node restarts.
     Repaired,
 }
 
-/// The steps that a seed stands for, for a cluster of one layout.
+/// An endless iterator of random steps, determined by a seed and a cluster layout.
 #[derive(Debug)]
 pub struct Steps {
     random: StdRng,
@@ -57,12 +57,13 @@ impl Iterator for Steps {
 
     fn next(&mut self) -> Option<Step> {
         let place = self.place()?;
-        let away = self.nodes.iter().filter(|(_, state)| *state != NodeState::Running).count();
-        let may_take_away = away < self.nodes.len().saturating_sub(1) / 2;
+        let unavailable = self.nodes.iter().filter(|(_, state)| *state != NodeState::Running).count();
+        let may_disrupt = unavailable < self.nodes.len().saturating_sub(1) / 2;
         let choice = self.random.random_range(0..20);
+
         let (node, state) = self.nodes.iter_mut().find(|(node, _)| *node == place.node)?;
         let (step, next) = match *state {
-            NodeState::Running if may_take_away && choice >= 12 => take_away(place, choice, self.links),
+            NodeState::Running if may_disrupt && choice >= 12 => disrupt(place, choice, self.links),
             NodeState::Down if choice < 12 => (Step::Start(*node), NodeState::Running),
             NodeState::Paused if choice < 16 => (Step::Continue(*node), NodeState::Running),
             NodeState::Cut if choice < 16 => (Step::Rejoin, NodeState::Running),
@@ -82,8 +83,8 @@ impl Iterator for Steps {
     }
 }
 
-/// A step after which the node is not, or not wholly, there.
-const fn take_away(place: Place, choice: u32, links: bool) -> (Step, NodeState) {
+/// Chooses a step that makes the node fully or partly unavailable.
+const fn disrupt(place: Place, choice: u32, links: bool) -> (Step, NodeState) {
     let node = place.node;
     match choice {
         12 | 13 => (Step::Kill(node), NodeState::Down),
@@ -121,26 +122,27 @@ mod tests {
         let steps: Vec<_> = Steps::new(7, &layout).take(500).collect();
         assert_eq!(steps, Steps::new(7, &layout).take(500).collect::<Vec<_>>());
         assert_ne!(steps, Steps::new(8, &layout).take(500).collect::<Vec<_>>());
-        let mut away = std::collections::BTreeSet::new();
+
+        let mut unavailable = std::collections::BTreeSet::new();
         let mut hanging = None;
         for step in steps {
             match step {
-                Step::Kill(node) => _ = away.insert(node),
-                Step::Stop(node) | Step::Pause(node) | Step::Cut(node) => assert!(away.insert(node)),
-                Step::Break(place) => assert!(away.insert(place.node)),
+                Step::Kill(node) => _ = unavailable.insert(node),
+                Step::Stop(node) | Step::Pause(node) | Step::Cut(node) => assert!(unavailable.insert(node)),
+                Step::Break(place) => assert!(unavailable.insert(place.node)),
                 Step::Hang(place) => {
-                    assert!(away.insert(place.node));
+                    assert!(unavailable.insert(place.node));
                     hanging = Some(place);
                 }
                 Step::Mend(place) if hanging == Some(place) => {
-                    assert!(away.remove(&place.node));
+                    assert!(unavailable.remove(&place.node));
                     hanging = None;
                 }
-                Step::Start(node) | Step::Continue(node) => assert!(away.remove(&node)),
-                Step::Rejoin => away.clear(),
+                Step::Start(node) | Step::Continue(node) => assert!(unavailable.remove(&node)),
+                Step::Rejoin => unavailable.clear(),
                 _ => {}
             }
-            assert!(away.len() <= 1);
+            assert!(unavailable.len() <= 1);
         }
     }
 }

@@ -16,7 +16,7 @@ pub(crate) const READS_MAX: usize = 2 * RECORDS_MAX;
 pub(crate) struct Commit {
     pub(crate) partition: i32,
     pub(crate) offset: i64,
-    /// Otherwise it may have taken effect or not.
+    /// If false, the commit may or may not have taken effect.
     pub(crate) is_acknowledged: bool,
     /// When the outcome was known.
     pub(crate) done_at: Duration,
@@ -81,7 +81,7 @@ impl Consumption {
         ]);
     }
 
-    /// Whether further reads are only counted.
+    /// Whether the limit is reached, after which reads are counted but not stored.
     pub(crate) const fn is_full(&self) -> bool {
         self.reads.len() >= READS_MAX
     }

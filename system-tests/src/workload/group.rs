@@ -71,7 +71,8 @@ struct Shared {
 }
 
 impl Group {
-    /// Starts `members` members of a classic group that read `topic` from its beginning and commit as they go.
+    /// Starts `members` members of a classic group that read `topic` from its beginning and commit as they
+    /// go.
     ///
     /// # Errors
     /// When the client refuses its settings.
@@ -85,7 +86,7 @@ impl Group {
         Self::start_as(GroupType::Classic, bootstrap, group, topic, members, clock)
     }
 
-    /// A share group starts where its configuration says, which the caller has to set.
+    /// Starts a group of any type. For a share group, the caller must configure the start offset.
     pub(crate) fn start_as(
         group_type: GroupType,
         bootstrap: &str,
@@ -132,12 +133,12 @@ impl Group {
         self.shared.consumption.lock().last_offsets().clone()
     }
 
-    /// Looks at what the members have read so far. They wait meanwhile.
+    /// Inspects the members' reads so far. The members are blocked meanwhile.
     pub(crate) fn inspect<T>(&self, look: impl FnOnce(&Consumption) -> T) -> T {
         look(&self.shared.consumption.lock())
     }
 
-    /// Makes the members leave, and hands over what they read.
+    /// Makes the members leave, and returns their reads.
     #[must_use]
     pub fn stop(self) -> Vec<Read> {
         self.finish().reads().collect()
@@ -178,7 +179,7 @@ fn client(group_type: GroupType, bootstrap: &str) -> ClientConfig {
     config
 }
 
-/// Has a member leave its group, without waiting for it: that takes as long as the group has no coordinator.
+/// Closes a consumer in the background, because leaving blocks while the group has no coordinator.
 pub(super) fn leave(consumer: impl Send + 'static) {
     std::thread::spawn(move || drop(consumer));
 }
@@ -205,7 +206,7 @@ impl ConsumerContext for Assignments {
     }
 }
 
-/// Notes what one member sees.
+/// Records one member's reads, assignments and commits.
 struct Member {
     number: u32,
     assignments: Assignments,
@@ -217,7 +218,7 @@ impl Member {
         self.shared.stop.load(Ordering::Relaxed)
     }
 
-    fn note(&self, partition: i32, offset: i64, stamp: Option<Stamp>) {
+    fn record_read(&self, partition: i32, offset: i64, stamp: Option<Stamp>) {
         let assignment = self.assignments.count();
         let read_at = self.shared.clock.now();
         let read = Read { reader: self.number, assignment, partition, offset, stamp, read_at };
@@ -253,7 +254,7 @@ fn read(consumer: BaseConsumer<Member>) {
     let member = consumer.context();
     while !member.is_stopped() {
         if let Some(Ok(message)) = consumer.poll(POLL) {
-            member.note(message.partition(), message.offset(), Stamp::of(&message));
+            member.record_read(message.partition(), message.offset(), Stamp::of(&message));
         }
     }
     leave(consumer);
@@ -262,9 +263,10 @@ fn read(consumer: BaseConsumer<Member>) {
 fn read_shared(mut consumer: ShareConsumer, member: &Member) {
     while !member.is_stopped() {
         consumer.poll(POLL, |partition, offset, stamp| {
-            // A share group promises no order, so each record is an assignment of its own.
+            // A share group guarantees no order, so count each record as a new assignment to skip the order
+            // checks.
             member.assignments.advance();
-            member.note(partition, offset, stamp);
+            member.record_read(partition, offset, stamp);
         });
     }
     leave(consumer);

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::record::Stamp;
 
-/// The clock of a run: its times are what histories, steps and plots share.
+/// The common time base of a run's histories, steps and plots.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock(Instant);
 
@@ -31,12 +31,12 @@ impl Clock {
 /// The outcome of a send, as the producer knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The cluster has it.
+    /// The broker acknowledged the record.
     Acknowledged {
-        /// The offset that the cluster answered with, if it did.
+        /// The record's offset, if the broker returned one.
         offset: Option<i64>,
     },
-    /// No response, or an error: the record may be there or not.
+    /// The send failed or timed out, so the record may or may not have been written.
     Unknown {
         /// The client's error.
         error: String,
@@ -46,9 +46,9 @@ pub enum Outcome {
 /// A record that was sent.
 #[derive(Clone, Debug)]
 pub struct Sent {
-    /// Which record, and its transaction.
+    /// The record's ID and transaction.
     pub stamp: Stamp,
-    /// Where it was sent to.
+    /// The partition that it was sent to.
     pub partition: i32,
     /// The outcome.
     pub outcome: Outcome,
@@ -75,7 +75,7 @@ pub enum Fate {
     Committed,
     /// The abort was confirmed.
     Aborted,
-    /// The end was asked for and not confirmed.
+    /// A commit or abort was requested but not confirmed.
     Unknown,
 }
 
@@ -85,15 +85,15 @@ pub type Fates = BTreeMap<(u32, u32), Fate>;
 /// A record that was read.
 #[derive(Clone, Debug)]
 pub struct Read {
-    /// Which reader.
+    /// The consumer's number.
     pub reader: u32,
-    /// Counts the reader's assignments: within one, offsets only go up.
+    /// The consumer's assignment number. Offsets must increase within one assignment.
     pub assignment: u32,
-    /// Where it was read from.
+    /// The partition that it was read from.
     pub partition: i32,
-    /// Its offset there.
+    /// The record's offset.
     pub offset: i64,
-    /// Which record it is, or nothing where the value is damaged.
+    /// The record's ID and transaction, or `None` if its value is corrupt.
     pub stamp: Option<Stamp>,
     /// When it was read.
     pub read_at: Duration,
@@ -104,7 +104,7 @@ pub struct Read {
 pub struct History {
     /// The topic.
     pub topic: String,
-    /// Whether its producers were idempotent, so that nothing may be there twice or out of order.
+    /// Whether the producers were idempotent, which rules out duplicates and reordering.
     pub idempotent: bool,
     /// The sent records.
     pub sent: Vec<Sent>,
@@ -112,11 +112,11 @@ pub struct History {
     pub transactions: Fates,
     /// The records that were read.
     pub read: Vec<Read>,
-    /// Where each partition begins. [`check`](crate::check::check) misses nothing before that, while
-    /// [`verify`](crate::scenario::TestContext::verify) does unless the scenario explains it.
+    /// Each partition's log start offset. [`check`](crate::check::check) ignores missing records below it,
+    /// while [`verify`](crate::scenario::TestContext::verify) reports them unless the scenario explains their
+    /// removal.
     pub starts: BTreeMap<i32, i64>,
-    /// Whether every partition was read to its end after the last record was sent: only then is anything
-    /// lost.
+    /// Whether every partition was read to its end after the last send. Loss is only checked if so.
     pub read_to_end: bool,
     /// Whether the topic keeps only the last record of each [key](super::key_of).
     pub compacted: bool,

@@ -8,10 +8,11 @@ use super::{Load, RecordId};
 /// The number of keys that a producer cycles through.
 const KEYS: u64 = 100;
 
-/// With tombstones, a producer writes to each partition in rounds of so many keys.
+/// With tombstones, a producer cycles through this many key slots in each partition.
 const SLOTS: u64 = 20;
-/// The first slots take a new key after so many rounds, and say whether they delete the old one. The lifetimes
-/// differ so that a tombstone is sometimes in the segment of its key's values, and sometimes far behind it.
+/// For each of the first slots: the rounds after which it moves to a new key, and whether it deletes the old
+/// one. The lifetimes differ, so that a tombstone is sometimes in the same segment as its key's values and
+/// sometimes in a much later one.
 const LIFETIMES: [(u64, bool); 6] = [(2, true), (4, true), (16, true), (64, true), (8, false), (32, false)];
 
 /// A record's key, in a load without tombstones. No two producers share one.

@@ -1,4 +1,4 @@
-//! Load through a real client (librdkafka), and the histories of what it saw.
+//! Generates load with a real client (librdkafka), and records its history.
 
 mod consumption;
 mod group;

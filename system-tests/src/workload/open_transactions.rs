@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use rdkafka::config::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 
-use super::transaction::patiently;
+use super::transaction::retry_step;
 use super::{Clock, Fate, Load, Outcome, RecordId, Sent, Stamp, Written};
 
 const RECORDS: u64 = 20;
@@ -32,18 +32,18 @@ impl OpenTransactions {
                 .set("transaction.timeout.ms", "600000")
                 .create()
                 .context("making a producer")?;
-            patiently(|| false, |timeout| producer.init_transactions(timeout))?;
+            retry_step(|| false, |timeout| producer.init_transactions(timeout))?;
             producer.begin_transaction()?;
             for sequence in 0..RECORDS {
                 open.send(&producer, RecordId { producer: number, sequence }, clock.now())?;
             }
-            patiently(|| false, |timeout| producer.flush(timeout))?;
+            retry_step(|| false, |timeout| producer.flush(timeout))?;
             open.producers.push(producer);
         }
         Ok(open)
     }
 
-    /// Notes the record as acknowledged. If it is not, its transaction cannot be committed.
+    /// Sends a record and logs it as acknowledged. If the send fails, the commit will fail too.
     fn send(&mut self, producer: &BaseProducer, id: RecordId, now: Duration) -> anyhow::Result<()> {
         let stamp = Stamp { id, transaction: Some(0) };
         let mut value = Vec::new();
@@ -58,7 +58,7 @@ impl OpenTransactions {
     /// Aborts the first transaction and commits the second.
     pub(crate) fn end(self) -> anyhow::Result<Written> {
         for (producer, fate) in self.producers.iter().zip(FATES) {
-            patiently(
+            retry_step(
                 || false,
                 |timeout| match fate {
                     Fate::Committed => producer.commit_transaction(timeout),

@@ -1,8 +1,8 @@
-//! The schedule of a producer with a rate.
+//! Rate limiting for producers.
 
 use std::time::Duration;
 
-/// How far a producer catches up after a delay. A longer stall does not end in a flood.
+/// The most lost time that a producer makes up for, so that a long stall does not cause a large burst.
 const CATCH_UP: Duration = Duration::from_millis(250);
 
 /// Each record is due one interval after the last one was due, not after it was sent: the client cannot wait

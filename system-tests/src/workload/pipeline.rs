@@ -83,8 +83,8 @@ struct Worker {
 impl Worker {
     fn run(&self) {
         while !self.stop.load(Ordering::Relaxed) {
-            // A worker that cannot continue begins again, as a process that its supervisor restarts.
-            if let Err(error) = self.live() {
+            // Restart with new clients after an error, as a supervised process would.
+            if let Err(error) = self.run_until_error() {
                 eprintln!("  restarting copier-{}: {error:#}", self.number);
                 wait::pause(POLL);
             }
@@ -92,7 +92,7 @@ impl Worker {
     }
 
     /// Copies until something goes wrong.
-    fn live(&self) -> anyhow::Result<()> {
+    fn run_until_error(&self) -> anyhow::Result<()> {
         let consumer: BaseConsumer<Assignments> = reader::client(&self.bootstrap)
             .set("group.id", format!("copiers-of-{}", self.from))
             .set("enable.auto.commit", "false")
@@ -118,9 +118,10 @@ impl Worker {
             .set("reconnect.backoff.max.ms", "500")
             .create()?;
         let producer = Arc::new(producer);
-        patiently(|timeout| producer.init_transactions(timeout))?;
+        retry_step(|timeout| producer.init_transactions(timeout))?;
+
         while !self.stop.load(Ordering::Relaxed) {
-            let records = gather(consumer);
+            let records = poll_batch(consumer);
             if records.is_empty() {
                 continue;
             }
@@ -151,10 +152,12 @@ impl Worker {
                 None => offsets.add_partition_offset(&self.from, record.partition(), next)?,
             }
         }
+
         let group = consumer.group_metadata().context("the consumer is in no group")?;
         transaction::send_offsets(producer, offsets, group)?;
+
         loop {
-            match patiently(|timeout| producer.commit_transaction(timeout)) {
+            match retry_step(|timeout| producer.commit_transaction(timeout)) {
                 Ok(()) => return Ok(()),
                 Err(KafkaError::Transaction(error)) if error.is_retriable() && !wait::is_interrupted() => {}
                 Err(error) => return Err(error.into()),
@@ -163,14 +166,14 @@ impl Worker {
     }
 }
 
-/// A stopped worker still ends its transaction, so that readers need not wait for it; not so when the run is
-/// to end.
-fn patiently(step: impl FnMut(Timeout) -> Result<(), KafkaError>) -> Result<(), KafkaError> {
-    transaction::patiently(wait::is_interrupted, step)
+/// Retries a transaction step until the run is interrupted. Stopping the worker does not cancel it, so that
+/// no open transaction blocks consumers.
+fn retry_step(step: impl FnMut(Timeout) -> Result<(), KafkaError>) -> Result<(), KafkaError> {
+    transaction::retry_step(wait::is_interrupted, step)
 }
 
 /// Polls for a bounded batch of records.
-fn gather(consumer: &BaseConsumer<Assignments>) -> Vec<OwnedMessage> {
+fn poll_batch(consumer: &BaseConsumer<Assignments>) -> Vec<OwnedMessage> {
     let mut records = Vec::new();
     while records.len() < RECORDS_MAX {
         let assignment = consumer.context().count();

@@ -1,4 +1,4 @@
-//! One write to each partition, to see that it takes records.
+//! Checks that each partition accepts a write.
 
 use std::time::Duration;
 
@@ -11,17 +11,17 @@ use rdkafka::{ClientConfig, ClientContext};
 use super::transaction::flush;
 use crate::wait::{self, WaitError};
 
-/// Compacted topics take no record without a key.
+/// Compacted topics reject records without a key.
 const KEY: &str = "probe";
 
-/// Writes a record with `acks=all` to each partition of a topic. Returns a line for each that has not taken
-/// its record within `timeout`.
+/// Writes a record with `acks=all` to each partition. Returns a message for each write that is not
+/// acknowledged within `timeout`.
 pub(crate) fn write_to_each<'a>(
     bootstrap: &str,
     partitions: impl Iterator<Item = (&'a str, i32)>,
     timeout: Duration,
 ) -> anyhow::Result<Vec<String>> {
-    // The client takes 0 for no limit.
+    // librdkafka treats 0 as no timeout.
     let timeout_ms = timeout.as_millis().clamp(1, i32::MAX as u128);
     let producer: BaseProducer<Failures> = ClientConfig::new()
         .set("bootstrap.servers", bootstrap)

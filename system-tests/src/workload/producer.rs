@@ -23,11 +23,11 @@ use super::pace::Pace;
 use super::record::{RecordId, STAMP_HEADER, Stamp};
 use super::sent_log::{HistoryFull, SentLog};
 use super::threads::join_or_detach;
-use super::transaction::{flush, patiently};
+use super::transaction::{flush, retry_step};
 use crate::wait;
 
 /// The delivery timeout, longer than any scenario keeps a disk full.
-const RETRY_FOR: Duration = Duration::from_secs(600);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(600);
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// The size of a producer's buffer of unacknowledged records.
 const QUEUE_KIB: &str = "16384";
@@ -43,9 +43,9 @@ pub struct Load {
     pub producers: u32,
     /// The size of a record's value.
     pub record_bytes: usize,
-    /// Records a second of each producer, or as many as the cluster takes.
+    /// The rate of each producer, or `None` for no limit.
     pub records_per_second: Option<u32>,
-    /// Records in a transaction, or none; every fourth transaction is aborted.
+    /// The records per transaction, or `None` for no transactions. Every fourth transaction is aborted.
     pub transaction_records: Option<u32>,
     /// Whether the topic keeps only the last record of each key.
     pub compacted: bool,
@@ -98,7 +98,7 @@ impl Load {
         self
     }
 
-    /// Whether nothing may arrive twice or out of order.
+    /// Whether the producers have idempotence enabled.
     #[must_use]
     pub fn is_idempotent(&self) -> bool {
         !self.client.iter().any(|(key, value)| key == "enable.idempotence" && value == "false")
@@ -163,28 +163,30 @@ impl Load {
             .set("bootstrap.servers", bootstrap)
             .set("client.id", format!("producer-{number}"))
             .set("enable.idempotence", "true")
-            .set("message.timeout.ms", RETRY_FOR.as_millis().to_string())
+            .set("message.timeout.ms", DELIVERY_TIMEOUT.as_millis().to_string())
             .set("queue.buffering.max.kbytes", QUEUE_KIB)
             .set("retry.backoff.ms", "50")
             .set("retry.backoff.max.ms", "500")
             .set("reconnect.backoff.ms", "50")
             .set("reconnect.backoff.max.ms", "500")
             .set("topic.metadata.refresh.interval.ms", "2000");
+
         if self.transaction_records.is_some() {
-            // The client wants no record to be tried for longer than its transaction may last.
+            // librdkafka requires `message.timeout.ms` to be at most `transaction.timeout.ms`.
             config
                 .set("linger.ms", "5")
                 .set("message.timeout.ms", "60000")
                 .set("transactional.id", format!("{}-{number}", self.topic))
                 .set("transaction.timeout.ms", TRANSACTION_TIMEOUT.as_millis().to_string());
         } else {
-            // When a pipelined batch gets OUT_OF_ORDER_SEQUENCE_NUMBER because the batch before it was refused,
-            // librdkafka bumps its epoch and resends the unacknowledged batches of all partitions. That duplicates
-            // those that were written.
+            // When a pipelined batch gets OUT_OF_ORDER_SEQUENCE_NUMBER because the batch before it was
+            // refused, librdkafka bumps its epoch and resends the unacknowledged batches of all partitions.
+            // That duplicates those that were written.
             config.set("max.in.flight.requests.per.connection", "1");
             // Otherwise a load with a rate sends one request for each record.
             config.set("linger.ms", "50");
         }
+
         for (key, value) in &self.client {
             config.set(key, value);
         }
@@ -200,12 +202,12 @@ struct Shared {
     acknowledged: Arc<AtomicU64>,
     is_paused: AtomicBool,
     stop: AtomicBool,
-    /// Nobody wants to know what comes of the records under way.
+    /// Set to stop without waiting for in-flight records.
     abandon: AtomicBool,
 }
 
 impl Shared {
-    fn note(&self, error: &KafkaError) {
+    fn record_error(&self, error: &KafkaError) {
         *self.last_error.lock() = Some(error.to_string());
     }
 
@@ -218,7 +220,7 @@ impl Shared {
     }
 }
 
-/// Running producers. Dropping them stops them without a wait for what is under way.
+/// Running producers. Dropping them stops them without waiting for in-flight records.
 pub struct Producers {
     load: Load,
     shared: Arc<Shared>,
@@ -237,8 +239,7 @@ pub struct Written {
 }
 
 impl Written {
-    /// The longest that a record took until it was acknowledged: for so long producers were refused, or had
-    /// no leader.
+    /// The longest time from a send to its acknowledgement, which measures the longest outage.
     #[must_use]
     pub fn longest_wait(&self) -> Duration {
         let acknowledged =
@@ -267,7 +268,7 @@ impl Producers {
         self.shared.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Holds back further records, or lets them go on. Those already sent are still delivered.
+    /// Pauses or resumes sending. Records that were already sent are still delivered.
     pub(crate) fn set_paused(&self, is_paused: bool) {
         self.shared.is_paused.store(is_paused, Ordering::Relaxed);
     }
@@ -293,20 +294,19 @@ impl Producers {
         Arc::clone(&self.shared.acknowledged)
     }
 
-    /// Stops sending, waits until every record's outcome is known (or its client gives up), and hands over
-    /// what was seen.
+    /// Stops sending, waits a limited time for outstanding deliveries, and returns the history.
     #[must_use]
     pub fn stop(mut self) -> Written {
         self.shared.stop.store(true, Ordering::Relaxed);
         let transactions =
             self.workers.drain(..).flat_map(|worker| worker.join().unwrap_or_default()).collect();
         let log = self.shared.sent.lock();
-        // In a sample, each record stands for the bytes of those that were left out.
+        // Scale the record size, so that a sampled history still adds up to the bytes written.
         let load = Load { record_bytes: self.load.record_bytes * log.stride(), ..self.load.clone() };
         Written { load, sent: log.to_vec(), transactions }
     }
 
-    /// Stops at once; what is under way is given up.
+    /// Stops at once, without waiting for in-flight records.
     #[must_use]
     pub fn abandon(self) -> Written {
         self.shared.abandon.store(true, Ordering::Relaxed);
@@ -322,7 +322,7 @@ impl Drop for Producers {
     }
 }
 
-/// Takes the client's delivery reports; the opaque is the time of sending in microseconds.
+/// Handles delivery reports. The opaque value is the send time in microseconds.
 struct Deliveries(Arc<Shared>);
 
 impl ClientContext for Deliveries {}
@@ -332,17 +332,17 @@ impl ProducerContext for Deliveries {
 
     fn delivery(&self, result: &DeliveryResult<'_>, sent_at_us: usize) {
         let (message, outcome) = match result {
-            // A record that was sent again may be known to be there, but not where: the offset is negative
-            // then.
+            // A retried record may be acknowledged without an offset, which the client reports as negative.
             Ok(message) => (
                 message,
                 Outcome::Acknowledged { offset: Some(message.offset()).filter(|offset| *offset >= 0) },
             ),
             Err((error, message)) => {
-                self.0.note(error);
+                self.0.record_error(error);
                 (message, Outcome::Unknown { error: error.to_string() })
             }
         };
+
         let Some(stamp) = Stamp::of(message) else { return };
         if matches!(outcome, Outcome::Acknowledged { .. }) {
             self.0.acknowledged.fetch_add(1, Ordering::Relaxed);
@@ -350,6 +350,7 @@ impl ProducerContext for Deliveries {
         let sent_at = Duration::from_micros(u64::try_from(sent_at_us).unwrap_or(0));
         let sent =
             Sent { stamp, partition: message.partition(), outcome, sent_at, done_at: self.0.clock.now() };
+
         let mut log = self.0.sent.lock();
         log.push(&sent);
         if log.is_full() {
@@ -369,7 +370,7 @@ struct Worker {
 }
 
 /// The time that a stopping producer waits for outstanding deliveries.
-const LAST_WAIT: Duration = Duration::from_secs(15);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(20);
 
 impl Worker {
@@ -385,7 +386,7 @@ impl Worker {
         let started = Instant::now();
         while self.client.in_flight_count() > 0
             && !self.shared.is_abandoned()
-            && started.elapsed() < LAST_WAIT
+            && started.elapsed() < DRAIN_TIMEOUT
         {
             self.client.poll(POLL);
         }
@@ -410,7 +411,8 @@ impl Worker {
             let fate = self.end_transaction(transaction % 4 == 3);
             fates.insert((self.number, transaction), fate);
 
-            // The coordinator fences a producer whose transaction has timed out. An application starts a new one.
+            // The coordinator fences a producer whose transaction has timed out. An application starts a new
+            // one.
             let has_timed_out = fate == Fate::Unknown && begun.elapsed() >= self.load.transaction_timeout();
             if !self.shared.stopped() && (has_timed_out || self.has_aborted_too_early(transaction)) {
                 let Ok(client) = self.load.connect(self.number, &self.bootstrap, &self.shared) else { break };
@@ -423,14 +425,15 @@ impl Worker {
 
     fn init_transactions(&self) {
         while !self.shared.stopped() {
-            if self.patiently(|timeout| self.client.init_transactions(timeout)).is_ok() {
+            if self.retry_step(|timeout| self.client.init_transactions(timeout)).is_ok() {
                 break;
             }
         }
     }
 
-    /// librdkafka aborts a transaction whose AddPartitionsToTxn may not have arrived. If it has not, Kafka too
-    /// refuses the abort, which is fatal to the client. After an acknowledged record, that would be a broker's fault.
+    /// librdkafka may abort a transaction whose AddPartitionsToTxn never reached the coordinator. Kafka also
+    /// rejects that abort, which is fatal to the client. After an acknowledged record, the same error would
+    /// be a broker bug.
     fn has_aborted_too_early(&self, transaction: u32) -> bool {
         let is_acknowledged = |sent: Sent| {
             (sent.stamp.id.producer, sent.stamp.transaction) == (self.number, Some(transaction))
@@ -440,19 +443,19 @@ impl Worker {
             && !self.shared.sent.lock().iter().any(is_acknowledged)
     }
 
-    /// Commits or aborts, again where the client says that it may be tried again.
+    /// Commits or aborts the transaction, retrying on retriable errors.
     fn end_transaction(&self, abort: bool) -> Fate {
         let mut aborting = abort;
         loop {
-            // Ending a transaction waits for every outcome, but only `flush` hands them over.
-            if self.patiently(|_| flush(&self.client)).is_err() && aborting {
+            // Ending a transaction waits for all delivery reports, but only `flush` polls for them.
+            if self.retry_step(|_| flush(&self.client)).is_err() && aborting {
                 self.client.purge(PurgeConfig::default().queue().inflight());
                 let _ = self.client.flush(Timeout::After(POLL));
             }
             let (result, fate) = if aborting {
-                (self.patiently(|timeout| self.client.abort_transaction(timeout)), Fate::Aborted)
+                (self.retry_step(|timeout| self.client.abort_transaction(timeout)), Fate::Aborted)
             } else {
-                (self.patiently(|timeout| self.client.commit_transaction(timeout)), Fate::Committed)
+                (self.retry_step(|timeout| self.client.commit_transaction(timeout)), Fate::Committed)
             };
             match result {
                 Ok(()) => return fate,
@@ -464,9 +467,9 @@ impl Worker {
         }
     }
 
-    /// Takes a step of a transaction, unless nobody wants to know what comes of it.
-    fn patiently(&self, step: impl FnMut(Timeout) -> Result<(), KafkaError>) -> Result<(), KafkaError> {
-        patiently(|| self.shared.is_abandoned(), step).inspect_err(|error| self.shared.note(error))
+    /// Retries a transaction step, unless the load is abandoned.
+    fn retry_step(&self, step: impl FnMut(Timeout) -> Result<(), KafkaError>) -> Result<(), KafkaError> {
+        retry_step(|| self.shared.is_abandoned(), step).inspect_err(|error| self.shared.record_error(error))
     }
 
     /// Hands one record to the client, waiting while its queue is full.
@@ -475,6 +478,7 @@ impl Worker {
         let is_tombstone = self.keys.is_tombstone(stamp.id);
         let mut value = Vec::with_capacity(self.load.record_bytes);
         stamp.encode(if is_tombstone { 0 } else { self.load.record_bytes }, &mut value);
+
         let key = self.keys.key(stamp.id).to_string();
         let partition =
             i32::try_from(sequence % u64::try_from(self.load.partitions.max(1)).unwrap_or(1)).unwrap_or(0);
@@ -485,9 +489,10 @@ impl Worker {
         } else {
             record.payload(&value)
         };
+
         while let Err((error, refused)) = self.client.send(record) {
             if error.rdkafka_error_code() != Some(RDKafkaErrorCode::QueueFull) || self.shared.stopped() {
-                self.shared.note(&error);
+                self.shared.record_error(&error);
                 // A client that refuses every record must not make this thread spin.
                 self.client.poll(if self.shared.stopped() { Duration::ZERO } else { POLL });
                 return;
@@ -499,7 +504,7 @@ impl Worker {
         self.wait_until_due();
     }
 
-    /// Serves the client until the next record is due.
+    /// Polls the client until the next record is due.
     fn wait_until_due(&mut self) {
         while self.shared.is_paused.load(Ordering::Relaxed) && !self.shared.stopped() {
             self.client.poll(POLL);

@@ -27,18 +27,17 @@ pub(crate) const FINAL_READER: u32 = u32::MAX;
 pub struct Contents {
     /// Every record, in the order in which it was read.
     pub read: Vec<Read>,
-    /// Where each partition begins.
+    /// The log start offset of each partition.
     pub starts: BTreeMap<i32, i64>,
     /// The partitions whose end was not reached in time.
     pub unfinished: Vec<i32>,
 }
 
-/// Reads `topic` as far as `ends` says (the offset after the last record that must be there, by partition)
-/// and on to where the cluster says that it ends. Aborted transactions are left out by the client, as the
-/// protocol has it.
+/// Reads each partition of `topic` with `read_committed`, at least up to its offset in `ends` (exclusive),
+/// and on to the end that the broker reports.
 ///
 /// # Errors
-/// When the client refuses its settings or no broker tells where the partitions begin.
+/// When the client rejects its settings, or the log start offsets cannot be fetched.
 pub fn read_all(
     bootstrap: &str,
     topic: &str,
@@ -48,7 +47,7 @@ pub fn read_all(
 ) -> anyhow::Result<Contents> {
     let consumer = assigned(bootstrap, topic, ends.keys().map(|partition| (*partition, Offset::Beginning)))?;
     let mut contents = read(&consumer, topic, ends, clock, timeout, |_, _| false)?;
-    // On the same connection a fetch that waits for records would block each question.
+    // A long-polling fetch would delay each ListOffsets request on the same connection.
     consumer.unassign().context("ending the fetches")?;
     for partition in ends.keys().filter(|partition| !contents.unfinished.contains(partition)) {
         let start =
@@ -59,8 +58,8 @@ pub fn read_all(
     Ok(contents)
 }
 
-/// Like [`read_all`], for a caller who knows the offsets of each partition. Where the client reports an earlier
-/// end, `is_exhausted` says whether that partition has no record from the given offset on.
+/// Like [`read_all`], for a caller who knows the offsets of each partition. Where the client reports an
+/// earlier end, `is_exhausted` says whether that partition has no record from the given offset on.
 pub(crate) fn read_records(
     bootstrap: &str,
     topic: &str,
@@ -69,7 +68,7 @@ pub(crate) fn read_records(
     timeout: Duration,
     is_exhausted: impl Fn(i32, i64) -> bool,
 ) -> anyhow::Result<Contents> {
-    // Told to start at the beginning, a new client waits half a second before it asks where that is.
+    // Use explicit offsets: with `Offset::Beginning`, a new client waits 500 ms before it sends ListOffsets.
     let starts = ranges.iter().map(|(partition, range)| (*partition, Offset::Offset(range.start)));
     let consumer = assigned(bootstrap, topic, starts)?;
     let ends = ranges.iter().map(|(partition, range)| (*partition, range.end)).collect();
@@ -108,11 +107,12 @@ fn read(
     timeout: Duration,
     is_exhausted: impl Fn(i32, i64) -> bool,
 ) -> anyhow::Result<Contents> {
-    // The timeout is for a consumer that is stuck. A slow machine must not look like that.
+    // The timeout restarts on progress, so that a slow machine is not mistaken for a stuck consumer.
     let mut progressed = Instant::now();
     let mut contents = Contents { unfinished: ends.keys().copied().collect(), ..Contents::default() };
     let mut next = BTreeMap::new();
     let mut stopped_early = BTreeMap::new();
+
     while !contents.unfinished.is_empty() && progressed.elapsed() < timeout {
         if wait::is_interrupted() {
             return Err(WaitError::Interrupted.into());
@@ -132,8 +132,7 @@ fn read(
                     read_at: clock.now(),
                 });
             }
-            // A new leader may for a moment not know how much of its log is committed: its "end" is not ours
-            // then.
+            // A new leader's high watermark may lag briefly, so an EOF can come before the expected end.
             Some(Err(KafkaError::PartitionEOF(partition))) => {
                 let position = position(consumer, topic, partition).max(next.get(&partition).copied());
                 let position = position.unwrap_or(0);
@@ -155,7 +154,7 @@ fn read(
     Ok(contents)
 }
 
-/// librdkafka retries a fetch while a partition's leadership moves, but leaves this request to its caller.
+/// Fetches the log start offset. librdkafka does not retry this request when leadership moves.
 fn start_offset(consumer: &BaseConsumer, topic: &str, partition: i32, timeout: Duration) -> KafkaResult<i64> {
     let deadline = Instant::now() + timeout;
     loop {
@@ -172,7 +171,7 @@ fn start_offset(consumer: &BaseConsumer, topic: &str, partition: i32, timeout: D
     }
 }
 
-/// Where the client reads on: past the markers of transactions, which it does not hand over.
+/// The consumer's position, which also advances past transaction markers.
 fn position(consumer: &BaseConsumer, topic: &str, partition: i32) -> Option<i64> {
     consumer
         .position()

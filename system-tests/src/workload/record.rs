@@ -1,4 +1,4 @@
-//! Records that tell who wrote them, which one they are, and whether they are whole.
+//! Record values that carry their producer, sequence number and checksum.
 
 use std::sync::LazyLock;
 
@@ -11,10 +11,10 @@ pub(super) const STAMP_HEADER: &str = "stamp";
 /// Producer, sequence, transaction and checksum.
 const HEADER_BYTES: usize = 4 + 8 + 4 + 4;
 
-/// No record is larger.
+/// The maximum size of a record's padding.
 const RECORD_BYTES_MAX: usize = 512 << 10;
 
-/// Bytes that do not compress; every record takes its filling from another place.
+/// Incompressible bytes. Each record takes its padding from a different offset.
 static NOISE: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
     let mut next = || {
@@ -26,7 +26,7 @@ static NOISE: LazyLock<Vec<u8>> = LazyLock::new(|| {
     (0..RECORD_BYTES_MAX / 4).flat_map(|_| next()).collect()
 });
 
-/// Which record of which producer; no two in a history are the same.
+/// Identifies a record uniquely within a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RecordId {
     /// The producer's number in its workload.
@@ -44,7 +44,7 @@ impl std::fmt::Display for RecordId {
 /// The data encoded in a record's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    /// Which record it is.
+    /// The record's ID.
     pub id: RecordId,
     /// The producer's transaction that it belongs to, counted from 0.
     pub transaction: Option<u32>,
@@ -53,21 +53,21 @@ pub struct Stamp {
 const NO_TRANSACTION: u32 = u32::MAX;
 
 impl Stamp {
-    /// Writes a value of `bytes` bytes (at least the stamp's own) into `value`.
+    /// Encodes the stamp into `value`, padded to `bytes`.
     pub fn encode(&self, bytes: usize, value: &mut Vec<u8>) {
-        let filling = bytes.saturating_sub(HEADER_BYTES).min(RECORD_BYTES_MAX);
+        let padding = bytes.saturating_sub(HEADER_BYTES).min(RECORD_BYTES_MAX);
         let start = usize::try_from(self.id.sequence.wrapping_mul(64)).unwrap_or(0) % RECORD_BYTES_MAX;
         value.clear();
         value.extend_from_slice(&[0; 4]);
         value.extend_from_slice(&self.id.producer.to_le_bytes());
         value.extend_from_slice(&self.id.sequence.to_le_bytes());
         value.extend_from_slice(&self.transaction.unwrap_or(NO_TRANSACTION).to_le_bytes());
-        value.extend_from_slice(NOISE.get(start..start + filling).unwrap_or_default());
+        value.extend_from_slice(NOISE.get(start..start + padding).unwrap_or_default());
         let checksum = checksum(value.get(4..).unwrap_or_default());
         value.iter_mut().zip(checksum.to_le_bytes()).for_each(|(byte, sum)| *byte = sum);
     }
 
-    /// The stamp of a record or a tombstone, or nothing where it is damaged.
+    /// The stamp of a record or a tombstone, or `None` if it is corrupt.
     pub(super) fn of(message: &BorrowedMessage<'_>) -> Option<Self> {
         let header = || message.headers()?.iter().find(|header| header.key == STAMP_HEADER)?.value;
         Self::decode(message.payload().or_else(header)?)
@@ -78,13 +78,13 @@ impl Stamp {
         [self.id.producer.into(), self.id.sequence.cast_signed(), self.transaction.map_or(-1, i64::from)]
     }
 
-    /// Nothing for a negative producer.
+    /// The inverse of [`Self::to_columns`]. A negative producer means no stamp.
     pub(super) fn from_columns([producer, sequence, transaction]: [i64; 3]) -> Option<Self> {
         let id = RecordId { producer: u32::try_from(producer).ok()?, sequence: sequence.cast_unsigned() };
         Some(Self { id, transaction: u32::try_from(transaction).ok() })
     }
 
-    /// Reads a value back, or nothing where it is not what was written.
+    /// Decodes a value. Returns `None` if it is truncated or its checksum is wrong.
     #[must_use]
     pub fn decode(value: &[u8]) -> Option<Self> {
         let (sum, rest) = value.split_first_chunk::<4>()?;
@@ -103,10 +103,11 @@ impl Stamp {
 }
 
 fn checksum(bytes: &[u8]) -> u32 {
-    // `crc_fast::checksum` is inlined into this crate, and so is unoptimized in a debug build. A digest is not.
+    // `crc_fast::checksum` is inlined into this crate, and so is unoptimized in a debug build. A digest is
+    // not.
     let mut digest = crc_fast::Digest::new(Crc32Iscsi);
     digest.update(bytes);
-    // A CRC-32 fits: the crate returns every width in 64 bits.
+    // The crate returns every CRC as a `u64`, so this conversion cannot fail.
     u32::try_from(digest.finalize()).unwrap_or(0)
 }
 

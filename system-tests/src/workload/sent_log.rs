@@ -11,7 +11,8 @@ pub(crate) const RECORDS_MAX: usize = 5_000_000;
 /// The most records in the sample of an unchecked load.
 const SAMPLE_MAX: usize = 200_000;
 
-/// The values of the outcome's column: an offset, this, or below it the index of an error.
+/// In the outcome column, an acknowledgement without an offset. Higher values are offsets, and lower ones
+/// encode an error's index.
 const NO_OFFSET: i64 = -1;
 
 /// The load on this topic has too many records to be checked.
@@ -31,7 +32,7 @@ pub(super) struct SentLog {
     limit: usize,
     /// Whether every other row is dropped at the limit.
     is_sampled: bool,
-    /// One of so many records is kept.
+    /// One in every `stride` records is kept.
     stride: usize,
     pushed: usize,
 }
@@ -74,7 +75,7 @@ impl SentLog {
         }
     }
 
-    /// Whether the producers must stop. The records that are under way are still taken.
+    /// Whether the producers must stop. In-flight records are still logged.
     pub(super) const fn is_full(&self) -> bool {
         self.rows.len() >= self.limit
     }

@@ -12,7 +12,7 @@ use rdkafka::{ClientConfig, TopicPartitionList};
 
 use super::record::{STAMP_HEADER, Stamp};
 
-/// A member of a share group. Each poll accepts the records of the one before.
+/// A member of a share group. Each poll implicitly acknowledges the previous poll's records.
 pub(super) struct ShareConsumer(NonNull<sys::rd_kafka_share_t>);
 
 // SAFETY: librdkafka forbids only concurrent calls on a handle, which `&mut self` rules out.
@@ -41,8 +41,8 @@ impl ShareConsumer {
         Ok(consumer)
     }
 
-    /// Hands the partition, offset and stamp of each record to `take`. The client continues by itself after an
-    /// error.
+    /// Hands the partition, offset and stamp of each record to `take`. The client continues by itself after
+    /// an error.
     pub(super) fn poll(&mut self, timeout: Duration, mut take: impl FnMut(i32, i64, Option<Stamp>)) {
         let timeout_ms = timeout.as_millis().try_into().unwrap_or(i32::MAX);
         let mut messages = ptr::null_mut();

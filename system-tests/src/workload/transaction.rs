@@ -1,4 +1,4 @@
-//! Steps of a transaction, which the client takes as long as the cluster does.
+//! Timeouts and cancellation for librdkafka's blocking transaction calls.
 
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use rdkafka::util::Timeout;
 /// The timeout of one transaction operation.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The interval between checks for cancellation.
-const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 const FLUSH_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The timeout of [`send_offsets`], and the `socket.timeout.ms` of its producer.
@@ -42,8 +42,8 @@ pub(super) fn send_offsets(
     Ok(result.context("librdkafka's send_offsets_to_transaction ignored its timeout")??)
 }
 
-/// Waits briefly for every delivery report, as a step for [`patiently`]. The client's own `flush` looks for them
-/// only every 100 ms, which would limit a producer to ten transactions a second.
+/// Waits briefly for every delivery report, as a step for [`retry_step`]. The client's own `flush` looks for
+/// them only every 100 ms, which would limit a producer to ten transactions a second.
 pub(super) fn flush<C: ProducerContext>(producer: &BaseProducer<C>) -> Result<(), KafkaError> {
     producer.flush(Duration::ZERO).or_else(|_| {
         producer.poll(FLUSH_INTERVAL);
@@ -51,19 +51,19 @@ pub(super) fn flush<C: ProducerContext>(producer: &BaseProducer<C>) -> Result<()
     })
 }
 
-/// Has the client continue with `step` until it is done, takes too long, or `is_over`. The client resumes a
-/// step that is called again after its time was up (librdkafka's `rd_kafka_commit_transaction`).
+/// Calls `step` with short timeouts until it finishes, [`TIMEOUT`] passes or `is_cancelled` returns true.
+/// librdkafka resumes a timed-out operation when it is called again (see `rd_kafka_commit_transaction`).
 ///
 /// # Errors
-/// Those of `step`; where time was up, `OperationTimedOut`.
-pub(super) fn patiently(
-    is_over: impl Fn() -> bool,
+/// The last error of `step`, which is usually `OperationTimedOut` after a timeout.
+pub(super) fn retry_step(
+    is_cancelled: impl Fn() -> bool,
     mut step: impl FnMut(Timeout) -> Result<(), KafkaError>,
 ) -> Result<(), KafkaError> {
     let started = Instant::now();
     loop {
-        match step(Timeout::After(LOOK_INTERVAL)) {
-            Err(error) if is_resumable(&error) && started.elapsed() < TIMEOUT && !is_over() => {}
+        match step(Timeout::After(CANCEL_CHECK_INTERVAL)) {
+            Err(error) if is_resumable(&error) && started.elapsed() < TIMEOUT && !is_cancelled() => {}
             result => return result,
         }
     }

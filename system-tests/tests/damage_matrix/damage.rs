@@ -1,4 +1,4 @@
-//! The columns of the matrix.
+//! The columns of the matrix: the ways to damage a file.
 
 const BLOCK_BYTES: usize = 4096;
 

@@ -20,7 +20,7 @@ use super::writer::{self, Deliveries, Partition, Records};
 /// The topic with one partition for each cell.
 pub(crate) const CELLS: &str = "cells";
 pub(crate) const COMPACTED: &str = "compacted";
-/// A topic that the oldest copies of the files do not know, and whose log start offset is above 0.
+/// A topic created after the oldest file copies were taken. Its log start offset is above 0.
 pub(crate) const LATE: &str = "late";
 /// Timestamps jump by this much to roll segments, since `segment.bytes` cannot be small.
 const SEGMENT_MS: i64 = 600_000;
@@ -42,9 +42,9 @@ impl Fixture {
             .property("transaction.state.log.num.partitions", 1)
             .property("offsets.topic.num.partitions", 1)
             .property("log.index.interval.bytes", 1024);
-        let cast = ClusterSpec::new(Plimsoll::prepare(|line| eprintln!("{line}"))?);
+        let spec = ClusterSpec::new(Plimsoll::prepare(|line| eprintln!("{line}"))?);
         let mut fixture = Self {
-            cluster: Cluster::start(directory.path(), &layout, &cast)?,
+            cluster: Cluster::start(directory.path(), &layout, &spec)?,
             expected: Records::new(),
             timestamp: UNIX_EPOCH.elapsed()?.as_millis().try_into()?,
             history: Vec::new(),

@@ -1,6 +1,7 @@
 //! Every kind of file in a log or metadata directory, damaged in every way, on one node and on one of three.
 //!
-//! One node gives full service or an explicit error. Three nodes lose nothing. See docs/testing/system-tests.md.
+//! One node gives full service or an explicit error. Three nodes lose nothing. See
+//! docs/testing/system-tests.md.
 
 mod damage;
 mod files;
@@ -21,7 +22,7 @@ use fixture::{CELLS, Fixture};
 use results::{Cell, conclude, report};
 
 const TIMEOUT: Duration = Duration::from_secs(45);
-/// Clusters that share the cells which need a restart each. They spend most of their time waiting.
+/// The number of parallel clusters for the cells that each need a restart. They mostly wait.
 const CLUSTERS: usize = 3;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -68,17 +69,20 @@ fn partition_files(nodes: u8) -> anyhow::Result<()> {
     let cells = Cell::selected(&kinds(&stopped_fixture(nodes, 1)?, 0));
     let mut fixture = stopped_fixture(nodes, cells.len() + 1)?;
     let (intact, logged) = (Files::read(fixture.node()), fixture.node().log().len());
+
     let (mut paths, mut outcomes) = (Vec::new(), Vec::new());
     for (index, cell) in (0..).zip(&cells) {
         let path = kinds(&fixture, index).remove(&cell.kind).with_context(|| format!("no {}", cell.kind))?;
         outcomes.push(if fixture.damage(&path, cell.damage)? { Outcome::Served } else { Outcome::Unchanged });
         paths.push(path);
     }
+
     if let Some(output) = restart::start(&mut fixture)? {
         bail!("a damaged partition stops the whole node:\n{output}");
     }
     let problems = restart::check(&fixture, &intact, &paths, logged);
     let mut problems = problems.with_context(|| tail(&fixture.node().log(), 50))?;
+
     let mut failures = Vec::new();
     for ((index, cell), otherwise) in (0..).zip(&cells).zip(outcomes) {
         let outcome = match problems.remove(&(CELLS.into(), index)) {
@@ -136,6 +140,7 @@ fn node_cell(fixture: &mut Fixture, intact: &Files, cell: &Cell) -> anyhow::Resu
     if !fixture.damage(&path, cell.damage)? {
         return Ok(Outcome::Unchanged);
     }
+
     let logged = fixture.node().log().len();
     let refusal = restart::start(fixture)?;
     if let Some(output) = &refusal {
@@ -149,11 +154,13 @@ fn node_cell(fixture: &mut Fixture, intact: &Files, cell: &Cell) -> anyhow::Resu
             bail!("the node does not start with the file restored: {}", tail(&output, 3));
         }
     }
+
     let problems = restart::check(fixture, intact, std::slice::from_ref(&path), logged)?;
     // A node may run without this file, but later cells need it.
     if cell.kind.ends_with("meta.properties") && !path.exists() {
         fs::write(&path, &intact.0[&path])?;
     }
+
     let is_explicit = problems.values().all(|outcome| matches!(outcome, Outcome::Error(_)));
     Ok(match refusal {
         None if problems.is_empty() => Outcome::Served,

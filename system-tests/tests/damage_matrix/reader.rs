@@ -71,6 +71,7 @@ impl<'a> Reader<'a> {
                 positions.add_partition_offset(topic, *index, Offset::Offset(position))?;
             }
         }
+
         if by_time && positions.count() > 0 {
             positions = self.consumer.offsets_for_times(positions, TIMEOUT)?;
             for found in positions.elements() {
@@ -101,6 +102,7 @@ impl<'a> Reader<'a> {
             }
             progress = Instant::now();
         }
+
         self.collect_errors()?;
         for (index, left) in self.pending.clone() {
             self.finish(

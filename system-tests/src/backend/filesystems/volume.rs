@@ -1,7 +1,7 @@
 //! A real filesystem with an adjustable size.
 //!
-//! Few filesystems can shrink, so each is made large in a sparse image, and files outside the node's directory take
-//! the space beyond its size.
+//! Few filesystems can shrink, so each is created in a large sparse image, and spacer files outside the
+//! node's directory occupy the excess space.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -17,12 +17,13 @@ use rustix::mount::{UnmountFlags, unmount};
 use super::Filesystem;
 use crate::backend::{Skip, Usage, Volume};
 
-/// A disk cannot grow beyond most of this.
+/// The image size, which limits how far a disk can grow.
 const IMAGE_BYTES: u64 = 1280 << 20;
-/// Btrfs frees no part of an extent, so space is given back by removing files of this size.
+/// The maximum size of a spacer file. Space is freed by deleting whole spacers, because Btrfs cannot free
+/// part of an extent.
 const SPACER_BYTES: u64 = 16 << 20;
 const BLOCK_BYTES: u64 = 4096;
-/// Not even root gets these last blocks of ext4.
+/// ext4's internal reserve, which not even root can allocate.
 const EXT4_INTERNAL_BYTES: u64 = 16 << 20;
 
 impl Filesystem {
@@ -68,7 +69,7 @@ pub(super) struct RealVolume {
 #[derive(Debug, Default)]
 struct Size {
     bytes: u64,
-    /// The size of each file that takes space beyond that, by the number in its name.
+    /// The size of each spacer file, indexed by the number in its name.
     spacers: Vec<u64>,
 }
 
@@ -116,8 +117,8 @@ impl RealVolume {
         self.mount.join(format!("spacer-{index}"))
     }
 
-    /// Takes up to `bytes` of the free space, and returns the number taken.
-    fn take(&self, spacers: &mut Vec<u64>, bytes: u64) -> anyhow::Result<u64> {
+    /// Occupies up to `bytes` with spacer files, and returns the bytes occupied.
+    fn add_spacers(&self, spacers: &mut Vec<u64>, bytes: u64) -> anyhow::Result<u64> {
         let mut left_bytes = bytes;
         let mut file_bytes = SPACER_BYTES;
         while file_bytes.min(left_bytes) >= BLOCK_BYTES {
@@ -140,20 +141,20 @@ impl RealVolume {
         Ok(bytes - left_bytes)
     }
 
-    /// Gives back at least `bytes`, as far as they were taken, and returns the number given.
-    fn give(&self, spacers: &mut Vec<u64>, bytes: u64) -> anyhow::Result<u64> {
-        let mut given_bytes = 0;
-        while given_bytes < bytes
+    /// Deletes spacer files until `bytes` are freed or none is left. Returns the bytes freed.
+    fn remove_spacers(&self, spacers: &mut Vec<u64>, bytes: u64) -> anyhow::Result<u64> {
+        let mut freed_bytes = 0;
+        while freed_bytes < bytes
             && let Some(size_bytes) = spacers.pop()
         {
             fs::remove_file(self.spacer(spacers.len()))?;
-            given_bytes += size_bytes;
+            freed_bytes += size_bytes;
         }
         self.sync()?;
-        Ok(given_bytes)
+        Ok(freed_bytes)
     }
 
-    /// XFS and Btrfs free space in the background.
+    /// Syncs the filesystem, because XFS and Btrfs free space in the background.
     fn sync(&self) -> anyhow::Result<()> {
         Ok(syncfs(File::open(&self.mount)?)?)
     }
@@ -171,7 +172,7 @@ impl Volume for RealVolume {
         Ok(Usage { used_bytes: size_bytes.saturating_sub(self.free_bytes()?), size_bytes, files })
     }
 
-    /// It gets no smaller than what is in use.
+    /// The disk cannot shrink below the space in use.
     fn resize(&self, bytes: u64) -> anyhow::Result<()> {
         let mut size = self.size.lock();
         let smallest_bytes = size.bytes.saturating_sub(self.free_bytes()?);
@@ -184,9 +185,9 @@ impl Volume for RealVolume {
         }
 
         let lacking_bytes = bytes.saturating_sub(size.bytes);
-        size.bytes += self.give(&mut size.spacers, lacking_bytes)?;
+        size.bytes += self.remove_spacers(&mut size.spacers, lacking_bytes)?;
         let excess_bytes = size.bytes.saturating_sub(bytes);
-        size.bytes -= self.take(&mut size.spacers, excess_bytes)?;
+        size.bytes -= self.add_spacers(&mut size.spacers, excess_bytes)?;
         self.sync()
     }
 
@@ -198,8 +199,8 @@ impl Volume for RealVolume {
         if rules.is_empty() { Ok(()) } else { Err(Skip("fault rules need quotafs").into()) }
     }
 
-    /// The node was killed, and everything that it wrote survives. That is one outcome of a power loss, and the
-    /// only one that these disks show.
+    /// The node was killed, and everything that it wrote survives. That is one outcome of a power loss, and
+    /// the only one that these disks show.
     fn lose_power(&self) -> anyhow::Result<()> {
         self.sync()
     }
@@ -208,7 +209,7 @@ impl Volume for RealVolume {
 impl Drop for RealVolume {
     fn drop(&mut self) {
         if let Err(error) = unmount(&self.mount, UnmountFlags::DETACH) {
-            // Removing the run's directory tries again.
+            // The unmount is retried when the run's directory is removed.
             tracing::warn!(mount = %self.mount.display(), %error, "cannot unmount");
         }
     }

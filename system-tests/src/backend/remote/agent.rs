@@ -15,18 +15,18 @@ use rustix::fs::{CWD, FileType, Mode, OFlags, fcntl_setfl, mknodat, open};
 use rustix::process::Signal;
 use serde_json::{Value, to_value};
 
-use super::{AgentMessage, Asked, CommandLine, Done, Request};
+use super::{AgentMessage, CommandLine, CommandOutput, Request, RequestEnvelope};
 use crate::backend::local::{LocalHost, Network};
 use crate::backend::{Host as _, Process, Volume};
 
 /// The interval at which a server that closed its output is checked for exit.
-const END_INTERVAL: Duration = Duration::from_millis(20);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The machine's own network, which the agent leaves alone.
 #[derive(Debug)]
-struct Untouched;
+struct HostNetwork;
 
-impl Network for Untouched {}
+impl Network for HostNetwork {}
 
 struct Agent<W> {
     home: PathBuf,
@@ -36,49 +36,52 @@ struct Agent<W> {
     output: Mutex<W>,
 }
 
-/// Does what is asked in `requests` until they end, with all that it makes in `home`; then takes it down.
+/// Serves `requests` until EOF, keeping all files in `home`. Then kills its servers and unmounts its disks.
 ///
 /// # Errors
-/// When a request makes no sense: runner and agent are the same program.
+/// When a request cannot be parsed, which is a bug, since the runner and the agent are the same program.
 pub fn serve(home: &Path, requests: impl BufRead, output: impl Write + Send + 'static) -> anyhow::Result<()> {
     let agent = Arc::new(Agent {
         home: home.to_owned(),
-        host: LocalHost::new(home.to_owned(), IpAddr::V4(Ipv4Addr::UNSPECIFIED), Untouched),
+        host: LocalHost::new(home.to_owned(), IpAddr::V4(Ipv4Addr::UNSPECIFIED), HostNetwork),
         disks: Mutex::default(),
         processes: Mutex::default(),
         output: Mutex::new(output),
     });
+
     for line in requests.lines() {
         // The connection is lost.
         let Ok(line) = line else { break };
-        let Asked { id, request } = serde_json::from_str(&line).context("reading a request")?;
-        // A server ends with the thread that started it; all else is done beside, for a disk may hang.
+        let RequestEnvelope { id, request } = serde_json::from_str(&line).context("reading a request")?;
+        // A server dies with the thread that started it, so start it on this one. Other requests get their
+        // own threads, because a disk may hang.
         if matches!(request, Request::Start { .. }) {
-            agent.answer(id, agent.act(request));
+            agent.respond(id, agent.handle(request));
         } else {
             let agent = Arc::clone(&agent);
-            std::thread::spawn(move || agent.answer(id, agent.act(request)));
+            std::thread::spawn(move || agent.respond(id, agent.handle(request)));
         }
     }
+
     agent.end();
     Ok(())
 }
 
 impl<W: Write + Send + 'static> Agent<W> {
-    fn act(self: &Arc<Self>, request: Request) -> anyhow::Result<Value> {
+    fn handle(self: &Arc<Self>, request: Request) -> anyhow::Result<Value> {
         Ok(match request {
             Request::Clock => to_value(SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64())?,
             Request::Disk { name, medium } => {
                 let disk = self.host.disk(&name, medium)?;
                 let path = disk.path().to_owned();
-                held(&self.disks).insert(path.clone(), disk);
+                lock(&self.disks).insert(path.clone(), disk);
                 to_value(path)?
             }
             Request::Write { name, text } => to_value(self.host.write(&name, &text)?)?,
             Request::Run(command) => {
                 let output = self.host.run(command.into())?;
                 let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-                to_value(Done {
+                to_value(CommandOutput {
                     status: output.status.into_raw(),
                     stdout: text(&output.stdout),
                     stderr: text(&output.stderr),
@@ -87,7 +90,7 @@ impl<W: Write + Send + 'static> Agent<W> {
             Request::Start { process, command } => self.start(process, command)?,
             Request::Signal { process, signal } => {
                 let signal = Signal::from_named_raw(signal).context("no such signal")?;
-                let found = held(&self.processes).get(&process).cloned();
+                let found = lock(&self.processes).get(&process).cloned();
                 found.inspect(|process| process.signal(signal));
                 Value::Null
             }
@@ -98,7 +101,7 @@ impl<W: Write + Send + 'static> Agent<W> {
             Request::FiredRules(disk) => to_value(self.disk(&disk)?.fired_rules())?,
             Request::LosePower(disk) => to_value(self.disk(&disk)?.lose_power()?)?,
             Request::Unmount(disk) => {
-                let disk = held(&self.disks).remove(&disk);
+                let disk = lock(&self.disks).remove(&disk);
                 drop(disk);
                 Value::Null
             }
@@ -109,57 +112,57 @@ impl<W: Write + Send + 'static> Agent<W> {
     fn start(self: &Arc<Self>, key: u64, command: CommandLine) -> anyhow::Result<Value> {
         let pipe = self.home.join(format!("output-{key}"));
         mknodat(CWD, &pipe, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).context("making a pipe")?;
-        // The reader has to be there first, or the writer would wait for it.
+        // Open the FIFO for reading first, or opening it for writing would block.
         let reader = open(&pipe, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty())?;
         let process: Arc<dyn Process> = Arc::from(self.host.start(command.into(), &pipe)?);
         fcntl_setfl(&reader, OFlags::empty())?;
         fs::remove_file(&pipe)?;
         let id = process.id();
-        held(&self.processes).insert(key, Arc::clone(&process));
+        lock(&self.processes).insert(key, Arc::clone(&process));
         let agent = Arc::clone(self);
         std::thread::spawn(move || agent.follow(key, process.as_ref(), reader.into()));
         Ok(to_value(id)?)
     }
 
-    /// Passes on what a server prints, and its end.
+    /// Forwards a server's output and exit status to the runner.
     fn follow(&self, key: u64, process: &dyn Process, mut output: File) {
         let mut buffer = vec![0; 1 << 16];
         while let Ok(length @ 1..) = output.read(&mut buffer) {
             let text = String::from_utf8_lossy(buffer.get(..length).unwrap_or_default()).into_owned();
-            self.say(&AgentMessage::Printed { process: key, text });
+            self.send(&AgentMessage::Printed { process: key, text });
         }
         let status = loop {
             if let Some(status) = process.ended() {
                 break status.into_raw();
             }
-            std::thread::sleep(END_INTERVAL);
+            std::thread::sleep(EXIT_POLL_INTERVAL);
         };
-        held(&self.processes).remove(&key);
-        self.say(&AgentMessage::Ended { process: key, status });
+        lock(&self.processes).remove(&key);
+        self.send(&AgentMessage::Ended { process: key, status });
     }
 
     fn disk(&self, path: &Path) -> anyhow::Result<Arc<dyn Volume>> {
-        held(&self.disks).get(path).cloned().with_context(|| format!("there is no disk {}", path.display()))
+        lock(&self.disks).get(path).cloned().with_context(|| format!("there is no disk {}", path.display()))
     }
 
-    fn answer(&self, id: u64, answer: anyhow::Result<Value>) {
-        self.say(&AgentMessage::Answer { id, answer: answer.map_err(|error| format!("{error:#}")) });
+    fn respond(&self, id: u64, answer: anyhow::Result<Value>) {
+        self.send(&AgentMessage::Answer { id, answer: answer.map_err(|error| format!("{error:#}")) });
     }
 
-    fn say(&self, said: &AgentMessage) {
-        let Ok(mut line) = serde_json::to_vec(said) else { return };
+    fn send(&self, message: &AgentMessage) {
+        let Ok(mut line) = serde_json::to_vec(message) else { return };
         line.push(b'\n');
-        let mut output = held(&self.output);
-        // If the runner is gone, so are its requests, which end the agent.
+        let mut output = lock(&self.output);
+        // If the runner is gone, the agent exits at the EOF of its requests.
         let _ = output.write_all(&line).and_then(|()| output.flush());
     }
 
     fn end(&self) {
-        let processes: Vec<_> = held(&self.processes).drain().collect();
+        let processes: Vec<_> = lock(&self.processes).drain().collect();
         for (_, process) in processes {
             process.signal(Signal::KILL);
         }
-        let disks: Vec<_> = held(&self.disks).drain().collect();
+        let disks: Vec<_> = lock(&self.disks).drain().collect();
         for (_, disk) in disks {
             // Release blocked calls. A plain directory has none.
             let _ = disk.set_faults(Vec::new());
@@ -167,6 +170,6 @@ impl<W: Write + Send + 'static> Agent<W> {
     }
 }
 
-fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock()
 }

@@ -1,4 +1,4 @@
-//! The runner's end of the pipes.
+//! The runner's connection to a remote agent.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -14,12 +14,12 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{AgentMessage, Asked, Request};
+use super::{AgentMessage, Request, RequestEnvelope};
 
 /// The exit code of a process on a lost host, as ssh reports it.
 const LOST: i32 = 255 << 8;
 
-/// Asks the agent, from any thread. Dropping it ends the agent.
+/// A thread-safe client of the agent. Dropping it makes the agent exit.
 #[derive(Debug)]
 pub(super) struct Connection {
     requests: Mutex<Option<ChildStdin>>,
@@ -36,7 +36,7 @@ struct Inbox {
 
 #[derive(Debug, Default)]
 struct State {
-    answers: HashMap<u64, Sender<Result<Value, String>>>,
+    pending: HashMap<u64, Sender<Result<Value, String>>>,
     processes: HashMap<u64, Server>,
     is_lost: bool,
 }
@@ -60,31 +60,31 @@ impl Connection {
         Ok(Self { requests: Mutex::new(agent.stdin.take()), next: AtomicU64::new(0), inbox, agent })
     }
 
-    /// A number that nothing else on this connection has.
-    pub(super) fn number(&self) -> u64 {
+    /// Returns an ID that is unique on this connection.
+    pub(super) fn next_id(&self) -> u64 {
         self.next.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Asks, and waits for the response.
-    pub(super) fn ask<T: DeserializeOwned>(&self, request: Request) -> anyhow::Result<T> {
-        let (id, (answer, answered)) = (self.number(), channel());
+    /// Sends a request and waits for the response.
+    pub(super) fn call<T: DeserializeOwned>(&self, request: Request) -> anyhow::Result<T> {
+        let (id, (answer, receiver)) = (self.next_id(), channel());
         {
             let mut state = self.inbox.state();
             if state.is_lost {
                 return Err(lost());
             }
-            state.answers.insert(id, answer);
+            state.pending.insert(id, answer);
         }
-        let mut line = serde_json::to_vec(&Asked { id, request })?;
+        let mut line = serde_json::to_vec(&RequestEnvelope { id, request })?;
         line.push(b'\n');
         if let Some(requests) = &mut *self.requests.lock() {
             requests.write_all(&line).map_err(|_| lost())?;
         }
-        let answer = answered.recv().map_err(|_| lost())?;
+        let answer = receiver.recv().map_err(|_| lost())?;
         Ok(serde_json::from_value(answer.map_err(|error| anyhow!(error))?)?)
     }
 
-    /// Has the output of the server `process` written to `log`.
+    /// Registers `log` as the destination of the server's output.
     pub(super) fn expect_server(&self, process: u64, log: File) {
         self.inbox.state().processes.insert(process, Server { log, status: None });
     }
@@ -96,7 +96,7 @@ impl Connection {
         ended.or_else(|| state.is_lost.then(|| ExitStatus::from_raw(LOST)))
     }
 
-    /// Waits for a server's end, and forgets it.
+    /// Waits for a server to exit, and drops its state.
     pub(super) fn forget(&self, process: u64) {
         let runs = |state: &mut State| {
             !state.is_lost && state.processes.get(&process).is_some_and(|server| server.status.is_none())
@@ -121,22 +121,22 @@ impl Inbox {
 
     fn listen(&self, output: ChildStdout) {
         for line in BufReader::new(output).lines() {
-            let Some(said) = line.ok().and_then(|line| serde_json::from_str(&line).ok()) else { break };
-            self.hear(said);
+            let Some(message) = line.ok().and_then(|line| serde_json::from_str(&line).ok()) else { break };
+            self.handle_message(message);
         }
         let mut state = self.state();
         state.is_lost = true;
         // Fail the requests that are waiting.
-        state.answers.clear();
+        state.pending.clear();
         self.ended.notify_all();
     }
 
-    fn hear(&self, said: AgentMessage) {
+    fn handle_message(&self, message: AgentMessage) {
         let mut state = self.state();
-        match said {
+        match message {
             AgentMessage::Answer { id, answer } => {
-                if let Some(asker) = state.answers.remove(&id) {
-                    let _ = asker.send(answer);
+                if let Some(caller) = state.pending.remove(&id) {
+                    let _ = caller.send(answer);
                 }
             }
             AgentMessage::Printed { process, text } => {

@@ -1,4 +1,4 @@
-//! Another machine, its disks and servers, as the runner sees them.
+//! The runner's proxies for a remote host, its disks and its servers.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -15,10 +15,10 @@ use rustix::process::Signal;
 
 use super::connection::Connection;
 use super::ssh::Destination;
-use super::{CommandLine, Done, Request};
+use super::{CommandLine, CommandOutput, Request};
 use crate::backend::{Host, Medium, Process, Usage, Volume};
 
-/// The clocks are compared as often, and the quickest answer counts.
+/// The number of clock samples. The one with the shortest round trip is used.
 const CLOCK_ROUNDS: usize = 5;
 
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl RemoteHost {
         Self { address, destination, agent: Arc::new(agent) }
     }
 
-    /// The command with its program as the other machine has it.
+    /// Converts a command for the remote host, copying its program there if needed.
     fn translate(&self, command: &Command) -> anyhow::Result<CommandLine> {
         let program = Path::new(command.get_program());
         // A bare program name is resolved through the remote `PATH`.
@@ -55,16 +55,16 @@ impl Host for RemoteHost {
     }
 
     fn disk(&self, name: &str, medium: Medium) -> anyhow::Result<Arc<dyn Volume>> {
-        let path = self.agent.ask(Request::Disk { name: name.to_owned(), medium })?;
+        let path = self.agent.call(Request::Disk { name: name.to_owned(), medium })?;
         Ok(Arc::new(RemoteVolume { path, agent: Arc::clone(&self.agent) }))
     }
 
     fn write(&self, name: &str, text: &str) -> anyhow::Result<PathBuf> {
-        self.agent.ask(Request::Write { name: name.to_owned(), text: text.to_owned() })
+        self.agent.call(Request::Write { name: name.to_owned(), text: text.to_owned() })
     }
 
     fn run(&self, command: Command) -> anyhow::Result<Output> {
-        let done: Done = self.agent.ask(Request::Run(self.translate(&command)?))?;
+        let done: CommandOutput = self.agent.call(Request::Run(self.translate(&command)?))?;
         let status = ExitStatus::from_raw(done.status);
         Ok(Output { status, stdout: done.stdout.into(), stderr: done.stderr.into() })
     }
@@ -72,9 +72,9 @@ impl Host for RemoteHost {
     fn start(&self, command: Command, log: &Path) -> anyhow::Result<Box<dyn Process>> {
         let command = self.translate(&command)?;
         let log = File::options().create(true).append(true).open(log);
-        let process = self.agent.number();
+        let process = self.agent.next_id();
         self.agent.expect_server(process, log.context("opening the server's log")?);
-        let id = self.agent.ask(Request::Start { process, command })?;
+        let id = self.agent.call(Request::Start { process, command })?;
         Ok(Box::new(RemoteProcess { process, id, agent: Arc::clone(&self.agent) }))
     }
 
@@ -82,11 +82,11 @@ impl Host for RemoteHost {
         let now = || SystemTime::now().duration_since(UNIX_EPOCH).map(|now| now.as_secs_f64());
         let mut quickest = (f64::INFINITY, 0.0);
         for _ in 0..CLOCK_ROUNDS {
-            let asked = now()?;
-            let theirs: f64 = self.agent.ask(Request::Clock)?;
-            let took = now()? - asked;
+            let sent_at = now()?;
+            let theirs: f64 = self.agent.call(Request::Clock)?;
+            let took = now()? - sent_at;
             if took < quickest.0 {
-                quickest = (took, theirs - (asked + took / 2.0));
+                quickest = (took, theirs - (sent_at + took / 2.0));
             }
         }
         Ok(quickest.1)
@@ -105,34 +105,34 @@ impl Volume for RemoteVolume {
     }
 
     fn usage(&self) -> anyhow::Result<Usage> {
-        self.agent.ask(Request::Usage(self.path.clone()))
+        self.agent.call(Request::Usage(self.path.clone()))
     }
 
     fn resize(&self, bytes: u64) -> anyhow::Result<()> {
-        self.agent.ask(Request::Resize { disk: self.path.clone(), bytes })
+        self.agent.call(Request::Resize { disk: self.path.clone(), bytes })
     }
 
     fn limit_files(&self, files: Option<u64>) -> anyhow::Result<()> {
-        self.agent.ask(Request::LimitFiles { disk: self.path.clone(), files })
+        self.agent.call(Request::LimitFiles { disk: self.path.clone(), files })
     }
 
     fn set_faults(&self, rules: Vec<Rule>) -> anyhow::Result<()> {
-        self.agent.ask(Request::SetFaults { disk: self.path.clone(), rules })
+        self.agent.call(Request::SetFaults { disk: self.path.clone(), rules })
     }
 
     fn fired_rules(&self) -> Option<Vec<String>> {
-        self.agent.ask(Request::FiredRules(self.path.clone())).ok().flatten()
+        self.agent.call(Request::FiredRules(self.path.clone())).ok().flatten()
     }
 
     fn lose_power(&self) -> anyhow::Result<()> {
-        self.agent.ask(Request::LosePower(self.path.clone()))
+        self.agent.call(Request::LosePower(self.path.clone()))
     }
 }
 
 impl Drop for RemoteVolume {
     fn drop(&mut self) {
-        // If the agent is gone, it has done so already.
-        let _ = self.agent.ask::<()>(Request::Unmount(self.path.clone()));
+        // An agent that has exited has already unmounted the disk.
+        let _ = self.agent.call::<()>(Request::Unmount(self.path.clone()));
     }
 }
 
@@ -150,8 +150,8 @@ impl Process for RemoteProcess {
 
     fn signal(&self, signal: Signal) {
         let request = Request::Signal { process: self.process, signal: signal.as_raw() };
-        // It fails where the machine is lost, and the process with it.
-        let _ = self.agent.ask::<()>(request);
+        // This fails only if the host is lost, in which case the process is gone too.
+        let _ = self.agent.call::<()>(request);
     }
 
     fn ended(&self) -> Option<ExitStatus> {

@@ -1,8 +1,7 @@
 //! Machines that are reached over ssh.
 //!
-//! The runner copies itself there and talks to this agent through a pair of pipes, in lines of JSON. The
-//! agent does what it is asked with the code that serves the runner's own machine, and takes everything down
-//! once the pipes close.
+//! The runner copies itself to each host and runs there as an agent, exchanging JSON lines over ssh's pipes.
+//! The agent serves requests with the local backend's code, and cleans up when the pipes close.
 
 mod agent;
 mod connection;
@@ -20,9 +19,9 @@ use super::Medium;
 pub use agent::serve;
 pub use ssh::Ssh;
 
-/// A question and what its response is to be called.
+/// A request with its correlation ID.
 #[derive(Debug, Serialize, Deserialize)]
-struct Asked {
+struct RequestEnvelope {
     id: u64,
     request: Request,
 }
@@ -80,7 +79,7 @@ enum AgentMessage {
         process: u64,
         text: String,
     },
-    /// The end of a server, as wait(2) puts it.
+    /// A server has exited, with this wait(2) status.
     Ended {
         process: u64,
         status: i32,
@@ -89,7 +88,7 @@ enum AgentMessage {
 
 /// The result of a command.
 #[derive(Debug, Serialize, Deserialize)]
-struct Done {
+struct CommandOutput {
     status: i32,
     stdout: String,
     stderr: String,

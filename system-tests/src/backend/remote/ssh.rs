@@ -1,4 +1,4 @@
-//! Finding machines by ssh, and bringing programs there.
+//! Connects to hosts over ssh, and copies programs to them.
 
 use std::fs::File;
 use std::net::{IpAddr, ToSocketAddrs as _};
@@ -14,14 +14,14 @@ use super::connection::Connection;
 use super::host::RemoteHost;
 use crate::backend::{Backend, Host, Skip};
 
-/// Machines that `ssh` reaches without a password, a node on each.
+/// Runs one node on each of several machines, which must accept `ssh` without a password.
 #[derive(Clone, Debug)]
 pub struct Ssh {
     destinations: Vec<Destination>,
 }
 
 impl Ssh {
-    /// Each as `ssh` takes it: a name of its configuration, or `user@host`.
+    /// Each destination is a host alias from the ssh configuration, or `user@host`.
     #[must_use]
     pub fn new(destinations: Vec<String>) -> Self {
         Self { destinations: destinations.into_iter().map(Destination).collect() }
@@ -49,21 +49,22 @@ impl Destination {
         Ok(Arc::new(RemoteHost::new(self.address()?, self.clone(), agent)))
     }
 
-    /// Copies a program there, unless it is there; its path there.
+    /// Copies a program to the host unless it is already cached there. Returns its remote path.
     pub(super) fn install(&self, program: &Path) -> anyhow::Result<PathBuf> {
         let name = program.file_name().context("a program without a name")?.display();
         let digest = checksum_file(Crc32Iscsi, &program.to_string_lossy(), None)
             .with_context(|| format!("reading {}", program.display()))?;
-        // Older ones of the same name go, so that the directory does not grow.
-        let folder = ".cache/plimsoll";
+
+        // Older versions are deleted, so that the cache does not grow.
+        let cache = ".cache/plimsoll";
         let file = format!("{name}-{digest:08x}");
-        let found = self.run(&format!("cd && test -x {folder}/{file} && pwd"), Stdio::null())?;
+        let found = self.run(&format!("cd && test -x {cache}/{file} && pwd"), Stdio::null())?;
         let home = if found.status.success() {
             found
         } else {
             let copy = format!(
-                "cd && mkdir -p {folder} && rm -f {folder}/{name}-* && cat >{folder}/{file}.new && \
-                 chmod 755 {folder}/{file}.new && mv {folder}/{file}.new {folder}/{file} && pwd"
+                "cd && mkdir -p {cache} && rm -f {cache}/{name}-* && cat >{cache}/{file}.new && \
+                 chmod 755 {cache}/{file}.new && mv {cache}/{file}.new {cache}/{file} && pwd"
             );
             self.run(&copy, File::open(program)?.into())?
         };
@@ -72,10 +73,10 @@ impl Destination {
             "cannot copy {name} there: {}",
             String::from_utf8_lossy(&home.stderr).trim()
         );
-        Ok(Path::new(String::from_utf8_lossy(&home.stdout).trim()).join(folder).join(file))
+        Ok(Path::new(String::from_utf8_lossy(&home.stdout).trim()).join(cache).join(file))
     }
 
-    /// Where clients reach it: what ssh's configuration makes of the name.
+    /// The host's IP address, from the `hostname` in its ssh configuration.
     fn address(&self) -> anyhow::Result<IpAddr> {
         let output = Command::new("ssh").args(["-G", &self.0]).output().context("running ssh")?;
         let configuration = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -90,7 +91,7 @@ impl Destination {
 
     fn command(&self, script: &str) -> Command {
         let mut command = Command::new("ssh");
-        // Never a question that nobody answers; a machine that is gone is noticed.
+        // Never prompt for input, and detect a dead host with keepalives.
         command.args(["-o", "BatchMode=yes", "-o", "ServerAliveInterval=5", &self.0, script]);
         command
     }

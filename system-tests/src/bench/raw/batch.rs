@@ -71,10 +71,12 @@ impl Shape {
             value: Some(value(&mut rng, self.record_bytes)),
             headers: kafka_protocol::indexmap::IndexMap::new(),
         };
+
         let records: Vec<_> = (0..).take(self.records).map(record).collect();
         let mut plain = BytesMut::new();
         let options = RecordEncodeOptions { version: 2, compression: Compression::None };
         RecordBatchEncoder::encode(&mut plain, &records, &options)?;
+
         let (header, body) = plain.split_at_checked(HEADER_BYTES).context("a batch needs a record")?;
         let mut batch = [header, &compress(self.codec, body)?].concat();
         let length = u32::try_from(batch.len() - LENGTH_AT - 4)?;
@@ -112,7 +114,7 @@ fn compress(codec: Codec, body: &[u8]) -> anyhow::Result<Vec<u8>> {
     })
 }
 
-/// Makes `batch` that of an idempotent producer in its first epoch.
+/// Sets the batch's producer ID, epoch 0 and base sequence, and updates its CRC.
 pub(super) fn set_sequence(batch: &mut [u8], producer_id: i64, sequence: i32) {
     put(batch, PRODUCER_ID_AT, &producer_id.to_be_bytes());
     put(batch, PRODUCER_ID_AT + 8, &0_i16.to_be_bytes());

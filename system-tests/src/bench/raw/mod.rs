@@ -1,5 +1,5 @@
-//! A client that costs next to nothing, so that the broker is what is measured: it sends prepared batches over
-//! and over, and looks at no record that it reads.
+//! A client that costs next to nothing, so that the broker is what is measured: it sends prepared batches
+//! over and over, and looks at no record that it reads.
 
 mod batch;
 mod connection;
@@ -22,7 +22,7 @@ pub(super) use producer::Producer;
 
 use super::{PARTITIONS, in_parallel};
 
-/// A version that names topics, which both brokers have.
+/// A Produce version that both brokers support and that identifies topics by name.
 pub(super) const PRODUCE_VERSION: i16 = 12;
 
 /// Producers that divide a topic's partitions among them.
@@ -30,7 +30,7 @@ pub(super) const PRODUCE_VERSION: i16 = 12;
 pub(super) struct Load {
     pub(super) shape: Shape,
     pub(super) connections: usize,
-    /// The requests that each connection sends before the first of them is acknowledged.
+    /// The maximum number of in-flight requests per connection.
     pub(super) in_flight: usize,
     pub(super) is_idempotent: bool,
 }
@@ -68,7 +68,7 @@ impl Load {
     }
 }
 
-/// Reads a topic to its end; the bytes of its batches, and how long it took.
+/// Consumes a topic to its end. Returns the total size of the batches and the elapsed time.
 pub(super) fn consume(broker: &Endpoint, topic: &str) -> anyhow::Result<(u64, Duration)> {
     let mut consumer = Consumer::open(broker, topic, PARTITIONS)?;
     let started = Instant::now();
@@ -87,7 +87,7 @@ pub(super) fn end_offset(leader: SocketAddr, topic: &str, partition: i32) -> any
 }
 
 /// The time until `broker` responds to a metadata request.
-pub(super) fn first_answer(broker: SocketAddr) -> anyhow::Result<Duration> {
+pub(super) fn time_to_first_response(broker: SocketAddr) -> anyhow::Result<Duration> {
     let request = MetadataRequest::default().with_topics(Some(Vec::new()));
     let started = Instant::now();
     loop {

@@ -73,7 +73,7 @@ impl Producer {
         Ok(self.connection.send(&request.frame)?)
     }
 
-    /// Reads acknowledgements until at most `in_flight` requests lack one.
+    /// Reads responses until at most `in_flight` requests are outstanding.
     pub(in crate::bench) fn drain_to(&mut self, in_flight: usize) -> anyhow::Result<()> {
         while self.in_flight > in_flight {
             self.connection.acknowledged()?;
@@ -91,7 +91,8 @@ impl Producer {
         self.drain_to(0)
     }
 
-    /// Sends at a steady pace, whatever the broker does. Returns the time from each send to its acknowledgement.
+    /// Sends at a steady pace, whatever the broker does. Returns the time from each send to its
+    /// acknowledgement.
     pub(in crate::bench) fn paced(
         mut self,
         requests: u32,

@@ -9,7 +9,7 @@ use super::{FOLLOWER, LEADER};
 use crate::conformance::notation::select;
 use crate::conformance::session::{Client, errors};
 
-/// Each has one partition.
+/// The coordinators' topics, with one partition each.
 const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 /// The name of the tool's own replicated topic, group and transactional id.
 const PROBE: &str = "replication-probe";
@@ -47,8 +47,8 @@ impl Coordinators {
         Ok(coordinators)
     }
 
-    /// Commits a write through each coordinator on broker `id`. All of them are then loaded, their earlier writes
-    /// are committed too, and the other broker has truncated what they lack.
+    /// Commits a write through each coordinator on broker `id`. All of them are then loaded, their earlier
+    /// writes are committed too, and the other broker has truncated what they lack.
     pub(super) fn commit_writes(&mut self, id: i32) -> anyhow::Result<()> {
         let mut client = Client::connect(if id == LEADER { self.leader } else { self.follower })?;
 
@@ -65,19 +65,20 @@ impl Coordinators {
     }
 }
 
-/// Has the leader respond to the fetch that a paused follower left waiting. That response would otherwise carry the
-/// coordinator's next write to the follower's socket, and the write might survive a failover.
+/// Completes the paused follower's pending fetch. Its response would otherwise carry the coordinator's next
+/// write to the follower's socket, and the write might survive a failover.
 pub(super) fn complete_waiting_fetch(client: &mut Client) -> anyhow::Result<()> {
     let topic = json!({"Name": PROBE, "PartitionData": [{"Records": [{"Records": ["probe"]}]}]});
     let produce = json!({"Acks": 1, "TimeoutMs": TIMEOUT_MS, "TopicData": [topic]});
     client.call_until("Produce", 9, &produce, succeeds)?;
 
-    // The append only wakes the fetch, and no request shows when it has been served. Round trips through the
-    // controller give it a time that grows with the machine's load.
+    // No request shows when the fetch has completed. Round trips through the controller provide a delay that
+    // scales with the machine's load.
     client.await_metadata()
 }
 
-/// Makes the first of `replicas` the leader of the internal topics, and waits until `client`'s broker has acted on it.
+/// Makes the first of `replicas` the leader of the internal topics, and waits until `client`'s broker has
+/// acted on it.
 pub(super) fn elect(client: &mut Client, replicas: [i32; 2]) -> anyhow::Result<()> {
     let topics = INTERNAL_TOPICS.map(|name| json!({"Name": name, "Partitions": [{"Replicas": replicas}]}));
     let reassignment = json!({"TimeoutMs": TIMEOUT_MS, "Topics": topics});

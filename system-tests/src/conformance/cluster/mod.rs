@@ -18,7 +18,7 @@ use crate::target::ClusterSpec;
 use crate::wait::TIMEOUT;
 use coordinators::Coordinators;
 
-/// The node that gets the requests, also where it is the only one.
+/// The node that receives the cases' requests, in both the cluster and the single-node setup.
 pub(super) const LEADER: i32 = 1;
 const FOLLOWER: i32 = 2;
 
@@ -51,8 +51,8 @@ impl TestCluster {
         Ok((Self { process, coordinators, state: State::Running }, broker))
     }
 
-    /// Returns once the operation has taken its full effect. `client` is connected to the leader, and is again
-    /// after a start.
+    /// Applies an operation and waits for its full effect. `client` is connected to the leader, and is
+    /// reconnected after a start.
     pub(super) fn apply(&mut self, operation: Operation, client: &mut Client) -> anyhow::Result<()> {
         ensure!(
             (self.state == State::Stopped) == (operation == Operation::Start),
@@ -97,7 +97,8 @@ impl TestCluster {
         self.coordinators.commit_writes(LEADER)
     }
 
-    /// A paused follower becomes the leader before it runs again, so the writes since the pause are truncated.
+    /// A paused follower becomes the leader before it runs again, so the writes since the pause are
+    /// truncated.
     fn fail_over(&mut self, client: &mut Client) -> anyhow::Result<()> {
         coordinators::elect(client, [FOLLOWER, LEADER])?;
         self.continue_follower()?;

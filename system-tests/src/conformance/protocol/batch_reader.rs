@@ -24,6 +24,7 @@ fn read_batch(base_offset: i64, mut reader: Reader<'_>) -> anyhow::Result<Value>
     insert_unless(&mut batch, "LeaderEpoch", reader.int(4)?, 0);
     ensure!(reader.int(1)? == 2, "the magic is not 2");
     ensure!(reader.int(4)? as u32 == crc_fast::crc32_iscsi(reader.0), "the checksum is wrong");
+
     let attributes = reader.int(2)?;
     let codec = *CODECS.get(attributes as usize & 7).context("the codec is unknown")?;
     insert_unless(&mut batch, "Compression", codec, "none");
@@ -36,6 +37,7 @@ fn read_batch(base_offset: i64, mut reader: Reader<'_>) -> anyhow::Result<Value>
     for (name, width) in [("ProducerId", 8), ("Epoch", 2), ("Sequence", 4)] {
         insert_unless(&mut batch, name, reader.int(width)?, -1);
     }
+
     let count = reader.int(4)?;
     let plain = decompress(codec, reader.0)?;
     let mut reader = Reader(&plain);

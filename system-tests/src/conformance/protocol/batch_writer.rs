@@ -54,15 +54,18 @@ fn write_checked_part(batch: &Fields<'_>, records: &[Fields<'_>]) -> anyhow::Res
     let timestamps = records.iter().map(|record| record.int("Timestamp", DEFAULT_TIMESTAMP));
     let timestamps = timestamps.collect::<anyhow::Result<Vec<_>>>()?;
     let base_timestamp = timestamps.first().copied().unwrap_or(-1);
+
     let mut plain = Vec::new();
     for ((index, record), timestamp) in (0..).zip(records).zip(&timestamps) {
         write_record(&mut plain, record, index, timestamp.wrapping_sub(base_timestamp))?;
     }
     plain.extend(batch.bytes("Trailing").unwrap_or_default());
+
     let codec = batch.0.get("Compression").map_or_else(|| "none".into(), notation::text);
     let codec_id = CODECS.iter().position(|name| *name == codec);
     let codec_id = codec_id.with_context(|| format!("Compression is one of {}", CODECS.join(", ")))?;
     let flags = FLAGS.iter().filter(|(name, _)| batch.0.get(name) == Some(&Value::Bool(true)));
+
     let mut out = Vec::new();
     out.put_int(batch.int("Attributes", codec_id as i64 + flags.map(|(_, bit)| bit).sum::<i64>())?, 2);
     out.put_int(batch.int("LastOffsetDelta", records.len() as i64 - 1)?, 4);

@@ -70,6 +70,7 @@ impl Encoder {
             let names: Vec<_> = parent.fields.iter().map(|field| field.name).collect();
             bail!("there is no field {unknown}; the fields are {}", names.join(", "));
         }
+
         let mut tagged = Vec::new();
         for field in parent.children(self.version) {
             match (field.tag(), values.get(field.name)) {
@@ -83,6 +84,7 @@ impl Encoder {
                 (Some(_), None) => {}
             }
         }
+
         if self.flexible {
             tagged.sort();
             put_varint(&mut self.out, tagged.len() as u64);

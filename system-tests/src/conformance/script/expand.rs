@@ -10,7 +10,7 @@ use super::source::{BlockKind, Line};
 use super::{Library, Step, identifier};
 use crate::conformance::notation;
 
-/// The limit for definitions within definitions, which ends a cycle.
+/// The maximum nesting depth of definitions, which catches cycles.
 const MAX_DEPTH: usize = 16;
 /// The limit for the combinations of one line's alternatives.
 const MAX_COMBINATIONS: usize = 10_000;
@@ -71,7 +71,7 @@ impl Expander<'_> {
         Ok(steps)
     }
 
-    /// The texts that `text` stands for, each with the alternatives that it took.
+    /// Expands `text` into its variants, each with the alternatives that were chosen.
     pub(super) fn texts(
         &mut self,
         text: &str,

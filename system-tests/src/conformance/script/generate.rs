@@ -11,7 +11,7 @@ use super::{Action, Library, Scope, Sequence, Step, mutate};
 
 pub(super) const AREA: &str = "generated";
 
-/// The number of lines drawn from a run of weighted lines.
+/// The number of random picks from each group of consecutive weighted lines.
 const DRAWS: usize = 20;
 /// The share of drawn requests in which one field gets a boundary value.
 const MUTATION_RATE: f64 = 0.12;
@@ -46,7 +46,7 @@ impl Library {
         let (_, line) = pool.choose_weighted(random, |(weight, _)| weight.unwrap_or_default())?;
         let mut steps = self.expand_randomly(line, random)?;
         for step in &mut steps {
-            // A changed request might never meet its condition.
+            // A mutated request might never meet its `until` condition.
             if let Action::Send(request) = &mut step.action
                 && request.until.is_empty()
                 && random.random_bool(MUTATION_RATE)

@@ -21,11 +21,11 @@ pub(super) use step::{Action, Listener, Request, Step};
 /// What a sequence runs on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
-    /// The single node, beside other sequences.
+    /// The single node, concurrently with other sequences.
     Shared,
-    /// The single node alone, because the sequence changes the whole broker.
+    /// Exclusive use of the single node, because the sequence changes broker-wide state.
     Exclusive,
-    /// A cluster alone, whose brokers the sequence may pause and stop.
+    /// Exclusive use of a cluster, whose brokers the sequence may pause and stop.
     Cluster,
 }
 
@@ -134,7 +134,7 @@ fn check_operations(sequence: &Sequence) -> anyhow::Result<()> {
     }
 }
 
-/// A misspelt variable would silently leave its field at the default.
+/// Rejects unknown variables, because a misspelt one would silently leave its field at the default.
 fn check_variables(steps: &[Step]) -> anyhow::Result<()> {
     let requests = || steps.iter().filter_map(|step| Some((step, step.request()?)));
     let captured = requests().flat_map(|(_, request)| &request.captures).map(|(name, _)| name.as_str());

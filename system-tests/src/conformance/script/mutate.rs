@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use super::Request;
 use crate::conformance::protocol::{Field, Kind, ZERO_UUID};
 
-/// Fields that keep their value, because another would reach beyond the sequence's own names or start work
-/// that no later step waits for. So do durations, whose names end in `Ms`.
-/// An unknown config operation, or a null value for one, makes Kafka's controller resign.
+/// Fields that are never mutated, because another value could affect other sequences or start work that no
+/// later step waits for. The same goes for durations, whose names end in `Ms`. An unknown config operation,
+/// or a null value for one, makes Kafka's controller resign.
 const FIXED: [&str; 9] = [
     "Host",
     "Port",
@@ -34,6 +34,7 @@ fn mutate_structure(parent: &Field, version: i16, value: &mut Value, random: &mu
     let field = parent.children(version).filter(is_free).choose(random);
     let (Some(field), Some(values)) = (field, value.as_object_mut()) else { return };
     let value = values.entry(field.name).or_insert_with(|| field.default());
+
     let nested = match &mut *value {
         Value::Array(elements) => elements.iter_mut().choose(random),
         other => Some(other),
@@ -59,8 +60,8 @@ fn boundaries(field: &Field, current: &Value) -> Vec<Value> {
     }
     let elements = current.as_array().cloned().unwrap_or_default();
     let extended = |extra: Value| elements.iter().cloned().chain([extra]).collect();
-    // Kafka never responds to an AlterConfigs that repeats a resource. It drops a batch of a Produce that repeats
-    // a partition, after which every offset differs.
+    // Kafka never responds to an AlterConfigs that repeats a resource. It drops a batch of a Produce that
+    // repeats a partition, after which every offset differs.
     let may_repeat = !["Resources", "TopicData", "PartitionData"].contains(&field.name);
     let repeated = elements.first().filter(|_| may_repeat).cloned();
     let extras = repeated.into_iter().chain(element_boundaries(field));

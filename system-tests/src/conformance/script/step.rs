@@ -1,5 +1,5 @@
-//! One step: `[controller] [from ADDRESS] [on NAME] Api [vN] Field=value... [until Path=value] [ignore Field...]
-//! [-> x=Path...]`.
+//! One step: `[controller] [from ADDRESS] [on NAME] Api [vN] Field=value... [until Path=value] [ignore
+//! Field...] [-> x=Path...]`.
 
 use std::fmt;
 use std::net::Ipv4Addr;
@@ -113,6 +113,7 @@ fn parse_requests(mut words: &[&str]) -> anyhow::Result<Vec<Request>> {
     if let ["on", name, rest @ ..] = words {
         (connection, words) = (Some((*name).to_owned()), rest);
     }
+
     let (name, mut words) = words.split_first().context("the API is missing")?;
     let api = protocol::api(name).with_context(|| format!("`{name}` is neither an API nor a definition"))?;
     let mut versions = vec![*api.request.versions.end()];
@@ -121,6 +122,7 @@ fn parse_requests(mut words: &[&str]) -> anyhow::Result<Vec<Request>> {
     {
         (versions, words) = (parse_versions(api, range)?, rest);
     }
+
     let clause = |keyword: &str| {
         let start = words.iter().position(|word| *word == keyword).map_or(words.len(), |at| at + 1);
         until_keyword(words.get(start..).unwrap_or_default())
@@ -134,6 +136,7 @@ fn parse_requests(mut words: &[&str]) -> anyhow::Result<Vec<Request>> {
     let captures = pairs("->")?;
     let ignored = clause("ignore").iter().map(|name| (*name).to_owned()).collect();
     let request = Request { listener, source, connection, api, version: 0, fields, until, ignored, captures };
+
     // Encoding finds unknown fields and wrong types before any broker starts.
     let placeholder = Variables::placeholder().resolve(&request.fields);
     let checked = |version| {
@@ -171,12 +174,14 @@ impl fmt::Display for Step {
             }
             Action::Operate(operation) => return f.write_str(operation.name()),
         };
+
         let mut words = Vec::new();
         words.extend((request.listener == Listener::Controller).then(|| "controller".to_owned()));
         words.extend(request.source.map(|address| format!("from {address}")));
         words.extend(request.connection.iter().map(|name| format!("on {name}")));
         words.push(format!("{} v{}", request.api.name, request.version));
         words.extend(request.fields.as_object().into_iter().flat_map(notation::print_fields));
+
         let pairs = |pairs: &[(String, Value)]| notation::print_fields(&pairs.iter().cloned().collect());
         let clauses = [
             ("until", pairs(&request.until)),

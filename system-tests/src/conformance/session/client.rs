@@ -105,8 +105,8 @@ impl Client {
         Ok(())
     }
 
-    /// Waits until the broker serves the partitions of `names` that it leads. Plimsoll creates each log on its
-    /// own, so a slow disk can delay one beyond later metadata changes.
+    /// Waits until the broker serves the partitions of `names` that it leads. Plimsoll creates each log on
+    /// its own, so a slow disk can delay one beyond later metadata changes.
     pub(super) fn await_leadership(&mut self, names: &[Value]) -> anyhow::Result<()> {
         let topics = select(&self.call("Metadata", 4, &json!({"Topics": null}))?, "Topics.*");
         let marker = topics.iter().find(|topic| select(topic, "Name") == [self.marker_topic.as_str()]);

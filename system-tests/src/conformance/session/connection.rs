@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
 
-/// The time within which a broker that is not holding a request back responds, even on a busy machine.
+/// The timeout for a response that the broker does not delay on purpose. It allows for a busy machine.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 const MAX_FRAME_BYTES: usize = 64 << 20;

@@ -31,9 +31,10 @@ const PENDING: &str = "pending";
 pub(super) const UNMET: &str = "Unmet";
 /// The time after which a request on a named connection counts as held back, unless a response is expected.
 const PENDING_AFTER: Duration = Duration::from_millis(150);
-/// The same time on a cluster if the outcome is not known yet. After a restart, Kafka runs code that is not compiled.
+/// Replaces [`PENDING_AFTER`] on a cluster when the expected outcome is unknown, because Kafka's JVM is cold
+/// after a restart.
 const PENDING_ON_CLUSTER_AFTER: Duration = Duration::from_millis(500);
-/// The time for which a request is repeated, or a response that the other broker gave is awaited.
+/// The timeout for retrying a request, and for awaiting a response that the other broker is known to send.
 const UNTIL_TIMEOUT: Duration = Duration::from_secs(20);
 const REPEAT_INTERVAL: Duration = Duration::from_millis(25);
 
@@ -168,10 +169,12 @@ impl<'a> Session<'a> {
             if response == PENDING {
                 self.connections.remove(&connection_name(request));
             }
+
             // Stopped brokers apply the effects when they start.
             if !self.cluster.as_ref().is_some_and(|cluster| cluster.is_stopped()) {
                 effects::wait(self.client, request, &fields)?;
             }
+
             let holds = |(path, value): &(String, Value)| {
                 select(&response, path).contains(&self.variables.resolve(value))
             };
@@ -223,7 +226,7 @@ impl<'a> Session<'a> {
     fn receive_held(&mut self, request: &'a Request, timeout: Duration) -> anyhow::Result<Value> {
         let mut response = self.receive(request, timeout);
         if response == PENDING {
-            // A round trip through the group coordinator makes the wait as long as the broker is slow.
+            // A round trip through the group coordinator makes the wait scale with the broker's load.
             self.client.call("ListGroups", 4, &json!({"StatesFilter": ["Dead"]}))?;
             response = self.receive(request, REPEAT_INTERVAL);
         }
@@ -233,8 +236,7 @@ impl<'a> Session<'a> {
         Ok(response)
     }
 
-    /// A produce without acknowledgements reports an error by closing the connection, which a second request
-    /// reveals.
+    /// With `acks=0`, a broker reports an error by closing the connection. A second request detects that.
     fn receive_nothing(&mut self, produce: &Request) -> anyhow::Result<Value> {
         let api = protocol::api("ApiVersions").context("there is no API ApiVersions")?;
         let probe = Request { api, version: 0, fields: json!({}), ..produce.clone() };

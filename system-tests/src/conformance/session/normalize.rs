@@ -23,7 +23,7 @@ const OPAQUE: [&str; 8] = [
 ];
 /// Lists whose order has a meaning.
 const ORDERED: [&str; 4] = ["Records", "Headers", "Synonyms", "AcquiredRecords"];
-/// Producer ids from here on are written in cases; a broker assigns smaller ones.
+/// Producer IDs from this value up are literals in cases. Brokers assign smaller ones.
 const LITERAL_PRODUCER_IDS: i64 = 1_000_000_000;
 const DAY_MS: u64 = 86_400_000;
 /// The shortest repetition of a character that is written as `x^count`.
@@ -81,7 +81,7 @@ impl Normalizer<'_> {
         normalized.collect()
     }
 
-    /// Whether an element of a list describes something of another sequence.
+    /// Whether a list element belongs to another sequence.
     fn is_foreign(&self, element: &Value) -> bool {
         let mut texts = element.as_object().into_iter().flat_map(Map::values).filter_map(Value::as_str);
         if element.is_object() && matches!(self.request.api.name, "ListGroups" | "ListTransactions") {

@@ -19,7 +19,7 @@ const PREFIX_LENGTH: usize = 8;
 pub(crate) struct Variables {
     pub(super) prefix: String,
     values: BTreeMap<String, Value>,
-    /// Every value that a variable ever had, with the first name that it had.
+    /// Maps each captured ID to the first variable that held it.
     names: BTreeMap<String, String>,
 }
 
@@ -45,7 +45,7 @@ impl Variables {
 
     /// Sets a variable to a value that the broker chose.
     pub(super) fn capture(&mut self, name: &str, value: Value, path: &str) {
-        // Only ids are named: an epoch of 0 is not the producer id 0.
+        // Only IDs get names, so that an epoch of 0 is not confused with producer ID 0.
         if path.ends_with("Id") && !path.ends_with("GenerationId") && !path.ends_with("SessionId") {
             let earlier = self.names.values().filter(|known| identifier(known) == name).count();
             self.names.entry(notation::text(&value)).or_insert(format!("{name}{}", "'".repeat(earlier)));

@@ -75,7 +75,7 @@ impl StreamsMember {
         }
         if self.coordinator.is_some() && self.commit().is_ok() {
             self.epoch = LEAVE_EPOCH;
-            // Otherwise its session expires.
+            // If leaving fails, the session expires instead.
             let _ = self.heartbeat();
         }
         leave(self.consumer);
@@ -85,7 +85,7 @@ impl StreamsMember {
         let started = Instant::now();
         while started.elapsed() < duration && !self.member.is_stopped() {
             if let Some(Ok(message)) = self.consumer.poll(POLL) {
-                self.member.note(message.partition(), message.offset(), Stamp::of(&message));
+                self.member.record_read(message.partition(), message.offset(), Stamp::of(&message));
                 self.positions.insert(message.partition(), message.offset() + 1);
             }
         }
@@ -128,7 +128,8 @@ impl StreamsMember {
         Ok(self.consumer.assign(&assignment)?)
     }
 
-    /// The client's own lookup, for `Offset::Stored`, can leave a partition unread after the coordinator has moved.
+    /// Fetches a committed offset directly. The client's own lookup, for `Offset::Stored`, can leave a
+    /// partition unread after the coordinator has moved.
     fn committed(&mut self, partition: i32) -> anyhow::Result<Offset> {
         let topics = json!([{"Name": self.topic, "PartitionIndexes": [partition]}]);
         let response = self.call("OffsetFetch", 7, &json!({"GroupId": self.group, "Topics": topics}))?;
