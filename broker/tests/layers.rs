@@ -1,4 +1,5 @@
-//! The modules of `broker/src`, and those of `storage/src/log`, depend on each other in one direction only.
+//! The modules of `broker/src`, `storage/src/log` and `metadata/src/quorum` depend on each other in one
+//! direction only.
 
 use std::path::{Path, PathBuf};
 
@@ -51,6 +52,42 @@ const LOG_LAYERS: &[&str] = &[
     "defaults",
 ];
 
+/// The same for `metadata::quorum`.
+const QUORUM_LAYERS: &[&str] = &[
+    "migration",
+    "lifecycle",
+    "join",
+    "imported",
+    "elections",
+    "reachability",
+    "supervisor",
+    "join_plan",
+    "handler",
+    "voters",
+    "logged",
+    "publish",
+    "member",
+    "instance",
+    "network",
+    "log_store",
+    "state_machine",
+    "journal",
+    "slots",
+    "inspect",
+    "forced",
+    "initial_voters",
+    "applied",
+    "voter_records",
+    "metadata_log",
+    "stall",
+    "checkpoint",
+    "config",
+    "error",
+    "disk",
+    "format",
+    "ids",
+];
+
 fn sources(path: &Path) -> Vec<PathBuf> {
     if path.is_file() {
         return vec![path.to_owned()];
@@ -83,10 +120,10 @@ fn assert_layered(directory: &str, parent: &str, layers: &[&str]) {
         let prefix = format!("{parent}::|(?:super::){{{depth}}}");
         let import = Regex::new(&format!(r"[^\w:](?:{prefix})(?:(\w+)|\{{([\w,\s]+)\}})")).unwrap();
         let source = std::fs::read_to_string(&file).unwrap();
-        let code: Vec<_> = source.lines().filter(|line| !line.trim_start().starts_with("//!")).collect();
+        let code: Vec<_> = source.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
         let source = code.join("\n");
         for (_, [names]) in import.captures_iter(&source).map(|found| found.extract()) {
-            for used in names.split(',').map(str::trim).filter(|used| !used.is_empty()) {
+            for used in names.split(',').filter_map(|name| name.split_whitespace().next()) {
                 let used_rank = rank(used).or_else(|| exporter(used));
                 assert!(used_rank.is_none_or(|rank| rank >= own_rank), "{} uses {used}", file.display());
             }
@@ -102,4 +139,9 @@ fn no_module_uses_a_higher_layer() {
 #[test]
 fn no_module_of_the_storage_log_uses_a_higher_layer() {
     assert_layered("storage/src/log", "crate::log", LOG_LAYERS);
+}
+
+#[test]
+fn no_module_of_the_quorum_uses_a_higher_layer() {
+    assert_layered("metadata/src/quorum", "crate::quorum", QUORUM_LAYERS);
 }

@@ -76,9 +76,10 @@ impl Holds {
             let until = until.map(humantime::parse_rfc3339_weak).transpose().map_err(|_| error())?;
             let (name, broker) = what.split_once(':').map_or((what, None), |(name, id)| (name, Some(id)));
             let broker = broker.map(|id| id.parse().map(BrokerId)).transpose().map_err(|_| error())?;
-            let meant = Movement::ALL.into_iter().filter(|movement| name == "all" || name == movement.name());
+            let matching =
+                Movement::ALL.into_iter().filter(|movement| name == "all" || name == movement.name());
             let before = holds.len();
-            holds.extend(meant.map(|movement| Hold { movement, broker, until }));
+            holds.extend(matching.map(|movement| Hold { movement, broker, until }));
             if holds.len() == before || (broker.is_some() && name != Movement::Placement.name()) {
                 return Err(error());
             }
@@ -132,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_kind_rests_by_itself_or_with_all_others_and_until_its_time() {
+    fn pauses_apply_per_movement_until_they_expire() {
         let now = humantime::parse_rfc3339("2026-12-21T12:00:00Z").unwrap();
         let later = now + Duration::from_secs(3600);
         let held = |value: &str, now| {

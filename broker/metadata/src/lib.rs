@@ -1,6 +1,7 @@
 //! The controller, its Raft quorum, and the cluster metadata.
 
 pub mod controller;
+mod deprecated;
 mod features;
 mod hold;
 pub mod image;

@@ -10,8 +10,8 @@ use wire::ids::{BrokerId, DirectoryId, TopicId};
 use crate::image::ConfigResource;
 use crate::{BrokerImage, MetadataImage};
 
-/// Whether a partition stays in at least as many racks if its replica on `from` moves to `to`. Brokers without a rack
-/// count as one rack.
+/// Whether a partition stays in at least as many racks if its replica on `from` moves to `to`. Brokers
+/// without a rack count as one rack.
 #[must_use]
 pub fn keeps_rack_count(
     racks: &HashMap<BrokerId, String>,

@@ -96,7 +96,7 @@ struct World {
     end: Offset,
     sessions: Sessions,
     now: Duration,
-    lives: BTreeMap<i32, u128>,
+    incarnations: BTreeMap<i32, u128>,
     holders: BTreeMap<(TopicId, i32), BTreeSet<BrokerId>>,
 }
 
@@ -111,7 +111,7 @@ impl World {
             end: Offset(0),
             sessions: Sessions::new(SESSION),
             now: Duration::ZERO,
-            lives: BTreeMap::new(),
+            incarnations: BTreeMap::new(),
             holders: BTreeMap::new(),
         };
         world.decide(controller::bootstrap);
@@ -123,13 +123,13 @@ impl World {
 
     fn decide<A>(&mut self, decide: impl FnOnce(&mut Draft<'_>) -> A) -> A {
         let mut draft = Draft::new(self.image.clone(), self.end, &mut self.sessions, &Plain, self.now);
-        let answer = decide(&mut draft);
+        let response = decide(&mut draft);
         let (image, end) = (draft.image().clone(), draft.next_offset());
         let mut replayed = self.image.clone();
         draft.records().iter().cloned().for_each(|record| replayed.apply(record));
         assert_eq!(image, replayed, "brokers come to the same image by the records");
         (self.image, self.end) = (image, end);
-        answer
+        response
     }
 
     fn start(&mut self, broker: i32, clean: bool) {
@@ -151,8 +151,8 @@ impl World {
     }
 
     fn register(&mut self, broker: i32, clean: bool, lock: &[u8]) -> Result<(), ApiError> {
-        let life = self.lives.get(&broker).copied().unwrap_or_default() + 1;
-        self.lives.insert(broker, life);
+        let incarnation = self.incarnations.get(&broker).copied().unwrap_or_default() + 1;
+        self.incarnations.insert(broker, incarnation);
         let previous = self.image.broker(BrokerId(broker)).map_or(-1, |broker| broker.epoch.0);
         let features = SUPPORTED_FEATURES.iter().map(|(name, levels)| {
             kafka_protocol::messages::broker_registration_request::Feature::default()
@@ -162,7 +162,7 @@ impl World {
         });
         let request = BrokerRegistrationRequest::default()
             .with_broker_id(broker.into())
-            .with_incarnation_id(controller::incarnation_id(lock, life as u64))
+            .with_incarnation_id(controller::incarnation_id(lock, incarnation as u64))
             .with_features(features.collect())
             .with_log_dirs(vec![directory(broker, 0), directory(broker, 1)])
             .with_previous_broker_epoch(if clean { previous } else { -1 });
@@ -261,6 +261,7 @@ impl World {
                 let same_epoch = partition.leader_epoch == before.leader_epoch;
                 assert!(!same_epoch || partition.leader == before.leader, "two leaders in one epoch: {what}");
             }
+
             let holders =
                 self.holders.entry((topic, index)).or_insert_with(|| partition.isr.iter().copied().collect());
             let had_holder = !holders.is_empty();
@@ -278,6 +279,7 @@ impl World {
                 );
                 holders.extend(partition.leader);
             }
+
             let Some(leader) = partition.leader else { continue };
             let broker = self.image.broker(leader).unwrap();
             assert!(
@@ -289,6 +291,7 @@ impl World {
                 holders.contains(&leader),
                 "the leader lacks records, only {holders:?} have them: {what}"
             );
+
             // In-sync replicas have the leader's records, and get everything that is acknowledged now.
             holders.extend(partition.isr.iter().copied());
             if partition.isr.len() >= MIN_ISR.min(partition.replicas.len()) {

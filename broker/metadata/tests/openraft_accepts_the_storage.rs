@@ -9,11 +9,11 @@ struct Stores;
 
 impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Stores {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError<u64>> {
-        let folder = tempfile::tempdir().unwrap();
-        let log = LogStore::open(&Folder::new(folder.path()), 1 << 16).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let log = LogStore::open(&Folder::new(directory.path()), 1 << 16).unwrap();
         let machine =
-            StateMachine::open(&Folder::new(folder.path()), 1 << 16, MetadataLog::default()).unwrap();
-        Ok((folder, log, machine))
+            StateMachine::open(&Folder::new(directory.path()), 1 << 16, MetadataLog::default()).unwrap();
+        Ok((directory, log, machine))
     }
 }
 

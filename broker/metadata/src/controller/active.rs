@@ -20,7 +20,7 @@ use crate::long_work;
 use crate::quorum::{Leadership, Member, Proposal, ProposeError};
 
 /// The capacity of the request queue. Senders wait while it is full.
-const WAITING_MAX: usize = 1024;
+const QUEUE_CAPACITY: usize = 1024;
 /// A batch takes no further requests once it has this many records.
 const BATCH_RECORDS: usize = 4096;
 
@@ -44,13 +44,13 @@ type Reply = Box<dyn FnOnce(Result<(), ProposeError>) + Send>;
 type Request = Box<dyn FnOnce(&mut Draft<'_>) -> Reply + Send>;
 
 /// The metadata offsets that brokers have applied, according to their fetches.
-type Followed = Arc<Mutex<BTreeMap<BrokerId, Offset>>>;
+type AppliedOffsets = Arc<Mutex<BTreeMap<BrokerId, Offset>>>;
 
 /// A handle to this process's controller task.
 #[derive(Debug)]
 pub struct Controller {
     requests: mpsc::Sender<Request>,
-    followed: Followed,
+    followed: AppliedOffsets,
     stop: CancellationToken,
     task: TaskTracker,
 }
@@ -62,7 +62,8 @@ impl Controller {
         Self::start_with(member, rules, config, Vec::new())
     }
 
-    /// Like [`Self::start`]. If this controller writes a new cluster's first batch, `first_records` are in it.
+    /// Like [`Self::start`]. If this controller writes a new cluster's first batch, `first_records` are in
+    /// it.
     #[must_use]
     pub fn start_with(
         member: Arc<Member>,
@@ -70,9 +71,9 @@ impl Controller {
         config: ControllerConfig,
         first_records: Vec<MetadataRecord>,
     ) -> Self {
-        let (requests, queue) = mpsc::channel(WAITING_MAX);
+        let (requests, queue) = mpsc::channel(QUEUE_CAPACITY);
         let sessions = Sessions::new(config.session_timeout);
-        let followed = Followed::default();
+        let followed = AppliedOffsets::default();
         let active = Active {
             member,
             rules,
@@ -105,14 +106,14 @@ impl Controller {
         &self,
         decide: impl FnOnce(&mut Draft<'_>) -> A + Send + 'static,
     ) -> Result<A, NotController> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let request: Request = Box::new(move |draft| {
-            let answer = decide(draft);
+            let response = decide(draft);
             // The caller may have been cancelled.
-            Box::new(move |committed| drop(reply.send(committed.map(|()| answer))))
+            Box::new(move |committed| drop(reply.send(committed.map(|()| response))))
         });
         self.requests.send(request).await.map_err(|_| NotController)?;
-        wire::reply::receive(answer, &self.requests).await.ok_or(NotController)?.map_err(|_| NotController)
+        wire::reply::receive(response, &self.requests).await.ok_or(NotController)?.map_err(|_| NotController)
     }
 
     /// Stops processing requests. Waiting callers get NOT_CONTROLLER.
@@ -130,7 +131,7 @@ struct Active {
     first_records: Vec<MetadataRecord>,
     queue: mpsc::Receiver<Request>,
     sessions: Sessions,
-    followed: Followed,
+    followed: AppliedOffsets,
     began: Instant,
 }
 
@@ -156,10 +157,11 @@ impl Active {
         let mut leadership = self.member.leadership();
         let epoch = leadership.borrow().epoch;
         let lost = move |leadership: &Leadership| !leadership.active || leadership.epoch != epoch;
+
         self.restart_sessions();
         let next_producer_id = self.member.first_producer_id();
         let first_records = self.first_records.clone();
-        self.commit(vec![quietly(move |draft| {
+        self.commit(vec![internal_event(move |draft| {
             bootstrap_with(draft, first_records);
             // Partitions still have state for the producer ids that a lost quorum issued, and would drop the
             // records of a reused id as duplicates.
@@ -173,6 +175,7 @@ impl Active {
         })])
         .await;
         tracing::info!(%epoch, "this controller is the active one");
+
         let mut balance = self.config.balance_interval.map(|interval| Instant::now() + interval);
         loop {
             let expiry = self.sessions.next_expiry().map(|expiry| self.began + expiry);
@@ -181,14 +184,14 @@ impl Active {
                     Some(request) => vec![request],
                     None => return,
                 },
-                () = sleep_until(expiry) => vec![quietly(|draft| draft.fence_expired())],
+                () = sleep_until(expiry) => vec![internal_event(|draft| draft.fence_expired())],
                 () = sleep_until(balance) => {
                     balance = self.config.balance_interval.map(|interval| Instant::now() + interval);
-                    vec![quietly(|draft| draft.balance_leaders())]
+                    vec![internal_event(|draft| draft.balance_leaders())]
                 }
                 _ = leadership.wait_for(lost) => return,
             };
-            while requests.len() < WAITING_MAX
+            while requests.len() < QUEUE_CAPACITY
                 && let Ok(request) = self.queue.try_recv()
             {
                 requests.push(request);
@@ -216,6 +219,7 @@ impl Active {
             };
             let followed = std::mem::take(&mut *self.followed.lock());
             followed.into_iter().for_each(|(broker, applied)| self.sessions.note_applied(broker, applied));
+
             let mut replies = Vec::new();
             let now = self.began.elapsed();
             let (proposal, end) = long_work::over_partitions(&image, || {
@@ -228,6 +232,7 @@ impl Active {
                 }
                 (proposal(base, draft.records()), draft.next_offset())
             });
+
             let committed = match proposal {
                 Some(proposal) => self.member.propose(proposal).await.map(|committed_end| {
                     // Broker epochs are the offsets of records.
@@ -244,7 +249,7 @@ impl Active {
 }
 
 /// An internal event, which has no response.
-fn quietly(action: impl FnOnce(&mut Draft<'_>) + Send + 'static) -> Request {
+fn internal_event(action: impl FnOnce(&mut Draft<'_>) + Send + 'static) -> Request {
     Box::new(|draft| {
         action(draft);
         Box::new(|_| {})

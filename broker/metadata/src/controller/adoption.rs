@@ -51,11 +51,13 @@ impl Adoption {
         if self.topic_id.0.as_u128() < 100 || !has_room || topic.assignments.is_empty() {
             return Err(invalid("adoption needs a topic id, a leader epoch and an assignment".to_owned()));
         }
+
         let present = match draft.image().topic_by_id(self.topic_id) {
             Some(known) if known.name.as_str() == topic.name.as_str() => known.partitions.len(),
             Some(known) => return Err(invalid(format!("its topic id belongs to topic {}", known.name))),
             None => self.add_topic(draft, topic).map(|()| 0)?,
         };
+
         for (expected, assignment) in (present..).zip(&topic.assignments) {
             let index = assignment.partition_index;
             if usize::try_from(index) != Ok(expected) {

@@ -23,15 +23,15 @@ pub fn alter_partition(
     let topics = request.topics.into_iter().map(|topic| {
         let topic_id = TopicId(topic.topic_id);
         let partitions = topic.partitions.iter().map(|proposed| {
-            let answer = PartitionData::default().with_partition_index(proposed.partition_index);
+            let response = PartitionData::default().with_partition_index(proposed.partition_index);
             match alter(draft, leader, topic_id, proposed) {
-                Ok(partition) => answer
+                Ok(partition) => response
                     .with_leader_id(KafkaBrokerId(partition.leader.unwrap_or(BrokerId::NONE).0))
                     .with_leader_epoch(partition.leader_epoch.0)
                     .with_isr(partition.isr.iter().map(|broker| KafkaBrokerId(broker.0)).collect())
                     .with_leader_recovery_state(partition.recovering.into())
                     .with_partition_epoch(partition.partition_epoch),
-                Err(error) => answer.with_error_code(error.code()),
+                Err(error) => response.with_error_code(error.code()),
             }
         });
         TopicData::default().with_topic_id(topic.topic_id).with_partitions(partitions.collect())
@@ -51,7 +51,7 @@ fn alter(
     }
     let partition =
         draft.image().partition(topic, index).ok_or(ResponseError::UnknownTopicOrPartition)?.clone();
-    let isr = in_sync(draft, &partition, leader, proposed)?;
+    let isr = validated_isr(draft, &partition, leader, proposed)?;
     draft.change_partition(topic, index, Election::Needed, |partition| {
         partition.isr = isr;
         partition.recovering = proposed.leader_recovery_state > 0;
@@ -62,7 +62,7 @@ fn alter(
 }
 
 /// Validates a proposal and returns its ISR.
-fn in_sync(
+fn validated_isr(
     draft: &Draft<'_>,
     partition: &PartitionImage,
     leader: BrokerId,
@@ -82,11 +82,13 @@ fn in_sync(
     if proposed.partition_epoch < partition.partition_epoch {
         return Err(ResponseError::InvalidUpdateVersion);
     }
+
     // Until version 2 the replicas come without their epochs.
     let with_epochs =
         proposed.new_isr_with_epochs.iter().map(|state| (BrokerId(state.broker_id.0), state.broker_epoch));
     let plain = proposed.new_isr.iter().map(|broker| (BrokerId(broker.0), -1));
     let isr: Vec<(BrokerId, i64)> = with_epochs.chain(plain).collect();
+
     let is_replica = |(broker, _): &(BrokerId, i64)| partition.replicas.contains(broker);
     if !isr.iter().all(is_replica) || !isr.iter().any(|(broker, _)| *broker == leader) {
         return Err(ResponseError::InvalidRequest);
@@ -102,6 +104,7 @@ fn in_sync(
     if distinct.count() != isr.len() || !is_valid_state {
         return Err(ResponseError::InvalidRequest);
     }
+
     let is_eligible = |(broker, epoch): &(BrokerId, i64)| {
         let registered = draft.image().broker(*broker).map(|broker| broker.epoch.0);
         draft.can_lead(partition, *broker) && (*epoch < 0 || registered == Some(*epoch))

@@ -32,15 +32,16 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
     let id = BrokerId(request.broker_id.0);
     let directories: Vec<DirectoryId> = request.log_dirs.iter().copied().map(DirectoryId).collect();
     let registered = draft.image().broker(id).cloned();
-    let same_life =
+    let same_incarnation =
         registered.as_ref().filter(|broker| broker.incarnation == request.incarnation_id).cloned();
+
     if request.is_migrating_zk_broker {
         return Err(ApiError::new(
             ResponseError::BrokerIdNotRegistered,
             "brokers cannot migrate from ZooKeeper",
         ));
     }
-    if let (Some(broker), None) = (&registered, &same_life) {
+    if let (Some(broker), None) = (&registered, &same_incarnation) {
         // A process records its epoch only as it exits, and no two processes hold one lock.
         let has_exited = broker.epoch.0 == request.previous_broker_epoch
             || have_same_lock(broker.incarnation, request.incarnation_id);
@@ -51,8 +52,9 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
     }
     check_directories(draft, id, &directories)?;
     check_features(draft, &request)?;
-    let epoch = same_life.as_ref().map_or(BrokerEpoch(draft.next_offset().0), |broker| broker.epoch);
-    let is_new = same_life.is_none();
+
+    let epoch = same_incarnation.as_ref().map_or(BrokerEpoch(draft.next_offset().0), |broker| broker.epoch);
+    let is_new = same_incarnation.is_none();
     let previous_epoch = BrokerEpoch(request.previous_broker_epoch);
     draft.push(RegisterBrokerRecord {
         broker_id: id,
@@ -61,20 +63,21 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
         end_points: request.listeners.into_iter().map(endpoint).collect(),
         features: request.features.into_iter().map(feature).collect(),
         rack: request.rack.map(|rack| rack.to_string()),
-        fenced: same_life.as_ref().is_none_or(|broker| broker.fenced),
-        in_controlled_shutdown: same_life.as_ref().is_some_and(|broker| broker.in_controlled_shutdown),
+        fenced: same_incarnation.as_ref().is_none_or(|broker| broker.fenced),
+        in_controlled_shutdown: same_incarnation.as_ref().is_some_and(|broker| broker.in_controlled_shutdown),
         log_dirs: directories,
-        cordoned_log_dirs: same_life.and_then(|broker| broker.cordoned),
+        cordoned_log_dirs: same_incarnation.and_then(|broker| broker.cordoned),
         ..Default::default()
     });
+
     if is_new {
         // After an unclean shutdown, unsynced records may be lost.
         let is_clean = registered.is_some_and(|broker| broker.epoch == previous_epoch);
         draft.sessions.end(id);
-        draft.sessions.heard(id, Offset(-1), draft.now);
+        draft.sessions.record_heartbeat(id, Offset(-1), draft.now);
         draft.leave_partitions(id, (!is_clean).then_some(Loss::Unsynced(id)));
     } else {
-        draft.fill_vacancies(id);
+        draft.elect_for_leaderless(id);
     }
     Ok(epoch)
 }
@@ -150,11 +153,13 @@ pub fn heartbeat(
     let id = BrokerId(request.broker_id.0);
     let epoch = draft.check_epoch(id, BrokerEpoch(request.broker_epoch))?;
     let applied = Offset(request.current_metadata_offset);
-    draft.sessions.heard(id, applied, draft.now);
+    draft.sessions.record_heartbeat(id, applied, draft.now);
     draft.finish_held_reassignments();
+
     let offline: Vec<DirectoryId> = request.offline_log_dirs.iter().copied().map(DirectoryId).collect();
-    let has_directory = draft.lose_directories(id, &offline);
+    let has_directory = draft.remove_offline_directories(id, &offline);
     draft.cordon(id, cordoned(request));
+
     let is_caught_up = applied.0 >= epoch.0;
     let broker = |draft: &Draft<'_>| draft.image().broker(id).cloned();
     let Some(registered) = broker(draft) else { return Err(unregistered(id)) };
@@ -162,15 +167,17 @@ pub fn heartbeat(
     if registered.directories == [DirectoryId::LOST] {
         draft.change_registration(&registered, |change| change.log_dirs = vec![DirectoryId::none_usable(id)]);
     }
+
     let mut should_shut_down = false;
     if request.want_shut_down {
-        should_shut_down = draft.leave(&registered);
+        should_shut_down = draft.advance_controlled_shutdown(&registered);
     } else if request.want_fence || !has_directory {
         draft.fence(id);
     } else if registered.fenced && is_caught_up {
         draft.change_registration(&registered, |change| change.fenced = -1);
-        draft.fill_vacancies(id);
+        draft.elect_for_leaderless(id);
     }
+
     Ok(BrokerHeartbeatResponse::default()
         .with_is_caught_up(is_caught_up)
         .with_is_fenced(broker(draft).is_none_or(|broker| broker.fenced))
@@ -263,7 +270,7 @@ impl Draft<'_> {
 
     /// Advances a controlled shutdown. Returns whether the broker may stop: its leaderships have moved, and
     /// the other active brokers have applied that change.
-    fn leave(&mut self, broker: &BrokerImage) -> bool {
+    fn advance_controlled_shutdown(&mut self, broker: &BrokerImage) -> bool {
         if !broker.in_controlled_shutdown {
             self.change_registration(broker, |change| change.in_controlled_shutdown = 1);
             self.leave_partitions(broker.id, None);
@@ -271,11 +278,11 @@ impl Draft<'_> {
         let moved = self.next_offset().plus(-1);
         let moved = self.sessions.moved_at(broker.id, moved);
         let others = self.image().brokers().filter(|other| other.id != broker.id && other.is_active());
-        let may_go = self.sessions.have_applied(others.map(|other| other.id), moved);
-        if may_go {
+        let may_shut_down = self.sessions.have_applied(others.map(|other| other.id), moved);
+        if may_shut_down {
             self.fence(broker.id);
         }
-        may_go
+        may_shut_down
     }
 
     /// Records the cordoned directories; `None` if the heartbeat lacks the field.
@@ -289,7 +296,7 @@ impl Draft<'_> {
     }
 
     /// Removes offline directories from a registration. Returns whether any directory is left.
-    fn lose_directories(&mut self, id: BrokerId, offline: &[DirectoryId]) -> bool {
+    fn remove_offline_directories(&mut self, id: BrokerId, offline: &[DirectoryId]) -> bool {
         let Some(broker) = self.image().broker(id).cloned() else { return false };
         let left: Vec<_> = broker.directories.iter().copied().filter(|dir| !offline.contains(dir)).collect();
         let is_changed = left.len() < broker.directories.len();
@@ -315,12 +322,12 @@ impl Draft<'_> {
         which: impl Fn(&PartitionImage) -> bool,
     ) {
         let is_in = |partition: &PartitionImage| {
-            let is_whole =
+            let is_complete =
                 partition.isr.contains(&id) || (lost.is_some() && partition.eligible.contains(&id));
-            (is_whole || partition.leader == Some(id)) && which(partition)
+            (is_complete || partition.leader == Some(id)) && which(partition)
         };
         for (topic, index) in ids_where(self.image().partitions_of(id), is_in) {
-            self.change_losing(topic, index, Election::Needed, lost, |partition| {
+            self.change_partition_with_loss(topic, index, Election::Needed, lost, |partition| {
                 partition.isr.retain(|broker| *broker != id);
             });
         }
@@ -328,9 +335,9 @@ impl Draft<'_> {
 
     /// Holds elections for a broker's leaderless partitions, after it or one of its directories has come
     /// back.
-    fn fill_vacancies(&mut self, id: BrokerId) {
-        let vacant = ids_where(self.image().leaderless_partitions_of(id), |it| it.replicas.contains(&id));
-        for (topic, index) in vacant {
+    fn elect_for_leaderless(&mut self, id: BrokerId) {
+        let leaderless = ids_where(self.image().leaderless_partitions_of(id), |it| it.replicas.contains(&id));
+        for (topic, index) in leaderless {
             self.change_partition(topic, index, Election::Needed, |_| {});
         }
     }

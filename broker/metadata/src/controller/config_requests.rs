@@ -11,7 +11,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::draft::{ApiError, Draft};
 use super::duplicates::duplicates;
-use super::topic_names::check_form;
+use super::topic_names::check_syntax;
 use crate::image::ConfigResource;
 
 const SET: i8 = 0;
@@ -105,6 +105,7 @@ fn alter(draft: &mut Draft<'_>, alteration: &Alteration<'_>) -> Result<(), ApiEr
     if let Some((key, ..)) = alteration.changes.iter().find(lacks_value) {
         return Err(invalid(format!("{key} is to be set, but has no value")));
     }
+
     let resource = resource(alteration.kind, alteration.name)?;
     let before = draft.image().clone();
     let removed = before.configs(&resource).map(|(key, _)| key.to_owned());
@@ -116,9 +117,11 @@ fn alter(draft: &mut Draft<'_>, alteration: &Alteration<'_>) -> Result<(), ApiEr
         let value = new_value(draft, &resource, key, *operation, operand.unwrap_or_default())?;
         draft.configure(&resource, key, value)?;
     }
+
     keys.extend(removed.iter().map(String::as_str));
     draft.rules.check_together(draft.image(), &resource, &keys)?;
     draft.rules.check_change(&before, draft.image(), &resource)?;
+
     // Kafka reports a bad value before a missing topic.
     match &resource {
         ConfigResource::Topic(topic) if draft.image().topic(topic.as_str()).is_none() => {
@@ -134,7 +137,7 @@ fn resource(kind: i8, name: &str) -> Result<ConfigResource, ApiError> {
         ConfigResource::Broker(Some(id)) if id.0 < 0 => Err(unknown()),
         resource @ ConfigResource::Broker(_) => Ok(resource),
         _ if name.is_empty() => Err(invalid("only brokers have a default resource: a name is expected")),
-        resource @ ConfigResource::Topic(_) => check_form(name).map(|()| resource),
+        resource @ ConfigResource::Topic(_) => check_syntax(name).map(|()| resource),
         resource => Ok(resource),
     }
 }

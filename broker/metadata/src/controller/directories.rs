@@ -55,6 +55,7 @@ fn assign(
     if !partition.replicas.contains(&broker) {
         return Err(ResponseError::NotLeaderOrFollower);
     }
+
     let is_registered = |id| draft.image().broker(broker).is_some_and(|broker| broker.has_directory(id));
     let works = is_registered(directory);
     // A broker that does not report missing logs shows a replaced disk only this way: after an unclean
@@ -65,7 +66,8 @@ fn assign(
         && !partition.eligible.contains(&broker)
         && partition.directory_of(broker).is_some_and(|id| id != DirectoryId::LOST && !is_registered(id));
     let loss = is_replaced.then_some(Loss::Everything(broker));
-    draft.change_losing(topic, index, Election::Needed, loss, |partition| {
+
+    draft.change_partition_with_loss(topic, index, Election::Needed, loss, |partition| {
         partition.set_directory(broker, directory);
         if !works {
             partition.isr.retain(|replica| *replica != broker);

@@ -194,11 +194,11 @@ impl<'a> Draft<'a> {
     pub(super) fn validate_only<T>(&mut self, only: bool, action: impl FnOnce(&mut Self) -> T) -> T {
         let image = self.image.clone();
         let length = self.records.len();
-        let answer = action(self);
+        let response = action(self);
         if only {
             self.image = image;
             self.records.truncate(length);
         }
-        answer
+        response
     }
 }

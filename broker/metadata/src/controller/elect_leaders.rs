@@ -79,6 +79,7 @@ fn elect(draft: &mut Draft<'_>, topic: &str, index: i32, election: Election) -> 
             format!("there is no partition {topic}-{index}"),
         )
     })?;
+
     let is_settled = match election {
         Election::Preferred => {
             partition.leader.is_some() && partition.leader == partition.replicas.first().copied()
@@ -91,6 +92,7 @@ fn elect(draft: &mut Draft<'_>, topic: &str, index: i32, election: Election) -> 
             "no election is needed for the partition",
         ));
     }
+
     draft.change_partition(id, index, election, |_| {});
     let leader = draft.image().partition(id, index).and_then(|partition| partition.leader);
     match election {
@@ -111,12 +113,12 @@ impl Draft<'_> {
         if self.is_held(Movement::Balancing) {
             return;
         }
-        let is_off = |partition: &PartitionImage| {
+        let needs_election = |partition: &PartitionImage| {
             let preferred = partition.replicas.first();
             partition.leader.as_ref() != preferred
                 && preferred.is_some_and(|broker| partition.isr.contains(broker))
         };
-        for (topic, index) in self.partitions_where(is_off) {
+        for (topic, index) in self.partitions_where(needs_election) {
             self.change_partition(topic, index, Election::Preferred, |_| {});
         }
     }

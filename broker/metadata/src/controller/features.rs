@@ -27,7 +27,8 @@ pub fn bootstrap(draft: &mut Draft<'_>) {
     bootstrap_with(draft, Vec::new());
 }
 
-/// As [`bootstrap`], and a new cluster also gets `first_records`. Feature levels among them replace the highest.
+/// As [`bootstrap`], and a new cluster also gets `first_records`. Feature levels among them replace the
+/// highest.
 pub(super) fn bootstrap_with(draft: &mut Draft<'_>, first_records: Vec<MetadataRecord>) {
     if draft.image().feature(METADATA_VERSION) == 0 {
         for (name, levels) in SUPPORTED_FEATURES.iter().filter(|(name, _)| *name != KRAFT_VERSION) {
@@ -86,6 +87,7 @@ fn update(draft: &mut Draft<'_>, update: &FeatureUpdateKey, voters: &[BrokerId])
     let level = update.max_version_level;
     // The quorum can always change its voters.
     let current = if name == KRAFT_VERSION { 1 } else { draft.image().feature(name) };
+
     let unregistered = voters.iter().find(|id| level > current && draft.image().controller(**id).is_none());
     let checked = match unregistered {
         Some(id) => Err(format!("controller {id} has not registered, and may not support it")),
@@ -95,6 +97,7 @@ fn update(draft: &mut Draft<'_>, update: &FeatureUpdateKey, voters: &[BrokerId])
         let message = format!("cannot set {name} to level {level}: {reason}");
         ApiError::new(ResponseError::InvalidUpdateVersion, message)
     })?;
+
     if level != current {
         let before = draft.image().clone();
         draft.push(FeatureLevelRecord { name: name.to_owned(), feature_level: level });

@@ -1,12 +1,13 @@
 //! Incarnation ids that show which file lock their process holds.
 //!
-//! A copy of a log directory has the same directory id, so that id does not prove that the previous process has
-//! exited. Holding the very lock that the previous process held does.
+//! A copy of a log directory has the same directory id, so that id does not prove that the previous process
+//! has exited. Holding the very lock that the previous process held does.
 
 use crc_fast::{CrcAlgorithm, checksum};
 use uuid::Uuid;
 
-/// An id has 48 bits of the lock's hash, 48 random bits, and a checksum that tells it from a wholly random id.
+/// An id has 48 bits of the lock's hash, 48 random bits, and a checksum that tells it from a wholly random
+/// id.
 const PART_BYTES: usize = 6;
 
 /// An incarnation id for a process that holds a file lock. `lock` must identify the lock, the machine and its

@@ -52,6 +52,4 @@ pub use sessions::Sessions;
 pub use topic_deletion::delete_topics;
 pub use topics::create_topics;
 
-/// The former name of [`ApiError`].
-#[deprecated(note = "renamed to `ApiError`")]
-pub type Refusal = ApiError;
+pub use crate::deprecated::controller::*;

@@ -25,7 +25,7 @@ impl Draft<'_> {
         (result, self.mutations.take().map_or(0.0, |left| budget.partitions - left.partitions))
     }
 
-    pub(super) fn mutate(&mut self, partitions: usize) -> Result<(), ApiError> {
+    pub(super) fn charge_mutations(&mut self, partitions: usize) -> Result<(), ApiError> {
         let Some(budget) = &mut self.mutations else { return Ok(()) };
         if budget.is_strict && budget.partitions < 0.0 {
             let message = "the client's controller_mutation_rate is exceeded";

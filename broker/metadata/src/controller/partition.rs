@@ -31,11 +31,11 @@ impl Draft<'_> {
         election: Election,
         edit: impl FnOnce(&mut PartitionImage),
     ) -> bool {
-        self.change_losing(topic, index, election, None, edit)
+        self.change_partition_with_loss(topic, index, election, None, edit)
     }
 
     /// Like [`Self::change_partition`]. The replica in `loss` has lost records, and so its eligibility.
-    pub(super) fn change_losing(
+    pub(super) fn change_partition_with_loss(
         &mut self,
         topic: TopicId,
         index: i32,
@@ -62,8 +62,8 @@ impl Draft<'_> {
         true
     }
 
-    /// The invariants of every decision. `before` may come from another controller's log, so they do not assume
-    /// that it is consistent.
+    /// The invariants of every decision. `before` may come from another controller's log, so they do not
+    /// assume that it is consistent.
     fn debug_check(&self, before: &PartitionImage, next: &PartitionImage, min_isr: usize) {
         let has_isr_of_replicas =
             |it: &PartitionImage| it.isr.iter().all(|broker| it.replicas.contains(broker));

@@ -57,12 +57,14 @@ fn create(draft: &mut Draft<'_>, wanted: &CreatePartitionsTopic) -> Result<(), A
             format!("there is no topic {name}"),
         ));
     };
+
     let present = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let added = wanted.count.saturating_sub(present);
     if added < 1 {
         let message = format!("topic {name} has {present} partitions; their number can only grow");
         return Err(ApiError::new(ResponseError::InvalidPartitions, message));
     }
+
     let replicas = topic.partitions.get(&0).map_or(1, |partition| partition.replicas.len());
     let partitions = match &wanted.assignments {
         None => draft.place(added, replicas)?,
@@ -80,7 +82,8 @@ fn create(draft: &mut Draft<'_>, wanted: &CreatePartitionsTopic) -> Result<(), A
             chosen
         }
     };
-    draft.mutate(partitions.len())?;
+
+    draft.charge_mutations(partitions.len())?;
     (present..)
         .zip(partitions)
         .try_for_each(|(index, replicas)| draft.add_partition(topic.id, index, replicas))

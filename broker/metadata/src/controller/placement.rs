@@ -22,6 +22,7 @@ impl Draft<'_> {
             let message = format!("replica placement is paused by {}", Holds::KEY);
             return Err(ApiError::new(ResponseError::PolicyViolation, message));
         }
+
         let up = self.stripe(BrokerImage::is_active);
         let down = self.stripe(|broker| !broker.is_active());
         let available = if up.is_empty() { 0 } else { up.len() + down.len() };
@@ -29,7 +30,8 @@ impl Draft<'_> {
             let message = format!("replication factor {replicas} exceeds the {available} available brokers");
             return Err(ApiError::new(ResponseError::InvalidReplicationFactor, message));
         }
-        let up = self.with_most_room(up, replicas);
+
+        let up = self.least_pressured(up, replicas);
         // Start each topic at a different broker. Using the log offset keeps the choice deterministic.
         let start = usize::try_from(self.next_offset().0).unwrap_or_default();
         let partitions = 0..usize::try_from(count).unwrap_or_default();
@@ -38,6 +40,7 @@ impl Draft<'_> {
             self.replicas(&up, turn, replicas).into_iter().chain(rest).take(replicas).collect()
         };
         let placed: Vec<Vec<BrokerId>> = partitions.map(|index| choose(start + index)).collect();
+
         debug_assert!(
             placed.iter().all(|brokers| brokers.iter().collect::<HashSet<_>>().len() == replicas),
             "each partition has {replicas} different brokers"
@@ -45,8 +48,9 @@ impl Draft<'_> {
         Ok(placed)
     }
 
-    /// Leaves out the brokers at the worst levels of disk pressure, as long as enough brokers and racks remain.
-    fn with_most_room(&self, brokers: Vec<BrokerId>, replicas: usize) -> Vec<BrokerId> {
+    /// Leaves out the brokers at the worst levels of disk pressure, as long as enough brokers and racks
+    /// remain.
+    fn least_pressured(&self, brokers: Vec<BrokerId>, replicas: usize) -> Vec<BrokerId> {
         let image = self.image();
         let racks = |brokers: &[BrokerId]| {
             let racks = brokers.iter().filter_map(|broker| image.broker(*broker)?.rack.as_deref());
@@ -82,7 +86,7 @@ impl Draft<'_> {
     }
 
     /// The brokers that pass the filter and accept new replicas, interleaved by rack.
-    fn stripe(&self, is_meant: fn(&BrokerImage) -> bool) -> Vec<BrokerId> {
+    fn stripe(&self, is_included: fn(&BrokerImage) -> bool) -> Vec<BrokerId> {
         let holds = Holds::of(self.image());
         let now = self.rules.time();
         let takes = |broker: &&BrokerImage| {
@@ -92,7 +96,7 @@ impl Draft<'_> {
                     .directories
                     .iter()
                     .all(|directory| directory.is_reserve() || cordoned.contains(directory));
-            is_meant(broker) && !broker.is_full() && !all_cordoned && !holds.keeps_from(broker.id, now)
+            is_included(broker) && !broker.is_full() && !all_cordoned && !holds.keeps_from(broker.id, now)
         };
         let mut racks: BTreeMap<Option<&str>, Vec<BrokerId>> = BTreeMap::new();
         for broker in self.image().brokers().filter(takes) {

@@ -27,23 +27,25 @@ pub fn alter_reassignments(
     if request.topics.is_empty() {
         return AlterPartitionReassignmentsResponse::default();
     }
+
     let may_resize = request.allow_replication_factor_change;
     let responses = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.into_iter().map(|partition| {
             let wanted =
                 partition.replicas.map(|replicas| replicas.iter().map(|id| BrokerId(id.0)).collect());
             let index = partition.partition_index;
-            let answer = ReassignablePartitionResponse::default().with_partition_index(index);
+            let response = ReassignablePartitionResponse::default().with_partition_index(index);
             match reassign(draft, &topic.name, index, wanted, may_resize) {
-                Ok(()) => answer,
+                Ok(()) => response,
                 Err(refusal) => {
-                    answer.with_error_code(refusal.error.code()).with_error_message(refusal.text())
+                    response.with_error_code(refusal.error.code()).with_error_message(refusal.text())
                 }
             }
         });
         let partitions = partitions.collect();
         ReassignableTopicResponse::default().with_name(topic.name.clone()).with_partitions(partitions)
     });
+
     AlterPartitionReassignmentsResponse::default()
         .with_allow_replication_factor_change(may_resize)
         .with_responses(responses.collect())
@@ -64,10 +66,12 @@ fn reassign(
             format!("there is no partition {topic}-{index}"),
         )
     })?;
+
     // The replicas from before any ongoing reassignment.
-    let settled = |broker: &BrokerId| !partition.adding.contains(broker);
-    let settled: Vec<BrokerId> = partition.replicas.iter().copied().filter(settled).collect();
-    let Some(wanted) = wanted else { return cancel(draft, id, index, &partition, settled) };
+    let original = |broker: &BrokerId| !partition.adding.contains(broker);
+    let original: Vec<BrokerId> = partition.replicas.iter().copied().filter(original).collect();
+    let Some(wanted) = wanted else { return cancel(draft, id, index, &partition, original) };
+
     if draft.is_held(Movement::Reassignment) {
         let message = format!("reassignment is paused by {}", Holds::KEY);
         return Err(ApiError::new(ResponseError::PolicyViolation, message));
@@ -79,7 +83,8 @@ fn reassign(
             format!("the request must not change the replication factor from {factor} to {}", wanted.len());
         return Err(ApiError::new(ResponseError::InvalidReplicationFactor, message));
     }
-    let adding = sorted_difference(&wanted, &settled);
+
+    let adding = sorted_difference(&wanted, &original);
     // A replica that an earlier target brought in may be the only complete one, so it stays until the end as
     // well.
     let removing = sorted_difference(&partition.replicas, &wanted);
@@ -104,7 +109,7 @@ fn cancel(
     id: wire::ids::TopicId,
     index: i32,
     partition: &PartitionImage,
-    settled: Vec<BrokerId>,
+    original: Vec<BrokerId>,
 ) -> Result<(), ApiError> {
     if !partition.is_reassigning() {
         return Err(ApiError::new(
@@ -112,13 +117,13 @@ fn cancel(
             "the partition is not being reassigned",
         ));
     }
-    if !partition.isr.iter().any(|broker| settled.contains(broker)) && !draft.allows_unclean_election(id) {
+    if !partition.isr.iter().any(|broker| original.contains(broker)) && !draft.allows_unclean_election(id) {
         let message = "none of the replicas before the reassignment is in sync any more";
         return Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
     }
     draft.change_partition(id, index, Election::Needed, |partition| {
-        partition.isr.retain(|broker| settled.contains(broker));
-        partition.set_replicas(settled);
+        partition.isr.retain(|broker| original.contains(broker));
+        partition.set_replicas(original);
         partition.adding.clear();
         partition.removing.clear();
     });
@@ -131,7 +136,7 @@ pub fn list_reassignments(
     image: &MetadataImage,
     request: &ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
-    let is_asked_for = |topic: &str, index: i32| match &request.topics {
+    let is_requested = |topic: &str, index: i32| match &request.topics {
         None => true,
         Some(topics) => {
             topics.iter().any(|named| **named.name == *topic && named.partition_indexes.contains(&index))
@@ -142,7 +147,7 @@ pub fn list_reassignments(
         let ongoing = topic
             .partitions
             .iter()
-            .filter(|(index, partition)| partition.is_reassigning() && is_asked_for(name, **index));
+            .filter(|(index, partition)| partition.is_reassigning() && is_requested(name, **index));
         OngoingTopicReassignment::default()
             .with_name(KafkaTopicName(StrBytes::from_string(name.to_owned())))
             .with_partitions(ongoing.map(|(index, partition)| ongoing_partition(*index, partition)).collect())

@@ -124,7 +124,7 @@ impl Draft<'_> {
         let is_fenced = self.image().broker(broker).is_some_and(|broker| broker.fenced);
         for LogReport { topic, partition, state, .. } in reports {
             let loss = (is_fenced && state == LogState::Missing).then_some(Loss::Everything(broker));
-            self.change_losing(topic, partition, Election::Needed, loss, |_| {});
+            self.change_partition_with_loss(topic, partition, Election::Needed, loss, |_| {});
             if is_changed {
                 self.warn_if_blocked(topic, partition);
             }

@@ -10,7 +10,7 @@ use super::log_report::LogReport;
 
 /// The state from a broker's last heartbeat.
 #[derive(Clone, Debug, Default)]
-struct Contact {
+struct Session {
     at: Duration,
     /// The metadata offset that the broker has applied.
     applied: Offset,
@@ -25,7 +25,7 @@ struct Contact {
 #[derive(Clone, Debug)]
 pub struct Sessions {
     timeout: Duration,
-    contacts: BTreeMap<BrokerId, Contact>,
+    contacts: BTreeMap<BrokerId, Session>,
     /// `movements.held` may have kept a reassignment from completing. It starts as true, because a new
     /// controller has to check.
     pub(super) has_held_reassignments: bool,
@@ -40,11 +40,11 @@ impl Sessions {
 
     /// Begins a session for each of the brokers, and forgets all others.
     pub fn restart(&mut self, brokers: impl Iterator<Item = BrokerId>, now: Duration) {
-        self.contacts = brokers.map(|broker| (broker, Contact { at: now, ..Contact::default() })).collect();
+        self.contacts = brokers.map(|broker| (broker, Session { at: now, ..Session::default() })).collect();
         self.has_held_reassignments = true;
     }
 
-    pub(super) fn heard(&mut self, broker: BrokerId, applied: Offset, now: Duration) {
+    pub(super) fn record_heartbeat(&mut self, broker: BrokerId, applied: Offset, now: Duration) {
         let contact = self.contacts.entry(broker).or_default();
         (contact.at, contact.applied) = (now, applied);
     }
@@ -88,7 +88,7 @@ impl Sessions {
     /// The brokers whose sessions have expired.
     #[must_use]
     pub fn expired(&self, now: Duration) -> Vec<BrokerId> {
-        let is_late = |contact: &Contact| now.saturating_sub(contact.at) >= self.timeout;
+        let is_late = |contact: &Session| now.saturating_sub(contact.at) >= self.timeout;
         self.contacts.iter().filter(|(_, contact)| is_late(contact)).map(|(broker, _)| *broker).collect()
     }
 

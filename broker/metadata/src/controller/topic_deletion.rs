@@ -18,6 +18,7 @@ pub fn delete_topics(draft: &mut Draft<'_>, request: DeleteTopicsRequest) -> Del
     let names = request.topic_names.into_iter().map(|name| DeleteTopicState::default().with_name(Some(name)));
     let requested = request.topics.into_iter().chain(names).collect();
     let requested = distinct(requested, |topic| (topic.name.clone(), topic.topic_id));
+
     let found = requested.into_iter().map(|(topic, is_repeated)| match find(draft, &topic, is_repeated) {
         Ok(found) => Ok((found.name.to_string(), found.id)),
         Err(refusal) => Err((topic, refusal)),
@@ -26,13 +27,14 @@ pub fn delete_topics(draft: &mut Draft<'_>, request: DeleteTopicsRequest) -> Del
     let refused =
         refused.into_iter().filter_map(Result::err).map(|(topic, refusal)| failure(topic, &refusal));
     let mut responses: Vec<_> = refused.collect();
+
     for ((name, topic_id), is_repeated) in distinct(found.into_iter().flatten().collect(), |(_, id)| *id) {
         let name = Some(StrBytes::from_string(name).into());
         let partitions = draft.image().topic_by_id(topic_id).map_or(0, |topic| topic.partitions.len());
         let allowed = if is_repeated {
             Err(invalid("the request has both the name and the id of this topic"))
         } else {
-            draft.mutate(partitions)
+            draft.charge_mutations(partitions)
         };
         responses.push(match allowed {
             Ok(()) => {

@@ -14,7 +14,7 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 const SEPARATORS: [char; 2] = ['.', '_'];
 
 /// Checks the characters and the length.
-pub(super) fn check_form(name: &str) -> Result<(), ApiError> {
+pub(super) fn check_syntax(name: &str) -> Result<(), ApiError> {
     if TopicName::is_valid(name) {
         return Ok(());
     }
@@ -25,7 +25,7 @@ pub(super) fn check_form(name: &str) -> Result<(), ApiError> {
 }
 
 pub(super) fn check_name(draft: &Draft<'_>, name: &str) -> Result<(), ApiError> {
-    check_form(name)?;
+    check_syntax(name)?;
     if name == METADATA_TOPIC {
         return Err(ApiError::new(ResponseError::InvalidRequest, format!("the name {name} is reserved")));
     }

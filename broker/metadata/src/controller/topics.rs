@@ -52,21 +52,25 @@ fn create(draft: &mut Draft<'_>, topic: &CreatableTopic) -> Result<CreatableTopi
     if let Some(adoption) = Adoption::of(topic) {
         return adoption.apply(draft, topic);
     }
+
     let name = TopicName::from(&*topic.name.0);
     check_name(draft, name.as_str())?;
+
     let topic_id = TopicId::random();
     let partitions = if topic.assignments.is_empty() { placed(draft, topic) } else { assigned(draft, topic) };
     draft.push(TopicRecord { name: name.clone(), topic_id });
     // Kafka reports a bad config before a bad size or assignment.
     configure(draft, &ConfigResource::Topic(name.clone()), topic)?;
+
     let partitions = partitions?;
-    draft.mutate(partitions.len())?;
+    draft.charge_mutations(partitions.len())?;
     let replication_factor =
         partitions.first().map_or(-1, |replicas| i16::try_from(replicas.len()).unwrap_or(i16::MAX));
     let num_partitions = i32::try_from(partitions.len()).unwrap_or(i32::MAX);
     for (index, replicas) in (0..).zip(partitions) {
         draft.add_partition(topic_id, index, replicas)?;
     }
+
     let configs =
         draft.rules.effective_topic_configs(draft.image(), name.as_str()).into_iter().map(|config| {
             CreatableTopicConfigs::default()

@@ -392,6 +392,7 @@ mod tests {
         let mut image = MetadataImage::default();
         image.apply(FeatureLevelRecord { name: "metadata.version".into(), feature_level: 30 }.into());
         image.apply(TopicRecord { name: "t".into(), topic_id }.into());
+
         let partition = PartitionRecord {
             partition_id: 0,
             topic_id,
@@ -403,6 +404,7 @@ mod tests {
             ..Default::default()
         };
         image.apply(partition.into());
+
         let config = ConfigRecord {
             resource_type: 2,
             resource_name: "t".into(),
@@ -414,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_keeps_what_it_does_not_name() {
+    fn a_partition_change_keeps_absent_fields() {
         let (mut image, topic_id) = with_topic();
         let before = image.clone();
         let change = PartitionChangeRecord {
@@ -447,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_made_from_its_own_records_is_the_same() {
+    fn an_image_round_trips_through_its_records() {
         let (image, _) = with_topic();
         let mut copy = MetadataImage::default();
         image.to_records().for_each(|record| copy.apply(record));

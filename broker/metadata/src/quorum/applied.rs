@@ -10,7 +10,7 @@ use wire::records::metadata::MetadataRecord;
 
 use super::format::records::StoredSnapshot;
 use super::metadata_log::SnapshotId;
-use super::voters::voters_records;
+use super::voter_records::voters_records;
 use super::{ApplyResult, Entry, Voter};
 use crate::image::MetadataImage;
 use crate::long_work;

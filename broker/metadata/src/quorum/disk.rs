@@ -115,15 +115,6 @@ impl Folder {
         }
         Ok(restored)
     }
-
-    /// The former name of [`restore`](Self::restore).
-    ///
-    /// # Errors
-    /// As `restore`.
-    #[deprecated(note = "renamed to `restore`")]
-    pub fn mend(&self) -> io::Result<Vec<PathBuf>> {
-        self.restore()
-    }
 }
 
 impl Disk for Folder {
@@ -213,33 +204,33 @@ impl NamedFile {
         }
         // Nothing is written while the content is copied.
         let mut file = self.file.write();
-        let folder = self.path.parent().unwrap_or(Path::new("."));
-        std::fs::create_dir_all(folder)?;
-        if std::fs::metadata(folder)?.dev() != file.metadata()?.dev() {
+        let directory = self.path.parent().unwrap_or(Path::new("."));
+        std::fs::create_dir_all(directory)?;
+        if std::fs::metadata(directory)?.dev() != file.metadata()?.dev() {
             return Err(io::Error::other(format!(
                 "{} is on another filesystem than before",
-                folder.display()
+                directory.display()
             )));
         }
-        let beside = self.path.with_extension("mended");
-        let copy = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(&beside)?;
-        copy_all(&file, &copy).inspect_err(|_| drop(std::fs::remove_file(&beside)))?;
-        std::fs::rename(&beside, &self.path)?;
-        File::open(folder)?.sync_all()?;
+        let temporary = self.path.with_extension("mended");
+        let copy = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(&temporary)?;
+        copy_all(&file, &copy).inspect_err(|_| drop(std::fs::remove_file(&temporary)))?;
+        std::fs::rename(&temporary, &self.path)?;
+        File::open(directory)?.sync_all()?;
         *file = copy;
         Ok(true)
     }
 }
 
 fn copy_all(from: &File, to: &File) -> io::Result<()> {
-    let mut piece = vec![0; 1 << 20];
+    let mut buffer = vec![0; 1 << 20];
     let mut position = 0;
     loop {
-        let read = from.read_at(&mut piece, position)?;
+        let read = from.read_at(&mut buffer, position)?;
         if read == 0 {
             return to.sync_all();
         }
-        to.write_all_at(piece.get(..read).unwrap_or_default(), position)?;
+        to.write_all_at(buffer.get(..read).unwrap_or_default(), position)?;
         position += read as u64;
     }
 }
@@ -267,22 +258,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deleted_file_keeps_its_content_and_goes_on_under_its_name() {
-        let above = tempfile::tempdir().unwrap();
-        let path = above.path().join("quorum");
+    fn a_deleted_or_replaced_open_file_is_restored() {
+        let parent = tempfile::tempdir().unwrap();
+        let path = parent.path().join("quorum");
         std::fs::create_dir(&path).unwrap();
-        let folder = Folder::new(&path);
-        let vote = folder.open("vote").unwrap();
-        let log = folder.open("log").unwrap();
+        let directory = Folder::new(&path);
+        let vote = directory.open("vote").unwrap();
+        let log = directory.open("log").unwrap();
         vote.write_at(b"mine", 0).unwrap();
         log.write_at(b"entries", 0).unwrap();
-        assert_eq!(folder.restore().unwrap(), [""; 0].map(PathBuf::from));
+        assert_eq!(directory.restore().unwrap(), [""; 0].map(PathBuf::from));
         std::fs::remove_dir_all(&path).unwrap();
-        assert_eq!(folder.restore().unwrap(), ["vote", "log"].map(|name| path.join(name)));
+        assert_eq!(directory.restore().unwrap(), ["vote", "log"].map(|name| path.join(name)));
         // A file that was replaced is restored too.
         std::fs::remove_file(path.join("vote")).unwrap();
         std::fs::write(path.join("vote"), "another").unwrap();
-        assert_eq!(folder.restore().unwrap(), [path.join("vote")]);
+        assert_eq!(directory.restore().unwrap(), [path.join("vote")]);
         vote.write_at(b"M", 0).unwrap();
         vote.sync().unwrap();
         assert_eq!(std::fs::read(path.join("vote")).unwrap(), b"Mine");

@@ -13,17 +13,13 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use tokio::time::sleep;
 
+use super::config::ELECTION_TIMEOUT_HEARTBEATS;
 use super::format::records::Membership;
+use super::ids::broker_id;
 use super::instance::Instance;
-use super::member::broker_id;
 use super::supervisor::Supervisor;
 use super::{Transport, Vote};
 
-/// A follower becomes a candidate after so many heartbeats without a leader.
-const ELECTION_TIMEOUT_HEARTBEATS: u32 = 10;
-/// The timeout of a request. It is also the leader's lease, which must end before the first candidate asks
-/// for votes.
-pub(super) const RPC_TIMEOUT_HEARTBEATS: u32 = ELECTION_TIMEOUT_HEARTBEATS - 1;
 /// The longest random delay that keeps followers from becoming candidates at the same moment.
 const JITTER_HEARTBEATS: u32 = 3;
 
@@ -43,9 +39,9 @@ impl<T: Transport> Supervisor<T> {
         let heartbeat = self.member.config.heartbeat;
         let timeout = heartbeat * ELECTION_TIMEOUT_HEARTBEATS;
         loop {
-            if let Some((vote, membership)) = self.electorate(instance, timeout).await
+            if let Some((vote, membership)) = self.due_election(instance, timeout).await
                 && self.wins_pre_vote(instance, &membership).await
-                && self.electorate(instance, timeout).await.is_some_and(|(now, _)| now == vote)
+                && self.due_election(instance, timeout).await.is_some_and(|(now, _)| now == vote)
             {
                 // The pause starts once the vote is on disk, so that a slow disk does not use it up.
                 if instance.raft.trigger().elect().await.is_err()
@@ -61,13 +57,13 @@ impl<T: Transport> Supervisor<T> {
     }
 
     /// The vote and the membership, if this member is a voter and an election is due.
-    async fn electorate(&self, instance: &Instance, timeout: Duration) -> Option<(Vote, Membership)> {
+    async fn due_election(&self, instance: &Instance, timeout: Duration) -> Option<(Vote, Membership)> {
         if instance.had_contact_within(timeout) || instance.is_catching_up() {
             return None;
         }
         let due = instance.raft.with_raft_state(|state| {
-            let may_stand = matches!(state.server_state, ServerState::Follower | ServerState::Candidate);
-            may_stand.then(|| (*state.vote_ref(), state.membership_state.effective().membership().into()))
+            let may_campaign = matches!(state.server_state, ServerState::Follower | ServerState::Candidate);
+            may_campaign.then(|| (*state.vote_ref(), state.membership_state.effective().membership().into()))
         });
         // openraft may have been busy writing a vote or entries, which count as contact.
         due.await.ok()?.filter(|_| !instance.had_contact_within(timeout))

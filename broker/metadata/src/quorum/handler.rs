@@ -3,16 +3,23 @@
 use bytes::Bytes;
 use openraft::raft::VoteRequest;
 
-use super::elections::RPC_TIMEOUT_HEARTBEATS;
+use super::config::RPC_TIMEOUT_HEARTBEATS;
 use super::format::records::{LogId, Vote};
 use super::format::rpc::{self, Append, AppendResult, Request, Response, SnapshotChunk, Status, VoteResult};
+use super::ids::raft_id;
 use super::instance::{Instance, leads_majority};
-use super::member::raft_id;
 use super::{FORMAT_VERSION, Member, StorageState};
+
+impl Member {
+    /// Handles another member's RPC; `None` if it is malformed or cannot be handled now.
+    pub async fn answer(&self, request: &[u8]) -> Option<Bytes> {
+        handle(self, request).await
+    }
+}
 
 /// The response in the request's version; `None` if the request is malformed or the member is out of the
 /// quorum.
-pub(super) async fn handle(member: &Member, request: &[u8]) -> Option<Bytes> {
+async fn handle(member: &Member, request: &[u8]) -> Option<Bytes> {
     let (version, request) = rpc::decode(request)?;
     let Some(instance) = member.instance() else {
         let state = member.storage_state();

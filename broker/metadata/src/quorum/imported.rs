@@ -1,7 +1,7 @@
 //! The first start after `plimsoll migrate import`.
 //!
-//! An imported snapshot counts as committed, so voters that imported different logs must never share a quorum.
-//! A voter therefore takes part only once a majority has reported the same import. If a quorum exists
+//! An imported snapshot counts as committed, so voters that imported different logs must never share a
+//! quorum. A voter therefore takes part only once a majority has reported the same import. If a quorum exists
 //! already, the voter discards its import and fetches the metadata from it.
 
 use std::collections::BTreeMap;
@@ -11,8 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::format::records::LogId;
 use super::instance::Instance;
-use super::join::REPORT_INTERVAL;
-use super::supervisor::Supervisor;
+use super::supervisor::{REPORT_INTERVAL, Supervisor};
 use super::{StartError, Transport, Voter};
 
 impl<T: Transport> Supervisor<T> {
@@ -25,6 +24,7 @@ impl<T: Transport> Supervisor<T> {
         let voters = members.keys().copied().collect();
         let mut reported = Instant::now();
         *self.member.import.lock() = Some(own);
+
         let instance = loop {
             let poll = self.poll(members).await;
             if poll.confirms_import(own, &voters) {
@@ -44,6 +44,7 @@ impl<T: Transport> Supervisor<T> {
             }
             sleep(self.member.config.heartbeat).await;
         };
+
         *self.member.import.lock() = None;
         instance
     }

@@ -12,7 +12,7 @@ use wire::records::metadata::VotersRecord;
 
 use super::format::pair::Kind;
 use super::metadata_log::{Snapshot, SnapshotId};
-use super::voters::control_records;
+use super::voter_records::control_records;
 use super::{Folder, Voter};
 use crate::image::MetadataImage;
 
@@ -23,24 +23,24 @@ pub(super) const FILE: &str = "00000000000000000000-0000000000.checkpoint";
 ///
 /// # Errors
 /// When the directory cannot be made or written.
-pub fn record_initial_voters(folder: &Path, initial_voters: &BTreeMap<BrokerId, Voter>) -> io::Result<()> {
-    Folder::create(folder.to_owned())?;
+pub fn record_initial_voters(log_dir: &Path, initial_voters: &BTreeMap<BrokerId, Voter>) -> io::Result<()> {
+    Folder::create(log_dir.to_owned())?;
     let voters = control_records(initial_voters.iter().map(|(id, voter)| (*id, voter)));
     let snapshot = Snapshot::new(SnapshotId::default(), &MetadataImage::default(), &voters, 0);
-    let written = folder.join(FILE).with_extension("checkpoint.part");
+    let written = log_dir.join(FILE).with_extension("checkpoint.part");
     let mut file = File::create(&written)?;
     file.write_all(&snapshot.bytes)?;
     file.sync_all()?;
-    fs::rename(written, folder.join(FILE))?;
-    File::open(folder)?.sync_all()
+    fs::rename(written, log_dir.join(FILE))?;
+    File::open(log_dir)?.sync_all()
 }
 
 /// The recorded initial voters, if any.
 ///
 /// # Errors
 /// When the file cannot be read, or is damaged.
-pub fn recorded_initial_voters(folder: &Path) -> io::Result<Option<BTreeMap<BrokerId, Voter>>> {
-    let path = folder.join(FILE);
+pub fn recorded_initial_voters(log_dir: &Path) -> io::Result<Option<BTreeMap<BrokerId, Voter>>> {
+    let path = log_dir.join(FILE);
     let bytes = match fs::read(&path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -72,14 +72,14 @@ pub(super) fn voters_of(record: VotersRecord) -> Option<BTreeMap<BrokerId, Voter
 
 /// Whether a Plimsoll controller has run in this directory. If so, its log defines the voters.
 #[must_use]
-pub fn has_begun(folder: &Path) -> bool {
-    Kind::all_files().any(|name| folder.join(name).exists())
+pub fn has_begun(log_dir: &Path) -> bool {
+    Kind::all_files().any(|name| log_dir.join(name).exists())
 }
 
 /// Whether a controller of Apache Kafka has kept its metadata log in this directory. It must be imported:
 /// a quorum that is bootstrapped beside it would begin with an empty cluster.
 #[must_use]
-pub fn has_kafkas_log(folder: &Path) -> bool {
+pub fn has_kafkas_log(log_dir: &Path) -> bool {
     // Segments, indexes and snapshots all start with an offset of 20 digits. Formatting alone writes only
     // `FILE`.
     let is_kafkas = |name: &str| {
@@ -88,7 +88,7 @@ pub fn has_kafkas_log(folder: &Path) -> bool {
             || name.starts_with("quorum-state")
             || name == "leader-epoch-checkpoint"
     };
-    fs::read_dir(folder)
+    fs::read_dir(log_dir)
         .into_iter()
         .flatten()
         .flatten()
@@ -112,13 +112,13 @@ mod tests {
         0600000000";
 
     #[test]
-    fn what_kafkas_own_tool_recorded_is_read() {
-        let folder = tempfile::tempdir().unwrap();
-        assert_eq!(recorded_initial_voters(folder.path()).unwrap(), None);
+    fn reads_the_voters_from_kafka_storage_format() {
+        let log_dir = tempfile::tempdir().unwrap();
+        assert_eq!(recorded_initial_voters(log_dir.path()).unwrap(), None);
         let bytes =
             (0..KAFKAS.len()).step_by(2).map(|at| u8::from_str_radix(&KAFKAS[at..at + 2], 16).unwrap());
         let mut bytes: Vec<u8> = bytes.collect();
-        fs::write(folder.path().join(FILE), &bytes).unwrap();
+        fs::write(log_dir.path().join(FILE), &bytes).unwrap();
         let voter = |directory, host: &str, port| {
             let directory = Uuid::from_u128(directory);
             let listener = "CONTROLLER".to_owned();
@@ -129,14 +129,14 @@ mod tests {
             (BrokerId(2), voter(0x1fa, "localhost", 19194)),
         ]
         .into();
-        assert_eq!(recorded_initial_voters(folder.path()).unwrap(), Some(expected.clone()));
+        assert_eq!(recorded_initial_voters(log_dir.path()).unwrap(), Some(expected.clone()));
 
-        record_initial_voters(folder.path(), &expected).unwrap();
-        assert_eq!(recorded_initial_voters(folder.path()).unwrap(), Some(expected));
+        record_initial_voters(log_dir.path(), &expected).unwrap();
+        assert_eq!(recorded_initial_voters(log_dir.path()).unwrap(), Some(expected));
 
         bytes[150] ^= 1;
-        fs::write(folder.path().join(FILE), &bytes).unwrap();
-        let error = recorded_initial_voters(folder.path()).unwrap_err().to_string();
+        fs::write(log_dir.path().join(FILE), &bytes).unwrap();
+        let error = recorded_initial_voters(log_dir.path()).unwrap_err().to_string();
         assert!(error.contains("checkpoint is damaged"), "{error}");
     }
 }

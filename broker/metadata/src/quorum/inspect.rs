@@ -1,25 +1,14 @@
 //! Reads and cross-checks a member's files without changing them.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::disk::{Disk, Folder};
+use super::error::{Problem, SlotError};
 use super::format::pair::{HEADER_BYTES, Kind, Pair};
-use super::format::records::{Entry, LogId, Payload, StoredSnapshot, StoredVote};
+use super::format::records::{Entry, IMPORTED_SNAPSHOT, LogId, Payload, StoredSnapshot, StoredVote};
 use super::format::{decode, frames};
-use super::migration::IMPORTED_SNAPSHOT;
-use super::slots::SlotError;
 use super::{Checkpoint, Voter, initial_voters};
-
-/// A damaged or unreadable file of the quorum.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{} {description}", file.display())]
-pub struct Problem {
-    /// The file.
-    pub file: PathBuf,
-    /// The fault, as a phrase that follows the file's name.
-    pub description: String,
-}
 
 /// Lists the problems in a stopped controller's `__cluster_metadata-0` directory. Writes nothing.
 #[must_use]
@@ -88,6 +77,7 @@ impl Inspection {
         };
         found.vote_files.add_witness(&found.log_files);
         found.log_files.add_witness(&found.vote_files);
+
         let decoded = [found.decode_vote(), found.decode_log(), found.decode_snapshot()];
         let pairs = [&found.vote_files, &found.log_files, &found.snapshot_files];
         let mut faults: Vec<Fault> =
@@ -95,6 +85,7 @@ impl Inspection {
         if faults.is_empty() {
             faults.extend(found.cross_check(applied));
         }
+
         let problem = |(name, description): Fault| Problem { file: disk.path(&name), description };
         if faults.is_empty() {
             let description =

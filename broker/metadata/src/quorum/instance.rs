@@ -6,23 +6,16 @@ use std::time::Duration;
 
 use openraft::{LogId, Raft, RaftMetrics, ServerState, SnapshotPolicy};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use wire::ids::LeaderEpoch;
 
+use super::config::RPC_TIMEOUT_HEARTBEATS;
 use super::disk::unblock;
-use super::elections::RPC_TIMEOUT_HEARTBEATS;
 use super::format::records::{self, StoredVote};
-use super::member::{broker_id, raft_id};
+use super::ids::raft_id;
 use super::network::{Network, Reversions};
-use super::{
-    Leadership, LogStore, Member, QuorumConfig, StartError, StateMachine, StorageState, Transport, Types,
-    Voter,
-};
+use super::{LogStore, QuorumConfig, StartError, StateMachine, Transport, Types, Voter};
 
-/// A leader steps down after this many heartbeats without a majority. By then the others may have elected
-/// another, which brokers that reach only this one must find.
-const UNHEARD_HEARTBEATS_MAX: u32 = 20;
 const SNAPSHOT_CHUNK_BYTES: u64 = 1 << 20;
 const SNAPSHOT_CHUNK_TIMEOUT_MS: u64 = 10_000;
 const PROBES_PER_STALL_TIMEOUT: u32 = 4;
@@ -32,7 +25,7 @@ pub(super) struct Instance {
     pub(super) store: LogStore,
     machine: StateMachine,
     /// The end of the log when the instance started.
-    initial_last: Option<LogId<u64>>,
+    pub(super) initial_last: Option<LogId<u64>>,
     /// See [`StoredVote::floor`].
     pub(super) floor: Option<records::LogId>,
     /// The last time that a leader's request was accepted, or a vote granted.
@@ -51,7 +44,7 @@ impl Instance {
         vote: Option<StoredVote>,
         transport: Arc<impl Transport>,
     ) -> Result<Self, StartError> {
-        let store = store.behind(machine.kept()).ok_or(StartError::Gap)?;
+        let store = store.purging_after(machine.durable()).ok_or(StartError::Gap)?;
         let initial_last = store.last();
         let reversions = Arc::<Reversions>::default();
         let network = Network { transport, reversions: Arc::clone(&reversions) };
@@ -83,10 +76,6 @@ impl Instance {
         self.last() < self.floor
     }
 
-    pub(super) fn storage_state(&self) -> StorageState {
-        if self.is_catching_up() { StorageState::Repairing } else { StorageState::Online }
-    }
-
     pub(super) fn record_contact(&self) {
         *self.contact.lock() = Some(Instant::now());
     }
@@ -103,61 +92,11 @@ impl Instance {
         *self.refused.lock() = voters;
     }
 
-    /// Whether a request with this vote gets no response. One of an earlier term does, so that its sender steps down.
+    /// Whether a request with this vote gets no response. One of an earlier term does, so that its sender
+    /// steps down.
     pub(super) fn refuses(&self, vote: records::Vote) -> bool {
         vote.voted_for.is_some_and(|sender| self.refused.lock().contains(&sender))
             && vote.term >= self.raft.metrics().borrow().current_term
-    }
-
-    /// Publishes the leadership and the progress until openraft stops.
-    pub(super) async fn publish(&self, member: &Member) {
-        let mut metrics = self.raft.metrics();
-        let unheard_max = member.config.heartbeat * UNHEARD_HEARTBEATS_MAX;
-        loop {
-            let seen = metrics.borrow_and_update().clone();
-            if let Err(error) = &seen.running_state {
-                tracing::error!(%error, "this controller leaves the quorum until its storage is well");
-                return;
-            }
-            let leadership = self.leadership(&seen, unheard_max);
-            let can_be_replaced = leadership.active && seen.membership_config.voter_ids().count() > 1;
-            member.leadership.send_if_modified(|last| std::mem::replace(last, leadership) != *last);
-            self.publish_progress(member, seen.last_applied.map(|applied| applied.index));
-            // While openraft waits for the disk, it neither sends heartbeats nor learns of its successor.
-            if can_be_replaced && timeout(unheard_max, metrics.clone().changed()).await.is_err() {
-                tracing::warn!(waited = ?unheard_max, "giving up leadership of the quorum: a metadata write has not completed");
-                member.leadership.send_modify(|last| (last.leader, last.active) = (None, false));
-            }
-            if metrics.changed().await.is_err() {
-                return;
-            }
-        }
-    }
-
-    fn publish_progress(&self, member: &Member, applied: Option<u64>) {
-        if applied > *member.applied_index.borrow() {
-            member.applied_index.send_replace(applied);
-        }
-        let state = self.storage_state();
-        if member.storage.send_replace(state) == StorageState::Repairing && state == StorageState::Online {
-            tracing::info!("this controller has caught up with the quorum");
-        }
-    }
-
-    fn leadership(&self, seen: &RaftMetrics<u64, Voter>, unheard_max: Duration) -> Leadership {
-        let leader = seen.current_leader.and_then(|leader| {
-            let voter = seen.membership_config.membership().get_node(&leader)?;
-            Some((broker_id(leader), voter.clone()))
-        });
-        // A restarted openraft leader keeps its term, and its snapshot may be from that term too. So the term
-        // alone does not prove that the whole log has been applied.
-        let has_all = seen.last_applied.is_some_and(|applied| applied.leader_id.term == seen.current_term)
-            && seen.last_applied >= self.initial_last;
-        Leadership {
-            leader,
-            epoch: LeaderEpoch(i32::try_from(seen.current_term).unwrap_or(i32::MAX)),
-            active: has_all && leads_majority(seen, unheard_max),
-        }
     }
 
     /// Takes a snapshot whenever the log is long. Runs until openraft stops.

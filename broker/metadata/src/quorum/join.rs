@@ -2,28 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use openraft::error::Fatal;
 use tokio::time::{Instant, sleep};
-use wire::ids::BrokerId;
 
-use super::disk::unblock;
 use super::format::encode;
 use super::format::records::{LogId, StoredVote};
 use super::inspect::Inspection;
 use super::instance::Instance;
 use super::join_plan::Poll;
 use super::journal::VOTE_BYTES;
-use super::member::broker_id;
 use super::slots::Slots;
-use super::supervisor::Supervisor;
-use super::{
-    Disk, LogStore, RECOVERY_ADVICE, SlotError, StartError, StateMachine, StorageState, Transport, Voter,
-};
-
-/// The interval of log messages while the member waits for other voters.
-pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+use super::supervisor::{REPORT_INTERVAL, Supervisor};
+use super::{Disk, RECOVERY_ADVICE, SlotError, StartError, StorageState, Transport, Voter};
 
 pub(super) enum Opened {
     Running(Arc<Instance>),
@@ -50,9 +40,11 @@ impl<T: Transport> Supervisor<T> {
         if let Some(stored) = found.vote.as_mut().filter(|stored| stored.vote.voted_for == Some(self.id())) {
             stored.vote.elected &= keeps_leadership;
         }
+
         let members = Some(found.members()).filter(|members| !members.is_empty());
         let members = members.unwrap_or_else(|| self.initial_voters.clone());
         let is_alone = members.keys().all(|id| *id == self.id()) && self.options.bootstrap_servers.is_empty();
+
         if let Some(loss) = self.loss(&found) {
             if is_alone {
                 return Err(StartError::Lost(loss));
@@ -62,6 +54,7 @@ impl<T: Transport> Supervisor<T> {
             return Ok(Opened::Stateless { loss: Some(loss), members });
         }
         found.harmless.iter().for_each(|problem| tracing::warn!("{problem}"));
+
         if let Some(last) = found.unconfirmed_import().filter(|_| members.len() > 1) {
             self.member.storage.send_replace(StorageState::Bootstrapping);
             return Ok(Opened::Imported { last, members });
@@ -72,6 +65,7 @@ impl<T: Transport> Supervisor<T> {
         if is_alone {
             return self.bootstrap(found).await.map(Opened::Running);
         }
+
         // Allocates the files now: the disk may be full by the time that the others respond.
         self.load(found).await?;
         self.member.storage.send_replace(StorageState::Bootstrapping);
@@ -100,6 +94,7 @@ impl<T: Transport> Supervisor<T> {
             },
             Opened::Stateless { loss, members } => (loss, members),
         };
+
         let presumed_voters = members.keys().copied().collect();
         let since = Instant::now();
         let mut reported = Instant::now();
@@ -108,6 +103,7 @@ impl<T: Transport> Supervisor<T> {
             let old_requests_expired = since.elapsed() > self.rpc_timeout();
             let poll = self.poll(&mut members).await;
             may_be_new &= !poll.shows_history();
+
             if may_be_new
                 && poll.permits_bootstrap(&presumed_voters, self.options.first_producer_id.is_some())
             {
@@ -118,6 +114,7 @@ impl<T: Transport> Supervisor<T> {
             {
                 return self.rejoin(vote).await;
             }
+
             if !may_be_new {
                 self.member.storage.send_replace(StorageState::Repairing);
             }
@@ -127,17 +124,6 @@ impl<T: Transport> Supervisor<T> {
             }
             sleep(self.member.config.heartbeat).await;
         }
-    }
-
-    /// Requests every known controller's status, and adds the members that the responses name.
-    pub(super) async fn poll(&self, members: &mut BTreeMap<u64, Voter>) -> Poll {
-        let known = members.iter().map(|(id, voter)| (broker_id(*id), voter));
-        let servers = self.options.bootstrap_servers.iter().map(|server| (BrokerId::NONE, server));
-        // The first request also has to connect.
-        let responses = self.request_status(known.chain(servers), 2 * self.rpc_timeout()).join_all().await;
-        let poll = Poll { own_id: self.id(), responses: responses.into_iter().flatten().collect() };
-        members.extend(poll.membership().map(|membership| membership.nodes.clone()).unwrap_or_default());
-        poll
     }
 
     async fn bootstrap(&self, found: Inspection) -> Result<Arc<Instance>, StartError> {
@@ -157,43 +143,6 @@ impl<T: Transport> Supervisor<T> {
             "fetching the metadata log from the quorum"
         );
         self.start_instance(self.inspect().await?).await
-    }
-
-    pub(super) async fn start_instance(&self, found: Inspection) -> Result<Arc<Instance>, StartError> {
-        let vote = found.vote;
-        let storage = self.load(found).await?;
-        let instance = Instance::start(&self.member.config, storage, vote, Arc::clone(&self.transport));
-        let instance = Arc::new(instance.await?);
-        self.member.storage.send_replace(instance.storage_state());
-        self.member.set_instance(Some(Arc::clone(&instance)));
-        Ok(instance)
-    }
-
-    pub(super) async fn inspect(&self) -> Result<Inspection, StartError> {
-        let applied = *self.member.applied_index.borrow();
-        self.on_disk(move |disk, _| Inspection::read(disk, applied)).await
-    }
-
-    async fn load(&self, found: Inspection) -> Result<(LogStore, StateMachine), StartError> {
-        let found = found.intact()?;
-        let log = self.member.log().clone();
-        self.on_disk(move |disk, file_bytes| {
-            Ok((
-                LogStore::load(disk, file_bytes, &found)?,
-                StateMachine::restore(disk, file_bytes, log, &found)?,
-            ))
-        })
-        .await
-    }
-
-    async fn on_disk<R: Send + 'static>(
-        &self,
-        work: impl FnOnce(&dyn Disk, u64) -> Result<R, SlotError> + Send + 'static,
-    ) -> Result<R, StartError> {
-        let disk = self.member.disk.clone();
-        let file_bytes = self.member.config.file_bytes;
-        let done = unblock(disk.is_slow(), move || work(&disk, file_bytes)).await;
-        Ok(done.map_err(|_| Box::new(Fatal::Panicked))??)
     }
 }
 

@@ -38,8 +38,8 @@ impl Poll {
         2 * voters.intersection(&same.chain([self.own_id]).collect()).count() > voters.len()
     }
 
-    /// Whether the quorum has a log other than the import that ends at `last`. A voter reports its membership only
-    /// once a majority has confirmed its own import.
+    /// Whether the quorum has a log other than the import that ends at `last`. A voter reports its membership
+    /// only once a majority has confirmed its own import.
     pub(super) fn has_passed_import(&self, last: LogId) -> bool {
         let has_other_log = |status: &Status| {
             !status.membership.voter_sets.is_empty()
@@ -48,8 +48,8 @@ impl Poll {
         self.responses.iter().any(|status| status.vote.elected) || self.intact().any(has_other_log)
     }
 
-    /// The vote for a member that discards its `import`. It has never voted or acknowledged an entry, so it has
-    /// no promises to recover, and one voter with a log is enough.
+    /// The vote for a member that discards its `import`. It has never voted or acknowledged an entry, so it
+    /// has no promises to recover, and one voter with a log is enough.
     pub(super) fn late_import_vote(&self, import: LogId) -> Option<StoredVote> {
         let running = || self.intact().filter(|status| !status.membership.voter_sets.is_empty());
         let term = running().map(|status| status.vote.term).max()?;

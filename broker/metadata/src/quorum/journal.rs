@@ -1,11 +1,12 @@
 //! The quorum's log and vote on disk.
 
 use super::disk::Disk;
+use super::error::SlotError;
 use super::format::encode;
 use super::format::frames::{self, End};
 use super::format::records::{self, LogId, StoredVote};
 use super::inspect::Inspection;
-use super::slots::{SlotError, Slots};
+use super::slots::Slots;
 use super::{Entry, Vote};
 
 pub(super) const VOTE_BYTES: u64 = 512;

@@ -16,16 +16,16 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::disk::Disk;
+use super::error::SlotError;
 use super::inspect::Inspection;
 use super::journal::Journal;
-use super::slots::SlotError;
-use super::state_machine::Kept;
+use super::state_machine::DurableSnapshot;
 use super::{Entry, Types, Vote};
 
 /// The capacity of the writer's queue. openraft has only a few writes in flight.
 const JOBS_MAX: usize = 1024;
 /// Purged entries that are kept for replications under way.
-const LATE_MAX: usize = 1024;
+const RECENTLY_PURGED_MAX: usize = 1024;
 /// An append request takes no further entry beyond this size, so that it crosses a slow link within its
 /// timeout.
 const REQUEST_BYTES: usize = 256 << 10;
@@ -47,7 +47,7 @@ struct Log {
     entries: BTreeMap<u64, Entry>,
     /// The newest purged entries. A replication that was delayed may still ask for them, and would wait
     /// forever.
-    late: BTreeMap<u64, Entry>,
+    recently_purged: BTreeMap<u64, Entry>,
 }
 
 /// The log as openraft sees it. The whole of it is in memory: snapshots keep it short.
@@ -55,7 +55,7 @@ struct Log {
 pub struct LogStore {
     log: Arc<Mutex<Log>>,
     writer: Writer,
-    snapshot: Option<watch::Receiver<Kept>>,
+    snapshot: Option<watch::Receiver<DurableSnapshot>>,
     size: Arc<Size>,
 }
 
@@ -97,7 +97,7 @@ impl LogStore {
             vote: found.vote.map(|stored| stored.vote.into()),
             purged: found.purged.map(Into::into),
             entries: found.entries.iter().map(|entry| (entry.id.index, entry.clone().into())).collect(),
-            late: BTreeMap::new(),
+            recently_purged: BTreeMap::new(),
         };
         let size = Arc::<Size>::default();
         size.measure(&journal);
@@ -115,20 +115,21 @@ impl LogStore {
     /// Makes purges wait until a durable snapshot covers the entries. openraft purges while the leader's
     /// snapshot is still being written, so a crash could otherwise lose both. Returns `None` if there is
     /// already a gap between the snapshot and the log.
-    pub(super) fn behind(self, snapshot: watch::Receiver<Kept>) -> Option<Self> {
-        let is_whole = matches!(*snapshot.borrow(), Kept::UpTo(last) if last >= self.log().purged);
-        is_whole.then_some(Self { snapshot: Some(snapshot), ..self })
+    pub(super) fn purging_after(self, snapshot: watch::Receiver<DurableSnapshot>) -> Option<Self> {
+        let has_no_gap =
+            matches!(*snapshot.borrow(), DurableSnapshot::UpTo(last) if last >= self.log().purged);
+        has_no_gap.then_some(Self { snapshot: Some(snapshot), ..self })
     }
 
     /// Waits until a durable snapshot covers the entries up to `upto`.
-    async fn replaced(&mut self, upto: LogId<u64>) -> io::Result<()> {
+    async fn wait_for_snapshot(&mut self, upto: LogId<u64>) -> io::Result<()> {
         let Some(snapshot) = &mut self.snapshot else { return Ok(()) };
         match snapshot
-            .wait_for(|kept| !matches!(kept, Kept::UpTo(last) if *last < Some(upto)))
+            .wait_for(|durable| !matches!(durable, DurableSnapshot::UpTo(last) if *last < Some(upto)))
             .await
             .as_deref()
         {
-            Ok(Kept::UpTo(_)) => Ok(()),
+            Ok(DurableSnapshot::UpTo(_)) => Ok(()),
             _ => Err(io::Error::other("the snapshot that was to take the log's place could not be written")),
         }
     }
@@ -165,7 +166,7 @@ impl LogStore {
         match &self.writer {
             Writer::Thread(jobs) => jobs.send(job).await.map_err(|_| ended()),
             Writer::Caller(worker) => {
-                worker.lock().carry_out_all(job, || None);
+                worker.lock().run_jobs(job, || None);
                 Ok(())
             }
         }
@@ -206,12 +207,12 @@ struct Worker {
 impl Worker {
     fn run(&mut self, mut queue: mpsc::Receiver<Job>) {
         while let Some(job) = queue.blocking_recv() {
-            self.carry_out_all(job, || queue.try_recv().ok());
+            self.run_jobs(job, || queue.try_recv().ok());
         }
     }
 
     /// Runs queued jobs. Consecutive appends share one sync.
-    fn carry_out_all(&mut self, first: Job, mut more: impl FnMut() -> Option<Job>) {
+    fn run_jobs(&mut self, first: Job, mut more: impl FnMut() -> Option<Job>) {
         let mut next = Some(first);
         while let Some(job) = next {
             next = match job {
@@ -241,6 +242,7 @@ impl Worker {
                 }
             };
         }
+
         self.flush();
         self.size.measure(&self.journal);
     }
@@ -292,7 +294,7 @@ impl RaftLogReader<Types> for LogStore {
         end: u64,
     ) -> Result<Vec<Entry>, StorageError<u64>> {
         let log = self.log();
-        let entries = log.late.range(start..end).chain(log.entries.range(start..end));
+        let entries = log.recently_purged.range(start..end).chain(log.entries.range(start..end));
         let mut bytes = 0;
         let fitting = entries.map(|(_, entry)| entry).take_while(|entry| {
             let has_room = bytes < REQUEST_BYTES;
@@ -348,15 +350,15 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn purge(&mut self, upto: LogId<u64>) -> Result<(), StorageError<u64>> {
-        self.replaced(upto).await.map_err(|error| failed(ErrorVerb::Delete, &error))?;
+        self.wait_for_snapshot(upto).await.map_err(|error| failed(ErrorVerb::Delete, &error))?;
         let entries = {
             let mut log = self.log();
             log.purged = Some(upto);
             let rest = log.entries.split_off(&(upto.index + 1));
             let purged = std::mem::replace(&mut log.entries, rest);
-            log.late.extend(purged);
-            while log.late.len() > LATE_MAX {
-                log.late.pop_first();
+            log.recently_purged.extend(purged);
+            while log.recently_purged.len() > RECENTLY_PURGED_MAX {
+                log.recently_purged.pop_first();
             }
             log.entries.values().cloned().collect()
         };

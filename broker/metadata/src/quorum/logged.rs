@@ -21,6 +21,7 @@ impl Member {
             Some(instance) => instance.store.clone().try_get_log_entries(..).await.unwrap_or_default(),
             None => Vec::new(),
         };
+
         let mut image = MetadataImage::clone(&start.image);
         let mut end = start.end.0;
         for entry in entries {
@@ -33,6 +34,7 @@ impl Member {
                 end = batch.header.next_offset().0;
             }
         }
+
         let logged = Arc::new(image);
         move || {
             let committed = committed.borrow();

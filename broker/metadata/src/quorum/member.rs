@@ -1,61 +1,23 @@
 //! A controller's handle to the quorum: its state, and the proposals that it makes.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::Duration;
 
-use bytes::Bytes;
 use openraft::Raft;
-use openraft::error::{ClientWriteError, Fatal, RaftError};
+use openraft::error::{ClientWriteError, RaftError};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use wire::ids::{BrokerId, LeaderEpoch, Offset, ProducerId};
 
-use super::disk::Disk;
-use super::elections::RPC_TIMEOUT_HEARTBEATS;
+use super::config::{QuorumConfig, RPC_TIMEOUT_HEARTBEATS, StartOptions};
+use super::disk::Disk as _;
 use super::format::records::LogId;
 use super::instance::Instance;
 use super::metadata_log::MetadataLog;
-use super::network::Transport;
-use super::slots::SlotError;
 use super::stall::MonitoredDisk;
-use super::supervisor::Supervisor;
 use super::{ApplyResult, Proposal, Types, Voter};
-
-/// The settings of a member.
-#[derive(Clone)]
-pub struct QuorumConfig {
-    /// Its `node.id`.
-    pub id: BrokerId,
-    /// Where its log, vote and snapshots are.
-    pub disk: Arc<dyn Disk>,
-    /// The initial capacity of the log and of a snapshot. A new member writes four files of this size.
-    pub file_bytes: u64,
-    /// The leader's heartbeat interval. An election starts after ten missed heartbeats.
-    pub heartbeat: Duration,
-    /// The seed of its election timeouts. Each member needs its own.
-    pub seed: u64,
-}
-
-/// Optional settings, and facts about a member from outside its own files.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct StartOptions {
-    /// A disk operation that takes this long makes the member leave the quorum until it completes.
-    pub stall_timeout: Option<Duration>,
-    /// Addresses of other controllers whose ids are unknown.
-    pub bootstrap_servers: Vec<Voter>,
-    /// Evidence that the cluster is not new. With it, blank files are lost state, and no quorum is
-    /// bootstrapped.
-    pub prior_state: Option<String>,
-    /// The index of an entry that the member has applied before.
-    pub applied_index: Option<u64>,
-    /// Set if the operator has forced a new quorum: the lowest producer id that it may issue.
-    pub first_producer_id: Option<ProducerId>,
-}
 
 /// The state of a member's storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,34 +32,6 @@ pub enum StorageState {
     Stalled,
     /// A disk operation has failed; the member retries.
     Failed,
-}
-
-/// The safe remedies for lost metadata, in the order in which to try them.
-pub const RECOVERY_ADVICE: &str = "Check that the metadata disk is mounted and that metadata.log.dir is right. If \
-    the quorum has other controllers, list them in controller.quorum.bootstrap.servers and start them: this one then \
-    repairs itself. Only if no controller has the metadata any more: stop all nodes, repeat `plimsoll format` with the \
-    same cluster id and `--ignore-formatted --force-new-quorum` on every controller, start the nodes, and run `plimsoll \
-    rebuild-topics --broker HOST:PORT`. That keeps the records but not the topic configs; see \
-    docs/operating/metadata-recovery.md";
-
-/// Why a member cannot start.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// Its files cannot be used.
-    #[error(transparent)]
-    Storage(#[from] SlotError),
-    /// Metadata is missing between its snapshot and its log.
-    #[error("the quorum's log begins after its snapshot ends. {RECOVERY_ADVICE}")]
-    Gap,
-    /// Its state is damaged or missing, and no other controller is known.
-    #[error("{0}, and no other controller is known to repair the metadata from. {RECOVERY_ADVICE}")]
-    Lost(String),
-    /// openraft rejected the configuration.
-    #[error("the quorum's timeouts do not fit: {0}")]
-    Config(#[from] openraft::ConfigError),
-    /// openraft could not start from the stored state.
-    #[error("the quorum's log cannot be used: {0}")]
-    Raft(#[from] Box<Fatal<u64>>),
 }
 
 /// Why a proposal failed. Retry with the current metadata, or on the leader.
@@ -142,34 +76,12 @@ pub struct Member {
     /// Makes it give up leadership, and leave the next election to the others.
     pub(super) resign: Notify,
     pub(super) stop: CancellationToken,
-    task: TaskTracker,
+    pub(super) task: TaskTracker,
 }
 
 impl Member {
-    /// Starts the member. If its storage is empty and it is one of `voters`, it bootstraps a quorum with
-    /// them. Any other new member waits for the leader of an existing quorum to add it.
-    ///
-    /// # Errors
-    /// When its storage cannot be used. Once started, it recovers from storage failures by itself.
-    pub async fn start(
-        config: QuorumConfig,
-        voters: BTreeMap<BrokerId, Voter>,
-        transport: impl Transport,
-    ) -> Result<Arc<Self>, StartError> {
-        Self::start_with(config, voters, transport, StartOptions::default()).await
-    }
-
-    /// Like [`Self::start`], with options.
-    ///
-    /// # Errors
-    /// When its storage cannot be used, or is damaged and there is no other controller to repair it from.
-    pub async fn start_with(
-        config: QuorumConfig,
-        voters: BTreeMap<BrokerId, Voter>,
-        transport: impl Transport,
-        options: StartOptions,
-    ) -> Result<Arc<Self>, StartError> {
-        let member = Arc::new(Self {
+    pub(super) fn new(config: QuorumConfig, options: &StartOptions) -> Self {
+        Self {
             disk: MonitoredDisk::new(Arc::clone(&config.disk)),
             config,
             log: MetadataLog::default(),
@@ -183,21 +95,7 @@ impl Member {
             resign: Notify::new(),
             stop: CancellationToken::new(),
             task: TaskTracker::new(),
-        });
-        let initial_voters = voters.into_iter().map(|(id, voter)| (raft_id(id), voter)).collect();
-        let supervisor = Supervisor {
-            member: Arc::clone(&member),
-            transport: Arc::new(transport),
-            initial_voters,
-            options,
-        };
-        let opened = tokio::select! {
-            biased;
-            opened = supervisor.open(false) => opened?,
-            never = member.disk.monitor(supervisor.options.stall_timeout) => match never {},
-        };
-        member.task.spawn(supervisor.run(opened));
-        Ok(member)
+        }
     }
 
     /// The state of its storage.
@@ -228,8 +126,8 @@ impl Member {
         self.leadership.subscribe()
     }
 
-    /// Whether this member is the active one, or a leader has contacted it lately. [`Leadership::leader`] keeps
-    /// naming a dead leader until an election can be won.
+    /// Whether this member is the active one, or a leader has contacted it lately. [`Leadership::leader`]
+    /// keeps naming a dead leader until an election can be won.
     #[must_use]
     pub fn has_leader(&self) -> bool {
         let leadership = self.leadership.borrow().clone();
@@ -277,11 +175,6 @@ impl Member {
         }
     }
 
-    /// Handles another member's RPC; `None` if it is malformed or cannot be handled now.
-    pub async fn answer(&self, request: &[u8]) -> Option<Bytes> {
-        super::handler::handle(self, request).await
-    }
-
     /// Stops the member and waits for its task to end.
     pub async fn stop(&self) {
         self.stop.cancel();
@@ -304,12 +197,4 @@ impl Member {
     pub(super) fn set_instance(&self, instance: Option<Arc<Instance>>) {
         *self.instance.lock() = instance;
     }
-}
-
-pub(super) fn raft_id(id: BrokerId) -> u64 {
-    id.0.unsigned_abs().into()
-}
-
-pub(super) fn broker_id(id: u64) -> BrokerId {
-    BrokerId(i32::try_from(id).unwrap_or(i32::MAX))
 }

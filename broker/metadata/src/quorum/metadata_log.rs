@@ -112,6 +112,7 @@ impl MetadataLog {
         if from < parts.start.end || (LeaderEpoch(0)..parts.start.epoch).contains(&last) {
             return Read::Snapshot(parts.snapshot.id);
         }
+
         let at = parts.batches.partition_point(|(header, _)| header.next_offset() <= from);
         let before = at.checked_sub(1).and_then(|before| parts.batches.get(before));
         let before = before.map_or(parts.start, |(header, _)| SnapshotId {
@@ -122,6 +123,7 @@ impl MetadataLog {
         if beyond || (last.0 >= 0 && from == before.end && last != before.epoch) {
             return Read::Diverged(parts.end_of(last));
         }
+
         let mut bytes = BytesMut::new();
         for (_, batch) in parts.batches.range(at..) {
             if !bytes.is_empty() && bytes.len() + batch.len() > bytes_max {
@@ -198,18 +200,21 @@ impl Snapshot {
             next = BatchHeader::parse(&batch).map_or(next, |header| header.next_offset());
             bytes.extend_from_slice(&batch);
         };
+
         batch(&mut |builder| {
             builder.append_control(now_ms, ControlType::SnapshotHeader, snapshot_header(now_ms));
             for (kind, value) in voters {
                 builder.append_control(now_ms, *kind, value.clone());
             }
         });
+
         let records: Vec<MetadataRecord> = image.to_records().collect();
         for chunk in records.chunks(SNAPSHOT_BATCH_RECORDS) {
             batch(&mut |builder| {
                 chunk.iter().for_each(|record| builder.append(now_ms, None, Some(&record.encode())));
             });
         }
+
         batch(&mut |builder| {
             builder.append_control(now_ms, ControlType::SnapshotFooter, Bytes::from_static(&[0; 3]))
         });

@@ -5,11 +5,14 @@
 
 mod applied;
 mod checkpoint;
+mod config;
 mod disk;
 mod elections;
+mod error;
 mod forced;
 mod format;
 mod handler;
+mod ids;
 mod imported;
 mod initial_voters;
 mod inspect;
@@ -17,17 +20,20 @@ mod instance;
 mod join;
 mod join_plan;
 mod journal;
+mod lifecycle;
 mod log_store;
 mod logged;
 mod member;
 mod metadata_log;
 pub mod migration;
 mod network;
+mod publish;
 mod reachability;
 mod slots;
 mod stall;
 mod state_machine;
 mod supervisor;
+mod voter_records;
 mod voters;
 
 use bytes::Bytes;
@@ -36,21 +42,22 @@ use uuid::Uuid;
 use wire::ids::Offset;
 
 pub use checkpoint::Checkpoint;
+pub use config::{QuorumConfig, StartOptions};
 pub use disk::{Disk, DiskFile, Folder};
+pub use error::{Problem, RECOVERY_ADVICE, SlotError, StartError};
 pub use forced::{finish_forced_quorum, force_new_quorum, forced_quorum};
 pub use format::FORMAT_VERSION;
 pub use format::rpc::is_status_request;
 pub use initial_voters::{has_begun, has_kafkas_log, record_initial_voters, recorded_initial_voters};
-pub use inspect::{Problem, capacity_bytes, is_intact, verify};
+pub use inspect::{capacity_bytes, is_intact, verify};
 pub use log_store::LogStore;
-pub use member::{
-    Leadership, Member, ProposeError, QuorumConfig, RECOVERY_ADVICE, StartError, StartOptions, StorageState,
-};
+pub use member::{Leadership, Member, ProposeError, StorageState};
 pub use metadata_log::{Committed, MetadataLog, Read, Snapshot, SnapshotId};
 pub use network::{CallError, Transport};
-pub use slots::SlotError;
 pub use state_machine::StateMachine;
 pub use voters::{MembershipError, VoterState};
+
+pub use crate::deprecated::quorum::*;
 
 openraft::declare_raft_types!(
     /// The type configuration for openraft.
@@ -114,12 +121,3 @@ impl Proposal {
         self.base_offset == end.0
     }
 }
-
-#[deprecated(note = "renamed to `ApplyResult`")]
-pub use self::ApplyResult as Verdict;
-
-#[deprecated(note = "renamed to `record_initial_voters`")]
-pub use self::record_initial_voters as record_founders;
-
-#[deprecated(note = "renamed to `recorded_initial_voters`")]
-pub use self::recorded_initial_voters as recorded_founders;

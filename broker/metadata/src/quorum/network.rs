@@ -17,7 +17,7 @@ use wire::ids::BrokerId;
 
 use super::format::records::Vote;
 use super::format::rpc::{self, AppendResult, Request, Response, Status, VoteResult};
-use super::member::{broker_id, raft_id};
+use super::ids::{broker_id, raft_id};
 use super::{FORMAT_VERSION, Types, Voter};
 
 /// The delay before an unreachable controller is retried.

@@ -1,16 +1,16 @@
 //! Replaces a leader that can connect to the others while they cannot connect to it.
 //!
-//! The leader sends its entries, so it would keep its majority although no broker reaches it. As in KRaft, where
-//! followers fetch, a follower therefore stops acknowledging a leader that it cannot reach. It does so only while
-//! it reaches a majority without that leader.
+//! The leader sends its entries, so it would keep its majority although no broker reaches it. As in KRaft,
+//! where followers fetch, a follower therefore stops acknowledging a leader that it cannot reach. It does so
+//! only while it reaches a majority without that leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::time::{Instant, sleep};
 
 use super::format::records::Membership;
+use super::ids::broker_id;
 use super::instance::Instance;
-use super::member::broker_id;
 use super::supervisor::Supervisor;
 use super::{Transport, Vote};
 

@@ -8,41 +8,10 @@ use std::io;
 use std::path::PathBuf;
 
 use super::disk::{Disk, DiskFile};
+use super::error::SlotError;
 use super::format::pair::{HEADER_BYTES, MARK_AT, Mark, Pair, WITNESS_AT, header};
-use super::inspect::Problem;
 
 static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
-
-/// An operation on one of the files that failed.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot {operation} the quorum's file {}: {source}", path.display())]
-pub struct SlotError {
-    operation: &'static str,
-    path: PathBuf,
-    source: io::Error,
-}
-
-impl SlotError {
-    pub(super) const fn new(operation: &'static str, path: PathBuf, source: io::Error) -> Self {
-        Self { operation, path, source }
-    }
-
-    pub(super) fn into_problem(self) -> Problem {
-        Problem { file: self.path, description: format!("cannot be read: {}", self.source) }
-    }
-}
-
-impl From<Problem> for SlotError {
-    fn from(Problem { file, description }: Problem) -> Self {
-        Self::new("use", file, io::Error::new(io::ErrorKind::InvalidData, format!("it {description}")))
-    }
-}
-
-impl From<SlotError> for io::Error {
-    fn from(error: SlotError) -> Self {
-        Self::new(error.source.kind(), error)
-    }
-}
 
 struct Slot {
     path: PathBuf,
@@ -181,12 +150,12 @@ impl Slot {
                 slot.ensure(capacity_bytes)?;
                 Ok(slot)
             }
-            Err(source) => Err(SlotError { operation: "open", path, source }),
+            Err(source) => Err(SlotError::new("open", path, source)),
         }
     }
 
     fn on<T>(&self, operation: &'static str, result: io::Result<T>) -> Result<T, SlotError> {
-        result.map_err(|source| SlotError { operation, path: self.path.clone(), source })
+        result.map_err(|source| SlotError::new(operation, self.path.clone(), source))
     }
 
     /// Extends the file; no other operation allocates space. It writes zeros, because extents from
@@ -239,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn additions_go_with_their_value() {
+    fn replacing_a_value_discards_its_additions() {
         let directory = tempfile::tempdir().unwrap();
         let disk = Folder::new(directory.path());
         let read = || Inspection::read(&disk, None).unwrap().log_files;

@@ -58,6 +58,7 @@ impl MonitoredDisk {
         let directory = self.path("").display().to_string();
         let mut suspect = None;
         let mut checks = 0;
+
         loop {
             tokio::time::sleep(timeout / CHECKS).await;
             self.operations.send_if_modified(|operations| {

@@ -13,17 +13,18 @@ use tokio::sync::watch;
 
 use super::applied::AppliedState;
 use super::disk::{Disk, unblock};
+use super::error::SlotError;
 use super::format::encode;
 use super::format::records::StoredSnapshot;
 use super::inspect::Inspection;
 use super::metadata_log::{MetadataLog, Snapshot};
-use super::slots::{SlotError, Slots};
-use super::voters::voters_records;
+use super::slots::Slots;
+use super::voter_records::voters_records;
 use super::{ApplyResult, Entry, Types, Voter};
 
 /// The log position that the snapshot on disk covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kept {
+pub(super) enum DurableSnapshot {
     UpTo(Option<LogId<u64>>),
     /// A snapshot could not be stored.
     Failed,
@@ -39,7 +40,7 @@ pub struct StateMachine {
     /// The newest snapshot on disk.
     newest: Arc<Mutex<Option<StoredSnapshot>>>,
     is_disk_slow: bool,
-    kept: watch::Sender<Kept>,
+    durable: watch::Sender<DurableSnapshot>,
 }
 
 impl StateMachine {
@@ -67,7 +68,7 @@ impl StateMachine {
             slots: Arc::new(Mutex::new(slots)),
             newest: Arc::new(Mutex::new(stored.clone())),
             is_disk_slow: disk.is_slow(),
-            kept: watch::Sender::new(Kept::UpTo(last)),
+            durable: watch::Sender::new(DurableSnapshot::UpTo(last)),
         };
         match stored {
             Some(stored) => machine.load(&stored),
@@ -76,8 +77,8 @@ impl StateMachine {
         Ok(machine)
     }
 
-    pub(super) fn kept(&self) -> watch::Receiver<Kept> {
-        self.kept.subscribe()
+    pub(super) fn durable(&self) -> watch::Receiver<DurableSnapshot> {
+        self.durable.subscribe()
     }
 
     fn newest(&self) -> Option<StoredSnapshot> {
@@ -126,10 +127,10 @@ impl StateMachine {
         let mut slots = self.slots.lock();
         if self.newest().is_none_or(|newest| newest.meta.last <= stored.meta.last) {
             let written = slots.replace(&bytes);
-            self.kept.send_replace(if written.is_ok() {
-                Kept::UpTo(stored.meta.last.map(Into::into))
+            self.durable.send_replace(if written.is_ok() {
+                DurableSnapshot::UpTo(stored.meta.last.map(Into::into))
             } else {
-                Kept::Failed
+                DurableSnapshot::Failed
             });
             written?;
             *self.newest.lock() = Some(stored);
@@ -176,14 +177,15 @@ impl RaftStateMachine<Types> for StateMachine {
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), StorageError<u64>> {
         let stored: StoredSnapshot = postcard::from_bytes(snapshot.get_ref())
-            .inspect_err(|_| self.kept.send_modify(|kept| *kept = Kept::Failed))
+            .inspect_err(|_| self.durable.send_modify(|durable| *durable = DurableSnapshot::Failed))
             .map_err(|error| StorageIOError::read_snapshot(Some(meta.signature()), &error))?;
         let stored = StoredSnapshot { meta: meta.into(), ..stored };
         self.load(&stored);
         let machine = self.clone();
-        let kept = unblock(self.is_disk_slow, move || machine.store(stored)).await;
-        let kept = kept.map_err(|error| StorageIOError::write_snapshot(Some(meta.signature()), &error))?;
-        Ok(kept.map_err(|error| StorageIOError::write_snapshot(Some(meta.signature()), &error))?)
+        let durable = unblock(self.is_disk_slow, move || machine.store(stored)).await;
+        let durable =
+            durable.map_err(|error| StorageIOError::write_snapshot(Some(meta.signature()), &error))?;
+        Ok(durable.map_err(|error| StorageIOError::write_snapshot(Some(meta.signature()), &error))?)
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<openraft::Snapshot<Types>>, StorageError<u64>> {

@@ -3,20 +3,17 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bytes::Bytes;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
-use openraft::{ChangeMembers, LogId, Raft, RaftMetrics, ServerState, StoredMembership};
+use openraft::{ChangeMembers, LogId, Raft, RaftMetrics, ServerState};
 use uuid::Uuid;
-use wire::batch::ControlType;
-use wire::ids::{BrokerId, DirectoryId};
-use wire::records::metadata::{KRaftVersionRecord, VoterEndpoint, VoterRecord, VotersRecord};
-use wire::records::schema::Versioned;
+use wire::ids::BrokerId;
 
-use super::member::{Member, broker_id, raft_id};
+use super::ids::{broker_id, raft_id};
+use super::member::Member;
 use super::{Proposal, Types, Voter};
 
 /// The delay between attempts to complete an interrupted membership change.
-const FINISH_PAUSE: Duration = Duration::from_millis(100);
+const FINISH_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// A voter as the leader sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,36 +77,6 @@ impl From<RaftError<u64, ClientWriteError<u64, Voter>>> for MembershipError {
             }
         }
     }
-}
-
-/// The voters as Kafka's control records.
-pub(super) fn voters_records(membership: &StoredMembership<u64, Voter>) -> [(ControlType, Bytes); 2] {
-    let membership = membership.membership();
-    let voter = |id: u64| Some((broker_id(id), membership.get_node(&id)?));
-    control_records(membership.voter_ids().filter_map(voter))
-}
-
-pub(super) fn control_records<'a>(
-    voters: impl Iterator<Item = (BrokerId, &'a Voter)>,
-) -> [(ControlType, Bytes); 2] {
-    let record = |(id, voter): (BrokerId, &Voter)| {
-        let Voter { directory, listener: name, host, port } = voter.clone();
-        VoterRecord {
-            voter_id: id,
-            voter_directory_id: DirectoryId(directory),
-            endpoints: vec![VoterEndpoint { name, host, port }],
-            ..VoterRecord::default()
-        }
-    };
-    let voters = VotersRecord { version: 0, voters: voters.map(record).collect() };
-    let version = KRaftVersionRecord { version: 0, k_raft_version: 1 };
-    [(ControlType::KRaftVersion, encoded(&version)), (ControlType::KRaftVoters, encoded(&voters))]
-}
-
-fn encoded<R: Versioned>(record: &R) -> Bytes {
-    let mut value = Vec::new();
-    record.encode(R::layout(0), &mut value);
-    value.into()
 }
 
 impl Member {
@@ -197,8 +164,8 @@ impl Member {
             if others.is_empty() {
                 return Err(MembershipError::Last);
             }
-            let roll_call = raft.client_write(Proposal::VOID).await?;
-            if !reaches_majority(&raft, roll_call.log_id, &others, max_wait).await {
+            let no_op = raft.client_write(Proposal::VOID).await?;
+            if !reaches_majority(&raft, no_op.log_id, &others, max_wait).await {
                 return Err(MembershipError::Needed(id));
             }
             if id == self.id() {
@@ -221,7 +188,7 @@ impl Member {
         {
             // This fails with `Busy` if the change is still running.
             let _ = self.change(|_| async { Ok(()) }).await;
-            tokio::time::sleep(FINISH_PAUSE).await;
+            tokio::time::sleep(FINISH_RETRY_DELAY).await;
         }
     }
 

@@ -52,7 +52,7 @@ struct Node {
 
 impl Node {
     /// The epoch in which it considers itself the active controller.
-    fn reign(&self) -> Option<LeaderEpoch> {
+    fn active_epoch(&self) -> Option<LeaderEpoch> {
         let leadership = self.member.leadership().borrow().clone();
         leadership.active.then_some(leadership.epoch)
     }
@@ -74,7 +74,7 @@ pub(crate) struct Cluster {
     /// Keys that were acknowledged.
     written: Vec<String>,
     /// The leader of each epoch, and its last observed log end.
-    reigns: BTreeMap<LeaderEpoch, (i32, Offset)>,
+    leaders_by_epoch: BTreeMap<LeaderEpoch, (i32, Offset)>,
     /// The content that any controller has had at these offsets.
     images: BTreeMap<Offset, Arc<MetadataImage>>,
 }
@@ -97,7 +97,7 @@ impl Cluster {
             nodes: BTreeMap::new(),
             damaged: BTreeSet::new(),
             written: Vec::new(),
-            reigns: BTreeMap::new(),
+            leaders_by_epoch: BTreeMap::new(),
             images: BTreeMap::new(),
         }
     }
@@ -109,7 +109,7 @@ impl Cluster {
 
     pub(crate) async fn try_revive(&mut self, id: i32) -> Result<(), StartError> {
         self.disks[&id].set_broken(false);
-        self.disks[&id].set_tears(None);
+        self.disks[&id].set_crash_on_sync(None);
         if self.nodes.contains_key(&id) {
             return Ok(());
         }
@@ -170,8 +170,8 @@ impl Cluster {
 
     /// The active controller of the newest epoch.
     pub(crate) fn leader(&self) -> Option<(i32, Arc<Member>)> {
-        let (id, node) = self.nodes.iter().max_by_key(|(_, node)| node.reign())?;
-        node.reign().map(|_| (*id, Arc::clone(&node.member)))
+        let (id, node) = self.nodes.iter().max_by_key(|(_, node)| node.active_epoch())?;
+        node.active_epoch().map(|_| (*id, Arc::clone(&node.member)))
     }
 
     /// Tries each controller until one commits a config named `key`. Returns whether any did.
@@ -197,17 +197,22 @@ impl Cluster {
     /// leader has everything that was acknowledged or that an earlier leader exposed. Followers may go back,
     /// since they restart from their snapshot after a storage failure.
     pub(crate) fn check(&mut self) {
-        let newest = self.nodes.values().filter_map(Node::reign).chain(self.reigns.keys().copied()).max();
+        let newest = self
+            .nodes
+            .values()
+            .filter_map(Node::active_epoch)
+            .chain(self.leaders_by_epoch.keys().copied())
+            .max();
         for (id, node) in &self.nodes {
             let (end, image) = node.committed();
             let first = self.images.entry(end).or_insert_with(|| Arc::clone(&image));
             assert!(*first == image, "controller {id} has other metadata at offset {end}");
-            let Some(epoch) = node.reign() else { continue };
-            for (then, (leader, shown)) in self.reigns.range(..=epoch) {
+            let Some(epoch) = node.active_epoch() else { continue };
+            for (then, (leader, shown)) in self.leaders_by_epoch.range(..=epoch) {
                 assert!(*then < epoch || leader == id, "controllers {leader} and {id} lead in epoch {epoch}");
                 assert!(end >= *shown, "under controller {id} the log went back from {shown} to {end}");
             }
-            self.reigns.insert(epoch, (*id, end));
+            self.leaders_by_epoch.insert(epoch, (*id, end));
             if newest == Some(epoch) {
                 let group = ConfigResource::Group("group".to_owned());
                 let lost = self.written.iter().find(|key| image.config(&group, key).is_none());
@@ -248,7 +253,8 @@ impl std::fmt::Display for Cluster {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.nodes.iter().try_for_each(|(id, node)| {
             let voters: String = node.member.voters().iter().map(|voter| voter.id.to_string()).collect();
-            let (star, epoch) = (node.reign().map_or("", |_| "*"), node.member.leadership().borrow().epoch);
+            let (star, epoch) =
+                (node.active_epoch().map_or("", |_| "*"), node.member.leadership().borrow().epoch);
             write!(f, "  {star}{id}: {epoch}, {} [{voters}]", node.committed().0)
         })
     }

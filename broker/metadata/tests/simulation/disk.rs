@@ -29,14 +29,14 @@ struct SimFile {
 struct State {
     files: BTreeMap<String, SimFile>,
     /// Counts crashes: files opened before the last one are of a dead process.
-    life: u64,
+    incarnation: u64,
     older: Files,
     /// Lost files have given their space back, so the disk is not full again.
     has_lost_files: bool,
     full: bool,
     broken: bool,
     /// If set, the next sync becomes a power failure with this seed.
-    tears: Option<u64>,
+    crash_on_sync: Option<u64>,
 }
 
 /// One controller's disk.
@@ -52,7 +52,7 @@ impl SimDisk {
     pub(crate) fn crash(&self, seed: u64) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut state = self.state();
-        state.life += 1;
+        state.incarnation += 1;
         for file in state.files.values_mut() {
             for (at, bytes) in std::mem::take(&mut file.unsynced) {
                 for (index, sector) in bytes.chunks(SECTOR_BYTES).enumerate() {
@@ -99,8 +99,8 @@ impl SimDisk {
     }
 
     /// Arms or disarms a power failure at the next sync.
-    pub(crate) fn set_tears(&self, seed: Option<u64>) {
-        self.state().tears = seed;
+    pub(crate) fn set_crash_on_sync(&self, seed: Option<u64>) {
+        self.state().crash_on_sync = seed;
     }
 
     /// While set, no file can grow.
@@ -123,7 +123,7 @@ impl Disk for SimDisk {
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
         let mut state = self.state();
         state.files.entry(name.to_owned()).or_default();
-        Ok(Box::new(Handle { disk: self.clone(), name: name.to_owned(), life: state.life }))
+        Ok(Box::new(Handle { disk: self.clone(), name: name.to_owned(), incarnation: state.incarnation }))
     }
 
     fn is_slow(&self) -> bool {
@@ -134,13 +134,13 @@ impl Disk for SimDisk {
 struct Handle {
     disk: SimDisk,
     name: String,
-    life: u64,
+    incarnation: u64,
 }
 
 impl Handle {
     fn on<T>(&self, writes: bool, action: impl FnOnce(&mut SimFile, bool) -> io::Result<T>) -> io::Result<T> {
         let mut state = self.disk.state();
-        if state.life != self.life || (writes && state.broken) {
+        if state.incarnation != self.incarnation || (writes && state.broken) {
             return Err(io::Error::other("input/output error"));
         }
         let full = state.full && !state.has_lost_files;
@@ -175,8 +175,8 @@ impl DiskFile for Handle {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let tears = self.disk.state().tears.take();
-        tears.into_iter().for_each(|seed| self.disk.crash(seed));
+        let crash_on_sync = self.disk.state().crash_on_sync.take();
+        crash_on_sync.into_iter().for_each(|seed| self.disk.crash(seed));
         self.on(true, |file, _| {
             for (at, bytes) in std::mem::take(&mut file.unsynced) {
                 put(&mut file.synced, at, &bytes);

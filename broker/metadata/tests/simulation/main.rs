@@ -28,7 +28,7 @@ use wire::ids::BrokerId;
 
 const SEEDS: u64 = 1_000;
 const STEPS: usize = 40;
-const CHANGE_PATIENCE: Duration = Duration::from_secs(1);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 enum Step {
@@ -77,10 +77,10 @@ impl Step {
             Self::Crash(id) => cluster.crash(id).await,
             Self::Revive(id) => cluster.revive(id).await,
             Self::Heal => cluster.heal().await,
-            Self::Split(apart) => cluster.network.split(apart),
+            Self::Split(isolated) => cluster.network.split(isolated),
             Self::LosePercent(loss) => cluster.network.set_loss(f64::from(loss) / 100.0),
             Self::BreakDisk(id) => cluster.disks[&id].set_broken(true),
-            Self::TearNextSync(id, seed) => cluster.disks[&id].set_tears(Some(seed.into())),
+            Self::TearNextSync(id, seed) => cluster.disks[&id].set_crash_on_sync(Some(seed.into())),
             Self::FillDisks => cluster.disks.values().for_each(|disk| disk.set_full(true)),
             Self::ChangeVoter(id) => change_voter(cluster, BrokerId(id)),
             Self::KeepOlderCopies => cluster.disks.values().for_each(SimDisk::keep_older_copy),
@@ -95,8 +95,8 @@ fn change_voter(cluster: &Cluster, id: BrokerId) {
     let Some((_, leader)) = cluster.leader() else { return };
     tokio::spawn(async move {
         let changed = match leader.voters().iter().any(|voter| voter.id == id) {
-            true => leader.remove_voter(id, Uuid::nil(), CHANGE_PATIENCE).await,
-            false => leader.add_voter(id, Voter::default(), CHANGE_PATIENCE).await,
+            true => leader.remove_voter(id, Uuid::nil(), CHANGE_TIMEOUT).await,
+            false => leader.add_voter(id, Voter::default(), CHANGE_TIMEOUT).await,
         };
         eprintln!("the change of voter {id}: {changed:?}");
     });

@@ -15,7 +15,7 @@ struct State {
     random: StdRng,
     members: BTreeMap<i32, Weak<Member>>,
     /// Controllers that reach only each other.
-    apart: BTreeSet<i32>,
+    isolated: BTreeSet<i32>,
     /// Controllers that can connect to others, and that nobody can connect to.
     firewalled: BTreeSet<i32>,
     loss: f64,
@@ -32,11 +32,11 @@ pub(crate) struct SimNetwork(Arc<Mutex<State>>);
 impl SimNetwork {
     pub(crate) fn new(seed: u64) -> Self {
         let random = StdRng::seed_from_u64(seed);
-        let (members, apart) = (BTreeMap::new(), BTreeSet::new());
+        let (members, isolated) = (BTreeMap::new(), BTreeSet::new());
         Self(Arc::new(Mutex::new(State {
             random,
             members,
-            apart,
+            isolated,
             firewalled: BTreeSet::new(),
             loss: 0.0,
             messages: 0,
@@ -54,8 +54,8 @@ impl SimNetwork {
         self.0.lock().unwrap().members.remove(&id);
     }
 
-    pub(crate) fn split(&self, apart: BTreeSet<i32>) {
-        self.0.lock().unwrap().apart = apart;
+    pub(crate) fn split(&self, isolated: BTreeSet<i32>) {
+        self.0.lock().unwrap().isolated = isolated;
     }
 
     pub(crate) fn set_firewalled(&self, firewalled: BTreeSet<i32>) {
@@ -95,8 +95,8 @@ impl SimNetwork {
             let most_us = if state.random.random_bool(0.02) { slow_us } else { 5_000 };
             let delay = state.round_trip / 2 + Duration::from_micros(state.random.random_range(100..most_us));
             let loss = state.loss;
-            let parted = state.apart.contains(&from) != state.apart.contains(&to);
-            (delay, parted || state.random.random_bool(loss))
+            let is_partitioned = state.isolated.contains(&from) != state.isolated.contains(&to);
+            (delay, is_partitioned || state.random.random_bool(loss))
         };
         tokio::time::sleep(delay).await;
         if lost {
@@ -123,8 +123,8 @@ impl Transport for Port {
         let member = self.1.0.lock().unwrap().members.get(&to.0).and_then(Weak::upgrade);
         let member = member.filter(|_| !self.1.0.lock().unwrap().status_only || is_status_request(&request));
         let down = || CallError::Unreachable(io::ErrorKind::ConnectionRefused.into());
-        let answer = member.ok_or_else(down)?.answer(&request).await.ok_or_else(down)?;
+        let response = member.ok_or_else(down)?.answer(&request).await.ok_or_else(down)?;
         self.1.pass(to.0, self.0).await;
-        Ok(answer)
+        Ok(response)
     }
 }

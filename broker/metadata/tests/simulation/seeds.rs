@@ -33,13 +33,13 @@ pub(crate) fn play(seed: u64) -> String {
 pub(crate) fn play_in(name: &str, seed: u64) -> String {
     let mut test = Command::new(std::env::current_exe().unwrap());
     let output = test.args([name, "--exact", "--nocapture"]).env("SEED", seed.to_string()).output().unwrap();
-    let story = String::from_utf8(output.stderr).unwrap();
+    let trace = String::from_utf8(output.stderr).unwrap();
     // A panic in a spawned task does not fail the test.
     assert!(
-        output.status.success() && story.contains("all agree") && !story.contains("panicked"),
-        "{story}\nseed {seed} fails; again: SEED={seed} cargo nextest run -p metadata {name}"
+        output.status.success() && trace.contains("all agree") && !trace.contains("panicked"),
+        "{trace}\nseed {seed} fails; again: SEED={seed} cargo nextest run -p metadata {name}"
     );
-    story
+    trace
 }
 
 /// Runs seeds on all processors.

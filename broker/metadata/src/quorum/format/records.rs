@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::quorum::{self, Proposal, Voter};
 
+/// The name that marks a snapshot as imported.
+pub(in crate::quorum) const IMPORTED_SNAPSHOT: &str = "import";
+
 /// The position of an entry. The order is Raft's "more up to date".
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct LogId {

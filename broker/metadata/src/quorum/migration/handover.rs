@@ -14,7 +14,7 @@ use super::staging::replace_files;
 use super::{MigrationError, Owner, SavedLog, kafka_log, kafka_state, list};
 use crate::features::METADATA_VERSION;
 use crate::image::MetadataImage;
-use crate::quorum::voters::control_records;
+use crate::quorum::voter_records::control_records;
 use crate::quorum::{Snapshot, SnapshotId, Voter};
 
 /// Brokers ignore a leader whose epoch is below one that they have seen, and a lost voter may have raised its
@@ -34,7 +34,8 @@ pub struct Handover {
 }
 
 impl Handover {
-    /// Chooses the most up-to-date log, as an election would. Every voter's log is needed, except those `lost`.
+    /// Chooses the most up-to-date log, as an election would. Every voter's log is needed, except those
+    /// `lost`.
     ///
     /// # Errors
     /// When the logs do not belong together, or are too few to hold all committed metadata.
@@ -52,10 +53,12 @@ impl Handover {
                 return Err(MigrationError::Mismatch(reason));
             }
         }
+
         let mut handover = Self::of(newest);
         if handover.image.feature(METADATA_VERSION) == 0 {
             return Err(MigrationError::Empty);
         }
+
         let (present, absent): (Vec<_>, Vec<_>) =
             handover.voters.keys().copied().partition(|id| by_node.contains_key(id));
         let missing: Vec<_> = absent.iter().copied().filter(|id| !lost.contains(id)).collect();
@@ -65,6 +68,7 @@ impl Handover {
         if present.len() <= absent.len() {
             return Err(MigrationError::Minority(by_node.into_keys().collect()));
         }
+
         let seen = logs.iter().map(|log| log.quorum_epoch).max().unwrap_or_default();
         handover.quorum_epoch = seen.saturating_add(if absent.is_empty() { 1 } else { LOST_VOTER_EPOCHS });
         handover.directories = by_node.iter().map(|(id, log)| (*id, log.directory_id)).collect();
@@ -172,8 +176,8 @@ impl Handover {
         ])
     }
 
-    /// Replaces the files in `directory` by [`Self::kafka_files`]. Returns the subdirectory that keeps the old
-    /// files.
+    /// Replaces the files in `directory` by [`Self::kafka_files`]. Returns the subdirectory that keeps the
+    /// old files.
     ///
     /// # Errors
     /// When the directory cannot be written.

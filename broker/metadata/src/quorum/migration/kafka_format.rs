@@ -11,8 +11,8 @@ use crate::image::MetadataImage;
 use crate::quorum::applied::records;
 use crate::quorum::initial_voters;
 
-/// The feature levels and SCRAM users that Kafka's tool has recorded in a metadata directory, if any. Kafka 4.4
-/// keeps them in the log's first snapshot, and earlier releases in `bootstrap.checkpoint`.
+/// The feature levels and SCRAM users that Kafka's tool has recorded in a metadata directory, if any. Kafka
+/// 4.4 keeps them in the log's first snapshot, and earlier releases in `bootstrap.checkpoint`.
 pub fn kafkas_first_records(metadata_dir: &Path) -> impl Iterator<Item = MetadataRecord> + use<> {
     let snapshot = metadata_dir.join(QUORUM_DIRECTORY).join(initial_voters::FILE);
     let mut image = MetadataImage::default();

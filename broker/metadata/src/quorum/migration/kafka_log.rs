@@ -86,6 +86,7 @@ pub(super) fn read(
 ) -> Result<Replayed, MigrationError> {
     let listing = Listing::read(directory)?;
     let state = QuorumState::read(directory)?;
+
     let mut replay = Replay::default();
     if let Some((id, path)) = listing.snapshots.last_key_value() {
         replay.snapshot(*id, path)?;
@@ -98,6 +99,7 @@ pub(super) fn read(
         }
         replay.segment(path, segments.peek().is_none())?;
     }
+
     let listed = state.voters();
     let configured = static_voters.keys().copied().collect::<BTreeSet<_>>();
     if replay.voters.is_empty() && !listed.is_empty() && !configured.is_empty() && listed != configured {
@@ -108,6 +110,7 @@ pub(super) fn read(
         );
         return Err(MigrationError::unusable(&directory.join(kafka_state::FILE), reason));
     }
+
     let SnapshotId { end, epoch } = replay.end;
     Ok(Replayed {
         position: LogId { term: epoch.0.unsigned_abs().into(), index: end.0.unsigned_abs() },

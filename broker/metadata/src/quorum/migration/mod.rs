@@ -23,7 +23,6 @@ pub use kafka_format::kafkas_first_records;
 pub use kafka_log::superseded_files;
 pub use saved::SavedLog;
 pub use seed::Footprint;
-pub(super) use seed::IMPORTED_SNAPSHOT;
 pub use staging::{admit_kafka, finish_interrupted, is_interrupted, lock_out_kafka};
 
 use super::{has_begun, has_kafkas_log};

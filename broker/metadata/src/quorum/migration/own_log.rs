@@ -6,8 +6,8 @@ use super::MigrationError;
 use super::saved::Replayed;
 use crate::quorum::applied::AppliedState;
 use crate::quorum::format::records::LogId;
+use crate::quorum::ids::broker_id;
 use crate::quorum::inspect::Inspection;
-use crate::quorum::member::broker_id;
 use crate::quorum::{Checkpoint, Folder};
 
 pub(super) fn read(directory: &Path) -> Result<Replayed, MigrationError> {

@@ -9,15 +9,12 @@ use wire::ids::BrokerId;
 
 use crate::quorum::format::encode;
 use crate::quorum::format::pair::HEADER_BYTES;
-use crate::quorum::format::records::{LogId, StoredSnapshot, StoredVote, Vote};
+use crate::quorum::format::records::{IMPORTED_SNAPSHOT, LogId, StoredSnapshot, StoredVote, Vote};
+use crate::quorum::ids::raft_id;
 use crate::quorum::inspect::Inspection;
 use crate::quorum::journal::VOTE_BYTES;
-use crate::quorum::member::raft_id;
 use crate::quorum::slots::Slots;
 use crate::quorum::{Folder, Snapshot, Voter};
-
-/// The name that marks a snapshot as imported.
-pub(in crate::quorum) const IMPORTED_SNAPSHOT: &str = "import";
 
 /// The minimum capacity of an import's log and snapshot files.
 #[derive(Clone, Copy, Debug)]

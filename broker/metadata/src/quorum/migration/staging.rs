@@ -92,12 +92,14 @@ impl<'a> Replacement<'a> {
     fn finish(&self) -> io::Result<()> {
         let backup = self.backup();
         let install = self.staged("install");
+
         if self.staged("part").exists() {
             if backup.exists() {
                 fs::remove_dir(&backup)?;
             }
             return fs::remove_dir_all(self.staged("part"));
         }
+
         if self.staged("ready").exists() {
             fs::create_dir_all(&backup)?;
             let checkpoint = Checkpoint::beside(self.directory);
@@ -107,6 +109,7 @@ impl<'a> Replacement<'a> {
             move_files(&files(self.directory)?, &backup)?;
             self.advance("ready", "install")?;
         }
+
         move_files(&files(&install)?, self.directory)?;
         if self.name.starts_with(EXPORT) {
             admit_kafka(self.directory)?;
@@ -135,7 +138,8 @@ pub fn finish_interrupted(directory: &Path) -> Result<(), MigrationError> {
         .map_err(MigrationError::io("complete an import or export in", directory))
 }
 
-/// Puts the files that `write` creates in the place of those in `directory`, and returns where the old ones are.
+/// Puts the files that `write` creates in the place of those in `directory`, and returns where the old ones
+/// are.
 pub(super) fn replace_files(
     directory: &Path,
     owner: Owner,

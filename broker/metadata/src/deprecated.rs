@@ -1,0 +1,51 @@
+//! Released names that have been replaced. Each submodule is re-exported by the module of the same name.
+//!
+//! Enums stay re-exports, although rustc gives no deprecation warning for those: a type alias
+//! would break `use Verdict::*`.
+
+use std::io;
+use std::path::PathBuf;
+
+use crate::quorum::Folder;
+
+impl Folder {
+    /// The former name of [`restore`](Self::restore).
+    ///
+    /// # Errors
+    /// As `restore`.
+    #[deprecated(note = "renamed to `restore`")]
+    pub fn mend(&self) -> io::Result<Vec<PathBuf>> {
+        self.restore()
+    }
+}
+
+pub(crate) mod controller {
+    /// The former name of [`ApiError`](crate::controller::ApiError).
+    #[deprecated(note = "renamed to `ApiError`")]
+    pub type Refusal = crate::controller::ApiError;
+}
+
+pub(crate) mod quorum {
+    use std::collections::BTreeMap;
+    use std::io;
+    use std::path::Path;
+
+    use wire::ids::BrokerId;
+
+    use crate::quorum::{Voter, record_initial_voters, recorded_initial_voters};
+
+    #[deprecated(note = "renamed to `ApplyResult`")]
+    pub use crate::quorum::ApplyResult as Verdict;
+
+    /// The former name of [`record_initial_voters`].
+    #[deprecated(note = "renamed to `record_initial_voters`")]
+    pub fn record_founders(log_dir: &Path, voters: &BTreeMap<BrokerId, Voter>) -> io::Result<()> {
+        record_initial_voters(log_dir, voters)
+    }
+
+    /// The former name of [`recorded_initial_voters`].
+    #[deprecated(note = "renamed to `recorded_initial_voters`")]
+    pub fn recorded_founders(log_dir: &Path) -> io::Result<Option<BTreeMap<BrokerId, Voter>>> {
+        recorded_initial_voters(log_dir)
+    }
+}

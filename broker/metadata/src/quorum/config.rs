@@ -1,0 +1,48 @@
+//! A member's settings and timeouts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use wire::ids::{BrokerId, ProducerId};
+
+use super::Voter;
+use super::disk::Disk;
+
+/// A follower becomes a candidate after this many heartbeats without a leader.
+pub(super) const ELECTION_TIMEOUT_HEARTBEATS: u32 = 10;
+
+/// The timeout of a request. It is also the leader's lease, which must end before the first candidate asks
+/// for votes.
+pub(super) const RPC_TIMEOUT_HEARTBEATS: u32 = ELECTION_TIMEOUT_HEARTBEATS - 1;
+
+/// The settings of a member.
+#[derive(Clone)]
+pub struct QuorumConfig {
+    /// Its `node.id`.
+    pub id: BrokerId,
+    /// Where its log, vote and snapshots are.
+    pub disk: Arc<dyn Disk>,
+    /// The initial capacity of the log and of a snapshot. A new member writes four files of this size.
+    pub file_bytes: u64,
+    /// The leader's heartbeat interval. An election starts after ten missed heartbeats.
+    pub heartbeat: Duration,
+    /// The seed of its election timeouts. Each member needs its own.
+    pub seed: u64,
+}
+
+/// Optional settings, and facts about a member from outside its own files.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct StartOptions {
+    /// A disk operation that takes this long makes the member leave the quorum until it completes.
+    pub stall_timeout: Option<Duration>,
+    /// Addresses of other controllers whose ids are unknown.
+    pub bootstrap_servers: Vec<Voter>,
+    /// Evidence that the cluster is not new. With it, blank files are lost state, and no quorum is
+    /// bootstrapped.
+    pub prior_state: Option<String>,
+    /// The index of an entry that the member has applied before.
+    pub applied_index: Option<u64>,
+    /// Set if the operator has forced a new quorum: the lowest producer id that it may issue.
+    pub first_producer_id: Option<ProducerId>,
+}

@@ -1,0 +1,75 @@
+//! Errors from a member's files and from its start.
+
+use std::io;
+use std::path::PathBuf;
+
+use openraft::error::Fatal;
+
+/// A damaged or unreadable file of the quorum.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{} {description}", file.display())]
+pub struct Problem {
+    /// The file.
+    pub file: PathBuf,
+    /// The fault, as a phrase that follows the file's name.
+    pub description: String,
+}
+
+/// An operation on one of the files that failed.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot {operation} the quorum's file {}: {source}", path.display())]
+pub struct SlotError {
+    operation: &'static str,
+    path: PathBuf,
+    source: io::Error,
+}
+
+impl SlotError {
+    pub(super) const fn new(operation: &'static str, path: PathBuf, source: io::Error) -> Self {
+        Self { operation, path, source }
+    }
+
+    pub(super) fn into_problem(self) -> Problem {
+        Problem { file: self.path, description: format!("cannot be read: {}", self.source) }
+    }
+}
+
+impl From<Problem> for SlotError {
+    fn from(Problem { file, description }: Problem) -> Self {
+        Self::new("use", file, io::Error::new(io::ErrorKind::InvalidData, format!("it {description}")))
+    }
+}
+
+impl From<SlotError> for io::Error {
+    fn from(error: SlotError) -> Self {
+        Self::new(error.source.kind(), error)
+    }
+}
+
+/// The safe remedies for lost metadata, in the order in which to try them.
+pub const RECOVERY_ADVICE: &str = "Check that the metadata disk is mounted and that metadata.log.dir is right. If \
+    the quorum has other controllers, list them in controller.quorum.bootstrap.servers and start them: this one then \
+    repairs itself. Only if no controller has the metadata any more: stop all nodes, repeat `plimsoll format` with the \
+    same cluster id and `--ignore-formatted --force-new-quorum` on every controller, start the nodes, and run `plimsoll \
+    rebuild-topics --broker HOST:PORT`. That keeps the records but not the topic configs; see \
+    docs/operating/metadata-recovery.md";
+
+/// Why a member cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// Its files cannot be used.
+    #[error(transparent)]
+    Storage(#[from] SlotError),
+    /// Metadata is missing between its snapshot and its log.
+    #[error("the quorum's log begins after its snapshot ends. {RECOVERY_ADVICE}")]
+    Gap,
+    /// Its state is damaged or missing, and no other controller is known.
+    #[error("{0}, and no other controller is known to repair the metadata from. {RECOVERY_ADVICE}")]
+    Lost(String),
+    /// openraft rejected the configuration.
+    #[error("the quorum's timeouts do not fit: {0}")]
+    Config(#[from] openraft::ConfigError),
+    /// openraft could not start from the stored state.
+    #[error("the quorum's log cannot be used: {0}")]
+    Raft(#[from] Box<Fatal<u64>>),
+}
