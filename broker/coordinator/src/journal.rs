@@ -6,25 +6,27 @@ use tokio::sync::oneshot;
 use wire::batch::Marker;
 use wire::ids::{Offset, ProducerEpoch, ProducerId};
 
-/// Milliseconds since 1970. The caller's clock times the sessions, so it must be monotonic. Stored times differ from
-/// it by the [wall offset](CoordinatorShard::set_wall_offset).
+pub use crate::deprecated::journal::*;
+
+/// Milliseconds since 1970. The caller's clock times the sessions, so it must be monotonic. Stored times
+/// differ from it by the [wall offset](CoordinatorShard::set_wall_offset).
 pub type Millis = i64;
 
-/// Where a response goes. Dropped without one, it tells the asker that this coordinator is gone.
+/// A response channel. Dropping it unused signals that the coordinator has been unloaded.
 #[derive(Debug)]
 pub struct Reply<T>(oneshot::Sender<T>);
 
 impl<T> Reply<T> {
-    /// A reply and the end at which it arrives.
+    /// Creates a reply and its receiver.
     #[must_use]
     pub fn channel() -> (Self, oneshot::Receiver<T>) {
         let (sender, receiver) = oneshot::channel();
         (Self(sender), receiver)
     }
 
-    /// Answers. An asker that has gone away is no fault.
-    pub fn send(self, answer: T) {
-        let _gone = self.0.send(answer);
+    /// Sends the response. A dropped receiver is ignored.
+    pub fn send(self, response: T) {
+        let _gone = self.0.send(response);
     }
 }
 
@@ -37,7 +39,7 @@ pub struct Producer {
     pub epoch: ProducerEpoch,
 }
 
-/// A record as the log has it. Without a value it takes its key out of the log.
+/// An encoded record. One without a value is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// The record key.
@@ -49,7 +51,7 @@ pub struct Record {
 /// The content of one batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Content {
-    /// Records, appended together or not at all, as part of the producer's transaction where there is one.
+    /// Records that are appended atomically, in the producer's transaction if there is one.
     Records(Option<Producer>, Vec<Record>),
     /// The end of the producer's transaction.
     Marker {
@@ -57,7 +59,7 @@ pub enum Content {
         producer: Producer,
         /// The commit or abort marker.
         marker: Marker,
-        /// Whether the transaction itself was of the epoch before (KIP-890).
+        /// Whether the marker's epoch is one above the transaction's (KIP-890).
         is_of_next_epoch: bool,
     },
 }
@@ -71,28 +73,28 @@ pub struct Entry<T> {
     pub then: T,
 }
 
-/// The state machine of a coordinator's partition, as the broker runs it while it leads that partition.
+/// The state machine for one partition of a coordinator's topic. The partition's leader runs it.
 ///
-/// The log is replayed into it once. From then on [`Self::take_entries`] says what is to be appended, in
-/// order, and [`Self::appended`] is told of each outcome in the same order.
+/// The broker replays the log into it once. It then appends the entries from [`Self::take_entries`] in order,
+/// and reports each outcome to [`Self::appended`] in the same order.
 pub trait CoordinatorShard: Send + 'static {
     /// The action that waits for an append.
     type Then: Send;
 
-    /// Applies a record that is in the log at `at`, written by `producer` where it is part of a transaction.
+    /// Applies the record at offset `at`. `producer` is set if it is transactional.
     fn replay(&mut self, record: Record, at: Offset, producer: Option<ProducerId>, now: Millis);
 
-    /// A transaction that wrote to this partition has ended: its records hold now, or never will.
+    /// Applies a transaction marker, which commits or aborts the producer's records.
     fn end_transaction(&mut self, producer: ProducerId, committed: bool);
 
     /// The whole log has been replayed.
     fn loaded(&mut self, now: Millis);
 
-    /// Says how far the wall clock is ahead of the caller's clock, after it has been set. Stored times are written
-    /// and read by the wall clock.
+    /// Sets how far the wall clock is ahead of the caller's monotonic clock. Stored timestamps use the wall
+    /// clock.
     fn set_wall_offset(&mut self, _offset_ms: Millis) {}
 
-    /// Lets time pass.
+    /// Fires the timers that are due.
     fn tick(&mut self, now: Millis);
 
     /// When [`Self::tick`] has something to do.
@@ -101,14 +103,15 @@ pub trait CoordinatorShard: Send + 'static {
     /// Takes the entries queued since the last call.
     fn take_entries(&mut self) -> Vec<Entry<Self::Then>>;
 
-    /// The log has an entry, or has refused it.
+    /// Handles the outcome of an append.
     fn appended(&mut self, then: Self::Then, appended: Appended, now: Millis);
 
-    /// Whether there is something for the broker to do besides writing.
+    /// Whether the broker has work other than appends: persister requests, transaction markers or log
+    /// pruning.
     fn has_errands(&self) -> bool;
 
-    /// Whether space can be freed once the entry with this action is in the log. A full disk accepts such entries
-    /// for longer than others.
+    /// Whether space can be freed once the entry with this action is in the log. A full disk accepts such
+    /// entries for longer than others.
     fn frees_space(_then: &Self::Then) -> bool
     where
         Self: Sized,
@@ -120,21 +123,20 @@ pub trait CoordinatorShard: Send + 'static {
 /// The result of an append: the first offset once every in-sync replica has it, or an error.
 pub type Appended = Result<Offset, AppendError>;
 
-/// Why records did not reach the log. The state is then what it was before.
+/// Why an append failed. The state machine keeps or restores its previous state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
-    /// Another broker leads the partition, or its directory cannot be written: the asker looks for the
+    /// Another broker leads the partition, or its directory cannot be written. The client must find the
     /// coordinator again.
     #[error("this broker does not lead the coordinator's partition")]
     NotLeader,
-    /// Too few replicas are in sync, or they were too slow: the asker tries again.
+    /// Too few replicas are in sync, or replication timed out. The client retries.
     #[error("the coordinator's partition is not accepting writes")]
     Unavailable,
-    /// The records make a batch above `max.message.bytes`: the asker must send less.
+    /// The batch exceeds `max.message.bytes`.
     #[error("the records exceed the batch size limit of the coordinator's partition")]
     TooLarge,
-    /// The producer is in a newer epoch, or in another transaction: the end of this one is in the log
-    /// already.
+    /// The producer has moved to a newer epoch or transaction, so this transaction has already ended.
     #[error("the producer is fenced by a newer epoch")]
     Fenced,
 }
@@ -150,11 +152,8 @@ impl From<AppendError> for ResponseError {
     }
 }
 
-/// A copy of its own: a slice of a request would keep the whole request in memory.
+/// Copies a string, because a slice would keep the whole request buffer alive.
 #[must_use]
 pub fn owned_text(text: &StrBytes) -> StrBytes {
     StrBytes::from_string(text.as_str().to_owned())
 }
-
-#[deprecated(note = "renamed to `CoordinatorShard`")]
-pub use self::CoordinatorShard as Machine;

@@ -1,7 +1,6 @@
-//! Which partition keeps what belongs to a group or a transactional id.
+//! Maps a group id or transactional id to its coordinator partition.
 
-/// The partition of `id` in a topic of `partitions`. Every broker and tool of Kafka computes it so: by the
-/// hash that Java has for strings.
+/// The partition of `id` among `partitions`. As in Kafka, it is derived from Java's `String.hashCode`.
 #[must_use]
 pub fn partition_of(id: &str, partitions: i32) -> i32 {
     let hash = id.encode_utf16().fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));

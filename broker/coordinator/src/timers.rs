@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::journal::Millis;
 
-/// One alarm for each key. A deadline that moves back need not be told: the alarm rings early, and is set
-/// again.
+/// One timer per key. A postponed deadline needs no update: the timer fires early and is then set again.
 #[derive(Debug)]
 pub(crate) struct Timers<K> {
     by_time: BTreeSet<(Millis, K)>,
@@ -19,7 +18,7 @@ impl<K: Ord> Default for Timers<K> {
 }
 
 impl<K: Ord + Clone> Timers<K> {
-    /// Rings for `key` at `at`, or before.
+    /// Sets the timer for `key`, unless it is already set to fire earlier.
     pub(crate) fn set(&mut self, key: &K, at: Millis) {
         if self.by_key.get(key).is_some_and(|present| *present <= at) {
             return;
@@ -31,7 +30,7 @@ impl<K: Ord + Clone> Timers<K> {
         debug_assert_eq!(self.by_time.len(), self.by_key.len(), "a key has exactly one timer");
     }
 
-    /// A key whose alarm has rung. It has none then.
+    /// Removes one expired timer and returns its key.
     pub(crate) fn next_due(&mut self, now: Millis) -> Option<K> {
         self.next_at().filter(|at| *at <= now)?;
         let (_, key) = self.by_time.pop_first()?;
@@ -39,7 +38,7 @@ impl<K: Ord + Clone> Timers<K> {
         Some(key)
     }
 
-    /// When the next alarm rings.
+    /// The earliest deadline.
     pub(crate) fn next_at(&self) -> Option<Millis> {
         self.by_time.first().map(|(at, _)| *at)
     }

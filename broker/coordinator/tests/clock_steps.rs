@@ -1,4 +1,4 @@
-//! The wall clock is set while a coordinator runs: timeouts ignore that, and stored times follow it.
+//! The wall clock is stepped while a coordinator runs: timeouts ignore that, and stored times follow it.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
-//! Groups, driven by clients of both protocols that join, lag, crash, restart and leave while topics grow and
-//! the log accepts and refuses records: no partition ever has two readers; once all is quiet every partition
-//! has one; and the log knows the same as the coordinator.
+//! Clients of both protocols join, lag, crash, restart and leave while topics grow and appends fail. No
+//! partition may have two owners. Once the faults stop, every partition must have one, and replaying the log
+//! must give the coordinator's state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,10 +24,10 @@ enum Event {
     Commit(usize),
     Append(bool),
     Wait(Millis),
-    /// A topic gets another partition, or is made.
+    /// A topic gets another partition, or is created.
     Grow(usize),
     /// Another broker takes over.
-    Move,
+    Failover,
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -41,7 +41,7 @@ fn event() -> impl Strategy<Value = Event> {
         10 => prop::bool::weighted(0.9).prop_map(Event::Append),
         4 => (1..4_000i64).prop_map(Event::Wait),
         1 => (0..3usize).prop_map(Event::Grow),
-        1 => Just(Event::Move),
+        1 => Just(Event::Failover),
     ]
 }
 
@@ -81,7 +81,7 @@ impl World {
                 self.groups.tick(self.now);
             }
             Event::Grow(at) => self.topics.grow(&format!("t{at}")),
-            Event::Move => {
+            Event::Failover => {
                 self.groups = self.reload();
                 self.consumers.iter_mut().for_each(|consumer| consumer.reconnect());
             }
@@ -102,7 +102,7 @@ impl World {
             committed_at: self.now,
             expires_at: None,
         };
-        let (reply, mut answer) = Reply::channel();
+        let (reply, mut response) = Reply::channel();
         let commit = Commit {
             group_id: GROUP.into(),
             member_id: by.member_id,
@@ -113,7 +113,7 @@ impl World {
         };
         self.groups.commit(commit, reply, self.now);
         self.log.append(&mut self.groups, Ok(()), self.now);
-        if answer.try_recv().expect("an answer once the log has it").is_ok() {
+        if response.try_recv().expect("an answer once the log has it").is_ok() {
             self.committed = Some(offset);
         }
     }
@@ -125,7 +125,7 @@ impl World {
         }
     }
 
-    /// Lets everybody do as they should until nothing changes any more.
+    /// Runs without faults for long enough that the group stabilizes.
     fn settle(&mut self) {
         for _ in 0..120 {
             self.handle(Event::Wait(1_000));
@@ -142,12 +142,13 @@ impl World {
         let expected = if loads.is_empty() { 0 } else { usize::try_from(partitions).expect("a count") };
         assert_eq!(loads.iter().sum::<usize>(), expected, "{:#?}", self.consumers);
         assert!(loads.iter().max().unwrap_or(&0) - loads.iter().min().unwrap_or(&0) <= 1, "{loads:?}");
+
         let reloaded = self.reload();
         let group_id = StrBytes::from(GROUP);
         for group in self.groups.list() {
             assert!(["Stable", "Empty"].contains(&&*group.group_state), "{group:?}");
         }
-        // That a classic group has become empty may be lost: nothing hangs on it.
+        // The record of a classic group becoming empty may be lost, which is harmless.
         let may_lag =
             self.groups.list().any(|group| (&*group.group_state, &*group.group_type) == ("Empty", "classic"));
         let with_members = |groups: &Groups| -> Vec<_> {
@@ -163,6 +164,7 @@ impl World {
             let consumer_group = |groups: &Groups| groups.describe_consumer_group(&group_id);
             assert_eq!(consumer_group(&reloaded), consumer_group(&self.groups));
         }
+
         for groups in [&self.groups, &reloaded] {
             let committed = groups.committed_offset(&group_id, &TopicPartition::new("t0", 0), false);
             assert_eq!(
@@ -207,16 +209,16 @@ fn upgrading() -> Vec<Box<dyn Consumer>> {
     ]
 }
 
-/// The log is slow: the classic member's session ends before it asks for its assignment, and its removal is
-/// on its way.
+/// The classic member's session expires before its SyncGroup, while the write of its removal is still in
+/// flight.
 #[test]
-fn who_is_being_removed_gets_no_assignment() {
+fn a_member_that_is_being_removed_gets_no_assignment() {
     use Event::{Start, Step, Wait};
     let joins = [Start(1), Step(1), Step(1), Step(1), Start(2), Step(2), Step(1), Step(1)];
     drive(upgrading(), joins.into_iter().chain([Wait(8_000)]).collect());
 }
 
-/// The log refuses that the group is classic again, and then it is not any more.
+/// The write of a downgrade fails, and the group is then upgraded again.
 #[test]
 fn a_refused_downgrade_leaves_no_member_behind() {
     use Event::{Append, Leave, Start, Step};

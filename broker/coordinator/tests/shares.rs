@@ -1,6 +1,6 @@
-//! A partition that a share group reads, while members lag, crash and disagree, leaders and coordinators
-//! move, and the log accepts and refuses: no record is with two members, none comes back that was accepted,
-//! and each is finished or was tried as often as it may be.
+//! A share group reads a partition while members lag and crash, leaders and coordinators move, and appends
+//! fail. No record may be held by two members or redelivered after it was accepted, and each must be
+//! acknowledged or reach the delivery count limit.
 
 use std::collections::BTreeMap;
 
@@ -23,19 +23,19 @@ const STATE_EPOCH: i32 = 1;
 
 #[derive(Clone, Debug)]
 enum Event {
-    /// A batch of so many records, after so many offsets that compaction has emptied.
+    /// Appends a batch: its record count, and the size of the compaction gap before it.
     Produce(i64, i64),
     Fetch(usize, i64, bool),
-    /// A member speaks of the first of its records.
-    Say(usize, AcknowledgeType),
+    /// A member acknowledges its oldest acquired range.
+    Acknowledge(usize, AcknowledgeType),
     Crash(usize),
     Leave(usize),
     Wait(Millis),
     Write(bool),
     /// Another broker leads the partition.
-    Lead,
-    /// Another broker keeps the group's state.
-    Move,
+    ChangeLeader,
+    /// The share coordinator fails over.
+    Failover,
     /// The oldest records are deleted.
     Trim(i64),
 }
@@ -52,31 +52,31 @@ fn event() -> impl Strategy<Value = Event> {
         4 => (1..6i64, 0..2i64).prop_map(|(count, gap)| Event::Produce(count, gap)),
         6 => (member.clone(), 1..9i64, any::<bool>())
             .prop_map(|(member, max, strict)| Event::Fetch(member, max, strict)),
-        9 => (member.clone(), verdict).prop_map(|(member, verdict)| Event::Say(member, verdict)),
+        9 => (member.clone(), verdict).prop_map(|(member, verdict)| Event::Acknowledge(member, verdict)),
         1 => member.clone().prop_map(Event::Crash),
         1 => member.prop_map(Event::Leave),
         2 => (1..900i64).prop_map(Event::Wait),
         6 => prop::bool::weighted(0.8).prop_map(Event::Write),
-        1 => Just(Event::Lead),
-        1 => Just(Event::Move),
+        1 => Just(Event::ChangeLeader),
+        1 => Just(Event::Failover),
         1 => (1..5i64).prop_map(Event::Trim),
     ]
 }
 
 /// The model's state of one record.
 #[derive(Clone, Debug, Default)]
-struct Fate {
+struct RecordModel {
     deliveries: usize,
-    /// A member was told that its word on the record holds.
-    is_over: bool,
-    /// It is gone, or a member's word may hold although nobody was told.
-    may_be_over: bool,
+    /// An Accept or Reject of the record has succeeded.
+    is_final: bool,
+    /// The record was deleted, or an acknowledgement has an unknown outcome.
+    may_be_final: bool,
 }
 
 #[derive(Debug)]
-struct Said {
+struct PendingAck {
     given: Acknowledgement,
-    answer: Receiver<Result<(), ResponseError>>,
+    response: Receiver<Result<(), ResponseError>>,
 }
 
 struct World {
@@ -84,14 +84,14 @@ struct World {
     /// Each batch from its first to its last offset.
     batches: Vec<(i64, i64)>,
     start: i64,
-    fates: BTreeMap<i64, Fate>,
+    models: BTreeMap<i64, RecordModel>,
     epoch: LeaderEpoch,
     deliveries: Deliveries,
     states: ShareStates,
     log: Log,
     /// Each member's acquired records and their lock deadlines.
     held: [Vec<(Acquired, Millis)>; 3],
-    said: Vec<Said>,
+    pending: Vec<PendingAck>,
 }
 
 fn key() -> SharePartitionKey {
@@ -105,14 +105,14 @@ fn name(member: usize) -> StrBytes {
 impl World {
     fn new() -> Self {
         let (mut states, mut log, now) = (ShareStates::default(), Log::default(), 1_000);
-        let (reply, mut answer) = Reply::channel();
+        let (reply, mut response) = Reply::channel();
         states.initialize(key(), STATE_EPOCH, Offset(-1), reply, now);
         log.append(&mut states, Ok(()), now);
-        answer.try_recv().expect("an answer").expect("nothing is in the way");
+        response.try_recv().expect("an answer").expect("nothing is in the way");
         let epoch = LeaderEpoch(0);
         let deliveries = lead(&mut states, &mut log, epoch, now);
-        let (batches, fates, held, said) = (Vec::new(), BTreeMap::new(), Default::default(), Vec::new());
-        Self { now, batches, start: 0, fates, epoch, deliveries, states, log, held, said }
+        let (batches, models, held, pending) = (Vec::new(), BTreeMap::new(), Default::default(), Vec::new());
+        Self { now, batches, start: 0, models, epoch, deliveries, states, log, held, pending }
     }
 
     fn end(&self) -> i64 {
@@ -124,10 +124,10 @@ impl World {
             Event::Produce(count, gap) => {
                 let first = self.end() + gap;
                 self.batches.push((first, first + count - 1));
-                self.fates.extend((first..first + count).map(|at| (at, Fate::default())));
+                self.models.extend((first..first + count).map(|at| (at, RecordModel::default())));
             }
             Event::Fetch(member, max, strict) => self.fetch(member, max, strict),
-            Event::Say(member, verdict) => self.say(member, verdict),
+            Event::Acknowledge(member, verdict) => self.acknowledge(member, verdict),
             Event::Crash(member) => self.held[member].clear(),
             Event::Leave(member) => {
                 self.held[member].clear();
@@ -138,11 +138,11 @@ impl World {
                 self.deliveries.tick(self.now);
             }
             Event::Write(accepted) => self.write(accepted),
-            Event::Lead => self.change_leader(),
-            Event::Move => self.states = self.log.load(ShareStates::default(), self.now),
+            Event::ChangeLeader => self.change_leader(),
+            Event::Failover => self.states = self.log.load(ShareStates::default(), self.now),
             Event::Trim(count) => {
                 self.start = (self.start + count).min(self.end());
-                self.fates.range_mut(..self.start).for_each(|(_, fate)| fate.may_be_over = true);
+                self.models.range_mut(..self.start).for_each(|(_, model)| model.may_be_final = true);
                 self.deliveries.trim(Offset(self.start));
             }
         }
@@ -162,9 +162,9 @@ impl World {
         assert!(!is_limit_strict || count <= records_max);
         for got in acquired {
             for at in got.first.0..=got.last.0 {
-                let fate = self.fates.get_mut(&at).expect("only records are delivered");
-                fate.deliveries += 1;
-                assert!(!fate.is_over, "record {at} comes back");
+                let model = self.models.get_mut(&at).expect("only records are delivered");
+                model.deliveries += 1;
+                assert!(!model.is_final, "record {at} comes back");
                 assert!(got.deliveries <= LIMITS.deliveries_max);
                 let is_held = |(held, until): &(Acquired, Millis)| {
                     *until > self.now && (held.first.0..=held.last.0).contains(&at)
@@ -175,32 +175,32 @@ impl World {
         }
     }
 
-    fn say(&mut self, member: usize, verdict: AcknowledgeType) {
+    fn acknowledge(&mut self, member: usize, verdict: AcknowledgeType) {
         if self.held[member].is_empty() {
             return;
         }
         let (Acquired { first, last, .. }, until) = self.held[member].remove(0);
-        let (reply, answer) = Reply::channel();
+        let (reply, response) = Reply::channel();
         let given = Acknowledgement { first, last, verdict };
         self.deliveries.acknowledge(&name(member), &[given], reply, self.now);
         if verdict == AcknowledgeType::Renew && until > self.now {
             let renewed = Acquired { first, last, deliveries: 1 };
             self.held[member].push((renewed, self.now + LIMITS.lock_ms));
         }
-        self.said.push(Said { given, answer });
-        self.hear();
+        self.pending.push(PendingAck { given, response });
+        self.handle_response();
     }
 
-    /// Takes note of what members were told.
-    fn hear(&mut self) {
-        self.said.retain_mut(|said| {
-            let records = self.fates.range_mut(said.given.first.0..=said.given.last.0);
-            let is_final = matches!(said.given.verdict, AcknowledgeType::Accept | AcknowledgeType::Reject);
-            match said.answer.try_recv() {
-                Ok(Ok(())) if is_final => records.for_each(|(_, fate)| fate.is_over = true),
+    /// Applies the acknowledgement responses to the model.
+    fn handle_response(&mut self) {
+        self.pending.retain_mut(|pending| {
+            let records = self.models.range_mut(pending.given.first.0..=pending.given.last.0);
+            let is_final = matches!(pending.given.verdict, AcknowledgeType::Accept | AcknowledgeType::Reject);
+            match pending.response.try_recv() {
+                Ok(Ok(())) if is_final => records.for_each(|(_, model)| model.is_final = true),
                 Ok(_) => {}
                 Err(tokio::sync::oneshot::error::TryRecvError::Empty) => return true,
-                Err(_) => records.for_each(|(_, fate)| fate.may_be_over |= is_final),
+                Err(_) => records.for_each(|(_, model)| model.may_be_final |= is_final),
             }
             false
         });
@@ -209,7 +209,7 @@ impl World {
     fn write(&mut self, accepted: bool) {
         let outcome = if accepted { Ok(()) } else { Err(AppendError::Unavailable) };
         if let Some(change) = self.deliveries.take_write(self.now) {
-            let (reply, mut answer) = Reply::channel();
+            let (reply, mut response) = Reply::channel();
             let write = StateWrite {
                 state_epoch: STATE_EPOCH,
                 leader_epoch: self.epoch,
@@ -218,17 +218,17 @@ impl World {
             };
             self.states.write(key(), write, reply, self.now);
             self.log.append(&mut self.states, outcome, self.now);
-            self.deliveries.written(answer.try_recv().expect("an answer"), self.now);
+            self.deliveries.written(response.try_recv().expect("an answer"), self.now);
         }
-        self.hear();
+        self.handle_response();
     }
 
     fn change_leader(&mut self) {
         let former_epoch = self.epoch;
         self.epoch = LeaderEpoch(self.epoch.0 + 1);
         let next = lead(&mut self.states, &mut self.log, self.epoch, self.now);
-        // The former leader does not know yet, and cannot do any harm.
-        let (reply, mut answer) = Reply::channel();
+        // A write from the old leader must be fenced.
+        let (reply, mut response) = Reply::channel();
         let late = StateWrite {
             state_epoch: STATE_EPOCH,
             leader_epoch: former_epoch,
@@ -236,29 +236,29 @@ impl World {
             batches: Vec::new(),
         };
         self.states.write(key(), late, reply, self.now);
-        assert_eq!(answer.try_recv(), Ok(Err(ResponseError::FencedLeaderEpoch)));
+        assert_eq!(response.try_recv(), Ok(Err(ResponseError::FencedLeaderEpoch)));
         self.deliveries = next;
         self.deliveries.trim(Offset(self.start));
         self.held = Default::default();
-        self.hear();
+        self.handle_response();
     }
 
-    /// One diligent member finishes what is left.
+    /// One member accepts all remaining records.
     fn settle(&mut self) {
         for _ in 0..400 {
             self.handle(&Event::Wait(LIMITS.lock_ms));
             self.handle(&Event::Fetch(0, 9, false));
             while !self.held[0].is_empty() {
-                self.handle(&Event::Say(0, AcknowledgeType::Accept));
+                self.handle(&Event::Acknowledge(0, AcknowledgeType::Accept));
             }
             self.handle(&Event::Write(true));
         }
-        assert!(self.said.is_empty(), "{:?} is never answered", self.said);
+        assert!(self.pending.is_empty(), "{:?} is never answered", self.pending);
         assert!(self.deliveries.is_idle());
         assert_eq!(self.deliveries.next(), Some(Offset(self.end())));
-        for (at, fate) in &self.fates {
-            let was_tried = fate.deliveries >= usize::try_from(LIMITS.deliveries_max).expect("a count");
-            assert!(fate.is_over || fate.may_be_over || was_tried, "record {at} is lost: {fate:?}");
+        for (at, model) in &self.models {
+            let was_tried = model.deliveries >= usize::try_from(LIMITS.deliveries_max).expect("a count");
+            assert!(model.is_final || model.may_be_final || was_tried, "record {at} is lost: {model:?}");
         }
         let reloaded = self.log.load(ShareStates::default(), self.now);
         assert_eq!(reloaded.get(&key()), self.states.get(&key()));
@@ -266,12 +266,12 @@ impl World {
     }
 }
 
-/// Continues from what is kept, as the leader of `epoch`.
+/// Loads the persisted state as the leader of `epoch`.
 fn lead(states: &mut ShareStates, log: &mut Log, epoch: LeaderEpoch, now: Millis) -> Deliveries {
-    let (reply, mut answer) = Reply::channel();
+    let (reply, mut response) = Reply::channel();
     states.read(key(), epoch, reply, now);
     log.append(states, Ok(()), now);
-    let state = answer.try_recv().expect("an answer").expect("nobody leads in a later epoch");
+    let state = response.try_recv().expect("an answer").expect("nobody leads in a later epoch");
     let is_new = state.start.0 < 0;
     Deliveries::new(LIMITS, Offset(state.start.0.max(0)), is_new, &state.batches())
 }
@@ -296,13 +296,13 @@ proptest! {
 type Answer = Reply<Result<(), ResponseError>>;
 
 #[test]
-fn a_group_that_begins_anew_fences_what_was_before() {
+fn reinitialization_fences_older_state_epochs() {
     let (mut states, mut log, now) = (ShareStates::default(), Log::default(), 1);
-    let mut ask = |step: &mut dyn FnMut(&mut ShareStates, Answer)| {
-        let (reply, mut answer) = Reply::channel();
+    let mut send = |step: &mut dyn FnMut(&mut ShareStates, Answer)| {
+        let (reply, mut response) = Reply::channel();
         step(&mut states, reply);
         log.append(&mut states, Ok(()), now);
-        answer.try_recv().expect("an answer")
+        response.try_recv().expect("an answer")
     };
     let write = |state_epoch| StateWrite {
         state_epoch,
@@ -311,14 +311,14 @@ fn a_group_that_begins_anew_fences_what_was_before() {
         batches: Vec::new(),
     };
     let unknown = Err(ResponseError::InvalidRequest);
-    assert_eq!(ask(&mut |states, reply| states.write(key(), write(1), reply, now)), unknown);
-    assert_eq!(ask(&mut |states, reply| states.initialize(key(), 1, Offset(-1), reply, now)), Ok(()));
-    assert_eq!(ask(&mut |states, reply| states.write(key(), write(1), reply, now)), Ok(()));
-    assert_eq!(ask(&mut |states, reply| states.initialize(key(), 2, Offset(4), reply, now)), Ok(()));
+    assert_eq!(send(&mut |states, reply| states.write(key(), write(1), reply, now)), unknown);
+    assert_eq!(send(&mut |states, reply| states.initialize(key(), 1, Offset(-1), reply, now)), Ok(()));
+    assert_eq!(send(&mut |states, reply| states.write(key(), write(1), reply, now)), Ok(()));
+    assert_eq!(send(&mut |states, reply| states.initialize(key(), 2, Offset(4), reply, now)), Ok(()));
     let fenced = Err(ResponseError::FencedStateEpoch);
-    assert_eq!(ask(&mut |states, reply| states.write(key(), write(1), reply, now)), fenced);
-    assert_eq!(ask(&mut |states, reply| states.initialize(key(), 1, Offset(0), reply, now)), fenced);
-    assert_eq!(ask(&mut |states, reply| states.delete(key(), reply, now)), Ok(()));
-    assert_eq!(ask(&mut |states, reply| states.initialize(key(), 1, Offset(0), reply, now)), Ok(()));
+    assert_eq!(send(&mut |states, reply| states.write(key(), write(1), reply, now)), fenced);
+    assert_eq!(send(&mut |states, reply| states.initialize(key(), 1, Offset(0), reply, now)), fenced);
+    assert_eq!(send(&mut |states, reply| states.delete(key(), reply, now)), Ok(()));
+    assert_eq!(send(&mut |states, reply| states.initialize(key(), 1, Offset(0), reply, now)), Ok(()));
     assert_eq!(states.get(&key()).map(|state| state.start), Some(Offset(0)));
 }

@@ -1,6 +1,5 @@
-//! Transactions, driven by producers of both protocol versions that write, end, stall, lose answers and fence
-//! each other while the log accepts and refuses records: all that one transaction wrote is committed, or none
-//! of it, and as its producer was told.
+//! Producers of both transaction versions write, end, stall, lose responses and fence each other while
+//! appends fail. Each transaction must be atomic, and have the outcome that its producer was given.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +20,7 @@ const TIMEOUT_MS: i32 = 20_000;
 /// A record, by the transaction that wrote it.
 type TransactionNumber = usize;
 
-/// A partition's leader: it keeps the order of epochs, and what each producer has open.
+/// A partition's leader, which tracks producer epochs and open transactions.
 #[derive(Debug, Default)]
 struct Partition {
     epochs: BTreeMap<ProducerId, ProducerEpoch>,
@@ -59,7 +58,7 @@ enum Phase {
     Adding(usize, Receiver<Answer>),
     End(Decision),
     Ending(Decision, Receiver<Answer>),
-    /// Another has taken its place, or it was too slow.
+    /// Fenced by another instance or by a timeout.
     Fenced,
 }
 
@@ -118,27 +117,27 @@ impl World {
         let phase = std::mem::take(&mut self.clients[at].phase);
         let phase = match phase {
             Phase::Init => self.init(at),
-            Phase::Initialising(mut answer) => match answer.try_recv() {
+            Phase::Initialising(mut response) => match response.try_recv() {
                 Ok(Ok(producer)) => {
                     (self.clients[at].producer, self.clients[at].transaction) = (Some(producer), None);
                     Phase::Ready
                 }
                 Ok(Err(_)) | Err(TryRecvError::Closed) => Phase::Init,
-                Err(TryRecvError::Empty) => Phase::Initialising(answer),
+                Err(TryRecvError::Empty) => Phase::Initialising(response),
             },
             Phase::Ready if choice < self.partitions.len() => self.add(at, choice),
             Phase::Ready if self.clients[at].transaction.is_none() => Phase::Ready,
             Phase::Ready => {
                 Phase::End(if choice.is_multiple_of(2) { Decision::Commit } else { Decision::Abort })
             }
-            Phase::Adding(partition, mut answer) => match answer.try_recv() {
+            Phase::Adding(partition, mut response) => match response.try_recv() {
                 Ok(Ok(producer)) => self.write(at, partition, producer),
                 Ok(Err(error)) => after(error, Phase::Ready),
                 Err(TryRecvError::Closed) => Phase::Ready,
-                Err(TryRecvError::Empty) => Phase::Adding(partition, answer),
+                Err(TryRecvError::Empty) => Phase::Adding(partition, response),
             },
             Phase::End(decision) => self.end(at, decision),
-            Phase::Ending(decision, mut answer) => match answer.try_recv() {
+            Phase::Ending(decision, mut response) => match response.try_recv() {
                 Ok(Ok(producer)) => {
                     let transaction = self.clients[at].transaction.take().expect("a transaction");
                     self.outcomes[transaction] = Some(decision);
@@ -147,7 +146,7 @@ impl World {
                 }
                 Ok(Err(error)) => after(error, Phase::End(decision)),
                 Err(TryRecvError::Closed) => Phase::End(decision),
-                Err(TryRecvError::Empty) => Phase::Ending(decision, answer),
+                Err(TryRecvError::Empty) => Phase::Ending(decision, response),
             },
             Phase::Fenced => Phase::Fenced,
         };
@@ -155,11 +154,11 @@ impl World {
     }
 
     fn init(&mut self, at: usize) -> Phase {
-        let (reply, answer) = Reply::channel();
+        let (reply, response) = Reply::channel();
         let (transactional_id, fresh) = (self.clients[at].id.clone(), self.fresh_id());
         let init = Init { transactional_id, timeout_ms: TIMEOUT_MS, expected: None, fresh };
         self.transactions.init(init, reply, self.now);
-        Phase::Initialising(answer)
+        Phase::Initialising(response)
     }
 
     fn add(&mut self, at: usize, to: usize) -> Phase {
@@ -168,14 +167,14 @@ impl World {
             self.outcomes.push(None);
             self.outcomes.len() - 1
         });
-        let (reply, answer) = Reply::channel();
+        let (reply, response) = Reply::channel();
         let producer = client.producer.expect("an initialised producer");
         self.transactions.add_partitions(&client.id, producer, &[partition(to)].into(), reply, self.now);
-        Phase::Adding(to, answer)
+        Phase::Adding(to, response)
     }
 
-    /// The partition's leader asks first whether the transaction is still open: the response to the client
-    /// may be old.
+    /// The leader first verifies that the transaction is open, since it may have ended after
+    /// AddPartitionsToTxn.
     fn write(&mut self, at: usize, to: usize, producer: Producer) -> Phase {
         let client = &self.clients[at];
         let verified = self.transactions.verify(&client.id, producer, &partition(to));
@@ -188,7 +187,7 @@ impl World {
     }
 
     fn end(&mut self, at: usize, decision: Decision) -> Phase {
-        let (reply, answer) = Reply::channel();
+        let (reply, response) = Reply::channel();
         let fresh = self.transactions.needs_producer_id(&self.clients[at].id).then(|| self.fresh_id());
         let client = &self.clients[at];
         let request = EndRequest {
@@ -199,7 +198,7 @@ impl World {
             fresh,
         };
         self.transactions.end(request, reply, self.now);
-        Phase::Ending(decision, answer)
+        Phase::Ending(decision, response)
     }
 
     fn handle(&mut self, event: Event) {
@@ -209,7 +208,7 @@ impl World {
                 self.clients[at].phase = Phase::Init;
                 self.clients[at].transaction = None;
             }
-            Event::LoseAnswer(at) => {
+            Event::LoseResponse(at) => {
                 let client = &mut self.clients[at];
                 client.phase = match std::mem::take(&mut client.phase) {
                     Phase::Initialising(_) => Phase::Init,
@@ -227,7 +226,7 @@ impl World {
                 self.now += time_ms;
                 self.transactions.tick(self.now);
             }
-            Event::Move(skew_ms) => {
+            Event::Failover(skew_ms) => {
                 self.now += skew_ms;
                 self.transactions = self.log.load(Transactions::new(Arc::default()), self.now);
                 self.endings.clear();
@@ -286,7 +285,7 @@ fn after(error: ResponseError, otherwise: Phase) -> Phase {
         | ResponseError::InvalidProducerIdMapping
         | ResponseError::InvalidTxnState
         | ResponseError::TransactionAbortable => Phase::Fenced,
-        // Clients come again, though Kafka does not count it among the errors that pass.
+        // Clients retry this, although `is_retriable` is false for it.
         ResponseError::ConcurrentTransactions => otherwise,
         error if error.is_retriable() => otherwise,
         error => panic!("unexpected: {error}"),
@@ -297,12 +296,12 @@ fn after(error: ResponseError, otherwise: Phase) -> Phase {
 enum Event {
     Step(usize, usize),
     Restart(usize),
-    LoseAnswer(usize),
+    LoseResponse(usize),
     Append(bool),
     Mark,
     Wait(Millis),
     /// Another broker takes over, whose clock differs by this much.
-    Move(Millis),
+    Failover(Millis),
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -310,11 +309,11 @@ fn event() -> impl Strategy<Value = Event> {
     prop_oneof![
         30 => (client.clone(), 0..6usize).prop_map(|(at, choice)| Event::Step(at, choice)),
         1 => client.clone().prop_map(Event::Restart),
-        2 => client.prop_map(Event::LoseAnswer),
+        2 => client.prop_map(Event::LoseResponse),
         20 => prop::bool::weighted(0.9).prop_map(Event::Append),
         8 => Just(Event::Mark),
         2 => (1..8_000i64).prop_map(Event::Wait),
-        2 => prop::sample::select(&[0, 0, -3_600_000, 3_600_000]).prop_map(Event::Move),
+        2 => prop::sample::select(&[0, 0, -3_600_000, 3_600_000]).prop_map(Event::Failover),
     ]
 }
 
@@ -322,7 +321,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn transactions_are_whole_and_end_as_told(events in prop::collection::vec(event(), 0..300)) {
+    fn transactions_are_atomic_and_end_as_reported(events in prop::collection::vec(event(), 0..300)) {
         let mut world = World::new();
         events.into_iter().for_each(|event| world.handle(event));
         world.settle();

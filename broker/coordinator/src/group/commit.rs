@@ -1,4 +1,4 @@
-//! Offsets: who may commit them, and how they are read and deleted.
+//! Commits, fetches and deletes offsets.
 
 use std::collections::BTreeSet;
 
@@ -10,26 +10,26 @@ use wire::records::group::{GroupRecord, OffsetCommitValue};
 
 use crate::journal::{Appended, Content, Entry, Millis, Producer, Reply};
 
-use super::driver::{Answer, Group, OffsetDeletion};
+use super::driver::{Group, OffsetDeletion, ResultReply};
 use super::kind::Kind;
 use super::offsets::{self, OffsetWrite, TopicOffset};
 use super::runtime::Stored;
 use super::{CommittedOffset, Groups, PostCommit, Step, entry};
 
-/// The first versions of OffsetCommit and TxnOffsetCommit that know the errors of member epochs.
+/// The first versions of OffsetCommit and TxnOffsetCommit that support member epoch errors.
 const COMMIT_WITH_EPOCHS: i16 = 9;
 const TXN_COMMIT_WITH_EPOCHS: i16 = 6;
 
-/// Offsets that a consumer, or a transaction on its behalf, wants to keep.
+/// An OffsetCommit or TxnOffsetCommit request.
 #[derive(Clone, Debug)]
 pub struct Commit {
     /// The group.
     pub group_id: StrBytes,
-    /// Empty where offsets are kept for who assigns partitions itself.
+    /// Empty for a consumer that uses manual assignment.
     pub member_id: StrBytes,
     /// `group.instance.id`
     pub instance_id: Option<StrBytes>,
-    /// Negative where `member_id` is empty.
+    /// The generation or member epoch; negative if `member_id` is empty.
     pub generation: i32,
     /// The transaction that the commit is part of.
     pub producer: Option<Producer>,
@@ -38,7 +38,7 @@ pub struct Commit {
 }
 
 impl Commit {
-    /// Whether the offsets are committed for what a member has read, and not for someone outside the group.
+    /// Whether the request identifies a group member.
     pub(crate) fn names_member(&self) -> bool {
         self.generation >= 0 || !self.member_id.is_empty() || self.instance_id.is_some()
     }
@@ -50,8 +50,7 @@ impl Groups {
         self.commit_with_version(commit, i16::MAX, reply, now);
     }
 
-    /// OffsetCommit, or TxnOffsetCommit if there is a producer. The response comes when the log has the
-    /// offsets.
+    /// OffsetCommit, or TxnOffsetCommit if there is a producer. Responds once the write is committed.
     pub fn commit_with_version(
         &mut self,
         commit: Commit,
@@ -143,8 +142,8 @@ impl Groups {
         }
     }
 
-    /// Calls `read` with the group's offsets as they will be after its writes in flight. `reply` says whether those
-    /// were committed, and a fetch of stable offsets must wait for it.
+    /// Calls `read` with the group's offsets as they will be after its writes in flight. `reply` says whether
+    /// those were committed, and a fetch of stable offsets must wait for it.
     pub fn read_latest_offsets<T>(
         &mut self,
         group_id: &StrBytes,
@@ -169,7 +168,7 @@ impl Groups {
     /// The group's committed offset for `partition`.
     ///
     /// # Errors
-    /// With `stable`, when a transaction may yet change it: the asker tries again.
+    /// UNSTABLE_OFFSET_COMMIT if `stable` is set and an open transaction has an offset for it.
     pub fn committed_offset(
         &self,
         group_id: &StrBytes,
@@ -190,7 +189,7 @@ impl Groups {
         group.map(|group| group.offsets.partitions(&*self.topics)).unwrap_or_default()
     }
 
-    /// Ends a producer's transaction here: what it has committed holds from then on, or never will.
+    /// Writes a transaction marker, which commits or aborts the producer's pending offsets.
     /// `is_of_next_epoch` is as in [`Content::Marker`].
     pub fn write_end(
         &mut self,
@@ -225,10 +224,10 @@ impl Groups {
         }
     }
 
-    /// Whether a consumer may ask for the group's offsets in that member's name; nobody's name will do.
+    /// Validates the member of an OffsetFetch request. A request without a member is always allowed.
     ///
     /// # Errors
-    /// When the member is not, or no longer, what it thinks it is.
+    /// When the member is unknown or its epoch is stale.
     pub fn may_fetch(
         &self,
         group_id: &StrBytes,
@@ -243,17 +242,17 @@ impl Groups {
         }
     }
 
-    /// The topics whose offsets cannot be deleted, as members read them.
+    /// The subscribed topics, whose offsets cannot be deleted.
     ///
     /// # Errors
-    /// When there is no such group, or nobody but its members knows what they read.
+    /// When there is no such group, or its subscriptions cannot be parsed.
     pub fn topics_in_use(&self, group_id: &StrBytes) -> Result<BTreeSet<String>, ResponseError> {
         let group = self.find(group_id).filter(|group| !matches!(group.kind, Kind::Share(_)));
         let group = group.ok_or(ResponseError::GroupIdNotFound)?;
         group.kind.subscribed_topics().ok_or(ResponseError::NonEmptyGroup)
     }
 
-    /// OffsetDelete. The response comes when the log has it.
+    /// OffsetDelete. Responds once the tombstones are committed.
     pub fn delete_offsets(
         &mut self,
         group_id: &StrBytes,
@@ -300,7 +299,7 @@ impl Groups {
         &mut self,
         group_id: &StrBytes,
         partitions: Vec<TopicPartition>,
-        reply: Option<Answer>,
+        reply: Option<ResultReply>,
     ) {
         let Some(group) = self.groups.get_mut(group_id).filter(|_| !partitions.is_empty()) else {
             // The partitions may have been refused because of a subscription that is not committed yet.

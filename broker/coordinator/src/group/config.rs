@@ -2,7 +2,7 @@
 
 use crate::journal::Millis;
 
-/// The settings that groups follow.
+/// The group coordinator's settings.
 #[derive(Clone, Debug)]
 pub struct GroupConfig {
     /// `group.initial.rebalance.delay.ms`

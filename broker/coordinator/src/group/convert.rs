@@ -1,5 +1,5 @@
-//! Changes of a group's type: online migration between the classic and consumer protocols, and the reuse of an empty
-//! group by another protocol.
+//! Changes of a group's type: online migration between the classic and consumer protocols, and the reuse of
+//! an empty group by another protocol.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -73,8 +73,8 @@ impl Kind {
 }
 
 impl ClassicGroup {
-    /// The group for a first member that speaks the newer protocol. `None` where the members are no
-    /// consumers, or not such that the coordinator understands them.
+    /// Converts this group to a consumer group. `None` if the migration policy or size limit forbids it, or
+    /// the members' metadata is not in the consumer protocol's format.
     fn upgrade(&self, context: &Context<'_>) -> Option<ConsumerGroup> {
         if self.members.is_empty() {
             return Some(ConsumerGroup::new(self.id.clone(), Arc::default()));
@@ -107,17 +107,18 @@ impl ClassicGroup {
             Some(partitions.into_iter().map(move |partition| (topic, partition)))
         });
         let assigned: BTreeSet<(TopicId, i32)> = partitions.flatten().collect();
+
         Some(consumer::Member {
             instance_id: member.instance_id.clone(),
             client: member.client.clone(),
             topics: Subscription::read(metadata)?.topics.into_iter().map(StrBytes::from_string).collect(),
             rebalance_timeout_ms: member.rebalance_timeout_ms,
-            terms: Some(ClassicMetadata {
+            classic_metadata: Some(ClassicMetadata {
                 session_timeout_ms: member.session_timeout_ms,
                 protocols: member.protocols.clone(),
             }),
             epoch: self.generation,
-            former_epoch: self.generation,
+            previous_epoch: self.generation,
             assignment_epochs: assigned.iter().map(|partition| (*partition, self.generation)).collect(),
             assigned,
             ..consumer::Member::default()
@@ -132,22 +133,24 @@ impl ConsumerGroup {
         group.generation = self.state.target_epoch;
         group.protocol_type = Some(CONSUMER.into());
         group.state = State::Stable;
+
         for (member_id, member) in self.state.members.iter() {
-            let terms = member.terms.clone().unwrap_or_default();
+            let classic_metadata = member.classic_metadata.clone().unwrap_or_default();
             let member = classic::Member {
                 instance_id: member.instance_id.clone(),
                 client: member.client.clone(),
                 rebalance_timeout_ms: member.rebalance_timeout_ms,
-                session_timeout_ms: terms.session_timeout_ms,
-                expires_at: context.now + Millis::from(terms.session_timeout_ms),
-                protocols: terms.protocols,
-                // It reads on until it joins.
+                session_timeout_ms: classic_metadata.session_timeout_ms,
+                expires_at: context.now + Millis::from(classic_metadata.session_timeout_ms),
+                protocols: classic_metadata.protocols,
+                // The member keeps consuming these until it rejoins.
                 assignment: member.classic_assignment(context.topics),
                 phase: Phase::Idle,
-                newcomer: false,
+                is_new: false,
             };
             group.members.insert(member_id.clone(), member);
         }
+
         group.leader = group.members.keys().next().cloned();
         group.protocol = group.choose_protocol();
         tracing::info!(group = %self.id, "downgraded group from consumer to classic protocol");

@@ -1,5 +1,5 @@
-//! Lists and describes groups. These requests read the committed state, except for the members of a classic group,
-//! which the log gets only at the end of a rebalance.
+//! Lists and describes groups. These requests read the committed state, except for the members of a classic
+//! group, which the log gets only at the end of a rebalance.
 
 use kafka_protocol::messages::consumer_group_describe_response::DescribedGroup as DescribedConsumerGroup;
 use kafka_protocol::messages::describe_groups_response::DescribedGroup;

@@ -10,7 +10,7 @@ use super::runtime::{Runtime, Sessions, Stored, non_empty};
 use super::{Context, Groups, Step, classic, entry};
 use crate::journal::{Appended, Millis, Record, Reply, owned_text};
 
-pub(super) type Answer = Reply<Result<(), ResponseError>>;
+pub(super) type ResultReply = Reply<Result<(), ResponseError>>;
 
 #[derive(Debug)]
 pub(super) struct Group {
@@ -22,7 +22,7 @@ pub(super) struct Group {
     /// Whether the write in flight deletes the group and its offsets.
     is_deleting: bool,
     /// DeleteGroups requests that wait for the write in flight, which could bring members back by failing.
-    pub(super) deletions: Vec<Answer>,
+    pub(super) deletions: Vec<ResultReply>,
     /// OffsetDelete requests that wait for the same reason.
     pub(super) offset_deletions: Vec<OffsetDeletion>,
 }
@@ -30,7 +30,7 @@ pub(super) struct Group {
 #[derive(Debug)]
 pub(super) struct OffsetDeletion {
     pub(super) partitions: Vec<TopicPartition>,
-    pub(super) reply: Answer,
+    pub(super) reply: ResultReply,
     /// Whether a write has ended since the request. The next one has every change that came before it.
     pub(super) has_waited: bool,
 }
@@ -52,7 +52,7 @@ impl Group {
         self.runtime.is_writing() || self.offsets.is_writing()
     }
 
-    /// Whether the log has nothing of it, and nothing is on its way there.
+    /// Whether the group has no state, committed or in flight.
     pub(super) fn is_unused(&self) -> bool {
         self.kind.is_unused()
             && !self.is_writing()
@@ -62,7 +62,7 @@ impl Group {
 }
 
 impl Groups {
-    /// The group, as a request finds it.
+    /// Looks up a group, treating one that is being deleted as missing.
     pub(super) fn find(&self, group_id: &StrBytes) -> Option<&Group> {
         self.groups.get(group_id).filter(|group| !group.is_deleted())
     }
@@ -86,7 +86,7 @@ impl Groups {
         }
     }
 
-    /// Takes a step in a group, if there is one, and writes what has changed.
+    /// Runs `step` on a group, if it exists, and writes the changes.
     pub(super) fn step<T>(
         &mut self,
         group_id: &StrBytes,
@@ -121,7 +121,8 @@ impl Groups {
         Some(step(kind, &mut context))
     }
 
-    /// Appends the group's changes behind `tombstones`, sends the responses that need not wait, and sets its timer.
+    /// Appends the group's changes after `tombstones`, sends the responses that need not wait, and sets its
+    /// timer.
     fn flush(&mut self, group_id: &StrBytes, tombstones: Vec<Record>, now: Millis) {
         let Some(Group { kind, runtime, .. }) = self.groups.get_mut(group_id) else { return };
         let latest = kind.stored();
@@ -179,7 +180,7 @@ impl Groups {
         }
     }
 
-    /// DeleteGroups, for one group. The response comes when the log has it.
+    /// DeleteGroups, for one group. Responds once the tombstones are committed.
     pub fn delete(&mut self, group_id: &StrBytes, reply: Reply<Result<(), ResponseError>>, now: Millis) {
         let Some(group) = self.groups.get_mut(group_id) else {
             return reply.send(Err(ResponseError::GroupIdNotFound));
@@ -204,7 +205,8 @@ impl Groups {
         let partitions = group.offsets.all_partitions();
         let mut records = tombstones(group_id, &partitions);
         if matches!(group.runtime.committed(), Stored::Nothing) {
-            // Kafka's loader takes offsets without a group for a classic group.
+            // Kafka's loader creates a classic group for offsets without a group, so that needs a tombstone
+            // too.
             records.extend(classic::tombstones(group_id).into_iter().map(Record::from));
         }
         group.offsets.begin_write(OffsetWrite::Delete(partitions));
@@ -216,8 +218,8 @@ impl Groups {
         self.flush(group_id, records, now);
     }
 
-    /// Responds once the changes that the group's members have made so far are committed, as [`Self::leave`] and
-    /// [`Self::heartbeat`] need.
+    /// Responds once the changes that the group's members have made so far are committed, as [`Self::leave`]
+    /// and [`Self::heartbeat`] need.
     pub fn after_changes(&mut self, group_id: &StrBytes, reply: Reply<Result<(), ResponseError>>) {
         match self.groups.get_mut(group_id).filter(|group| group.runtime.is_writing()) {
             Some(group) => {

@@ -1,4 +1,4 @@
-//! When offsets are forgotten: nobody has used them for `offsets.retention.minutes` (KIP-211).
+//! Offset expiration after `offsets.retention.minutes` (KIP-211).
 
 use wire::ids::TopicPartition;
 
@@ -10,25 +10,25 @@ use super::kind::Kind;
 use super::{CommittedOffset, GroupConfig, Groups};
 
 impl Groups {
-    /// Forgets what has expired, and the groups that have nothing left.
+    /// Deletes expired offsets, and empty groups that have no offsets left.
     pub(super) fn expire_offsets(&mut self, now: Millis) {
         let mut due = Vec::new();
-        // A tombstone behind a pending commit would delete the new offset, and a member's removal can still be
-        // rolled back. So a group with a write in flight waits for the next check.
+        // A tombstone behind a pending commit would delete the new offset, and a member's removal can still
+        // be rolled back. So a group with a write in flight waits for the next check.
         for (group_id, group) in self.groups.iter().filter(|(_, group)| !group.is_writing()) {
             let expired = group.expired(&self.config, now + self.wall_offset_ms);
             let keeps_offsets = group.offsets.iter().count() > expired.len() || group.offsets.has_open();
             // A share group's offsets do not expire.
             let is_share = matches!(group.kind, Kind::Share(_));
-            let is_over = group.kind.has_no_members() && !keeps_offsets && !is_share;
-            if is_over || !expired.is_empty() {
-                due.push((group_id.clone(), expired, is_over));
+            let is_dead = group.kind.has_no_members() && !keeps_offsets && !is_share;
+            if is_dead || !expired.is_empty() {
+                due.push((group_id.clone(), expired, is_dead));
             }
         }
 
-        for (group_id, expired, is_over) in due {
+        for (group_id, expired, is_dead) in due {
             tracing::info!(group = %group_id, offsets = expired.len(), "offsets have expired");
-            if is_over {
+            if is_dead {
                 self.write_deletion(&group_id, now);
             } else {
                 self.write_tombstones(&group_id, expired, None);
@@ -40,10 +40,10 @@ impl Groups {
 impl Group {
     fn expired(&self, config: &GroupConfig, now: Millis) -> Vec<TopicPartition> {
         let Some(in_use) = self.kind.subscribed_topics() else { return Vec::new() };
-        // Offsets are kept for as long as there are members, and then for the time of retention.
-        let left_at = self.left_at().unwrap_or(Millis::MIN);
+        // Retention counts from when the group became empty, or from the commit if that is later.
+        let empty_since = self.empty_since().unwrap_or(Millis::MIN);
         let is_expired = |(partition, offset): &(&TopicPartition, &CommittedOffset)| {
-            let unused_since = offset.committed_at.max(left_at);
+            let unused_since = offset.committed_at.max(empty_since);
             let expires_at = offset.expires_at.unwrap_or(unused_since + config.offsets_retention_ms);
             expires_at <= now
                 && !in_use.contains(partition.topic.as_str())
@@ -52,9 +52,9 @@ impl Group {
         self.offsets.iter().filter(is_expired).map(|(partition, _)| partition.clone()).collect()
     }
 
-    fn left_at(&self) -> Option<Millis> {
+    fn empty_since(&self) -> Option<Millis> {
         match &self.kind {
-            // A group that has only offsets was never left.
+            // A group without a protocol type never had members.
             Kind::Classic(group) => {
                 (group.state == State::Empty && group.protocol_type.is_some()).then_some(group.state_since)
             }

@@ -47,7 +47,7 @@ impl Kind {
         }
     }
 
-    /// The latest state, as the log is to have it.
+    /// The latest persistent state, which may be uncommitted.
     pub(crate) fn stored(&self) -> Stored {
         match self {
             Self::Classic(group) => group.stored.clone().map_or(Stored::Nothing, Stored::Classic),
@@ -57,7 +57,7 @@ impl Kind {
         }
     }
 
-    /// Puts a group of another type in this one's place. An unused one deletes it.
+    /// Replaces the group by one of another type. Passing [`Self::unused`] deletes it.
     pub(crate) fn replace(&mut self, next: Self, context: &mut Context<'_>) {
         self.refuse_waiting(ResponseError::RebalanceInProgress);
         if let Self::Classic(group) = std::mem::replace(self, next)
@@ -81,14 +81,16 @@ impl Kind {
     pub(crate) fn is_unused(&self) -> bool {
         match self {
             Self::Classic(group) => {
-                group.state == State::Empty && group.protocol_type.is_none() && group.expected.is_empty()
+                group.state == State::Empty
+                    && group.protocol_type.is_none()
+                    && group.pending_members.is_empty()
             }
             Self::Share(group) => group.is_unused(),
             Self::Consumer(_) | Self::Streams(_) => false,
         }
     }
 
-    /// The topics that members read, or `None` where their subscriptions cannot be read.
+    /// The subscribed topics; `None` if a subscription cannot be parsed.
     pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
         match self {
             Self::Classic(group) => group.subscribed_topics(),
@@ -98,7 +100,7 @@ impl Kind {
         }
     }
 
-    /// Gives every member its full timeouts.
+    /// Restarts every member's timeouts.
     pub(crate) fn start_sessions(&self, context: &mut Context<'_>) {
         for renewal in self.renewals(context) {
             context.runtime.sessions.renew(&renewal, context.now);
@@ -133,7 +135,7 @@ impl Kind {
         }
     }
 
-    /// Continues what has waited for a commit.
+    /// Resumes the operations that were waiting for a commit.
     pub(crate) fn resume(&mut self, context: &mut Context<'_>) {
         match self {
             Self::Classic(group) => group.complete_rebalance_if_committed(context),
@@ -148,7 +150,7 @@ impl Kind {
         tracing::warn!(group = %self.id(), %error, "cannot write the group's state; rolling back");
         if let Some(mut group) = context.runtime.replaced_classic.take() {
             self.refuse_waiting(error.into());
-            group.members.values_mut().for_each(|member| member.heard_of(context.now));
+            group.members.values_mut().for_each(|member| member.renew_session(context.now));
             *self = Self::Classic(*group);
             is_replaced = false;
         }

@@ -1,7 +1,7 @@
 //! Consumer groups: those of one partition of `__consumer_offsets`.
 //!
-//! [`Groups`] is a state machine without I/O. It decides each request on a state that includes the writes in flight,
-//! and responds once they are committed.
+//! [`Groups`] is a state machine without I/O. It decides each request on a state that includes the writes in
+//! flight, and responds once they are committed.
 
 mod classic;
 mod commit;
@@ -47,7 +47,9 @@ pub use streams::{
     check_streams_heartbeat, summarize,
 };
 
-use driver::{Answer, Group};
+pub use crate::deprecated::group::*;
+
+use driver::{Group, ResultReply};
 use kind::Kind;
 use runtime::Runtime;
 
@@ -65,15 +67,15 @@ enum Step {
     /// The group's runtime has written its state.
     State { group_id: StrBytes },
     /// The oldest pending write of the group's offsets has ended.
-    Offsets { group_id: StrBytes, producer: Option<ProducerId>, reply: Option<Answer> },
+    Offsets { group_id: StrBytes, producer: Option<ProducerId>, reply: Option<ResultReply> },
     /// A transaction's marker is written. It is the oldest pending write of the offsets of these groups.
-    Marker { producer: ProducerId, group_ids: Vec<StrBytes>, reply: Answer },
+    Marker { producer: ProducerId, group_ids: Vec<StrBytes>, reply: ResultReply },
 }
 
 /// The context of each step of a group's state machine.
 pub(crate) struct Context<'a> {
     pub(crate) now: Millis,
-    /// The time for what is stored.
+    /// The wall-clock time, for stored timestamps.
     pub(crate) wall: Millis,
     pub(crate) config: &'a GroupConfig,
     pub(crate) topics: &'a dyn Topics,
@@ -82,7 +84,7 @@ pub(crate) struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// Asks the broker to do something; the group is told when it is done.
+    /// Queues a persister request for the broker to send.
     pub(crate) fn send(&mut self, persister_request: PersisterRequest) {
         self.persister_requests.push(persister_request);
     }
@@ -109,7 +111,7 @@ macro_rules! into_records {
 
 into_records!(GroupRecord, ObsoleteGroupRecord, StreamsGroupRecord);
 
-/// Whether a field is present and has nothing but white space, which Kafka takes for empty.
+/// Whether a field is present and has nothing but white space, which Kafka treats as empty.
 #[must_use]
 pub fn is_blank(text: Option<&StrBytes>) -> bool {
     text.is_some_and(|text| text.chars().all(|character| character <= ' '))
@@ -134,7 +136,7 @@ pub struct Groups {
 }
 
 impl Groups {
-    /// Without groups: the log is to be replayed.
+    /// An empty shard, ready for log replay.
     #[must_use]
     pub fn new(config: Arc<GroupConfig>, topics: Arc<dyn Topics>, now: Millis) -> Self {
         let expiry_at = now + config.offsets_retention_check_interval_ms;
@@ -172,7 +174,7 @@ impl Groups {
         reply.send(refusal(join.request.member_id, error));
     }
 
-    /// SyncGroup. The response comes when the log has the leader's assignment.
+    /// SyncGroup. Responds once the leader's assignment is committed.
     pub fn sync(&mut self, request: SyncGroupRequest, reply: Reply<SyncGroupResponse>, now: Millis) {
         let refused = |error: ResponseError| SyncGroupResponse::default().with_error_code(error.code());
         let group_id = request.group_id.0.clone();
@@ -186,7 +188,7 @@ impl Groups {
         });
     }
 
-    /// Heartbeat. The response is to wait for [`Self::after_changes`].
+    /// Heartbeat. The caller must await [`Self::after_changes`] before it responds.
     ///
     /// # Errors
     /// The error that tells the member to continue the rebalance or to rejoin.
@@ -199,7 +201,7 @@ impl Groups {
         outcome.unwrap_or(Err(ResponseError::UnknownMemberId))
     }
 
-    /// LeaveGroup, for one member. The response is to wait for [`Self::after_changes`].
+    /// LeaveGroup, for one member. The caller must await [`Self::after_changes`] before it responds.
     ///
     /// # Errors
     /// When there is no such member.
@@ -217,13 +219,13 @@ impl Groups {
         outcome.unwrap_or(Err(ResponseError::UnknownMemberId))
     }
 
-    /// ConsumerGroupHeartbeat. The response comes when the log has what the member has changed.
+    /// ConsumerGroupHeartbeat. Responds once the resulting changes are committed.
     pub fn consumer_heartbeat(&mut self, heartbeat: ConsumerHeartbeat, now: Millis) {
         self.consumer_heartbeat_with(heartbeat, TopicFilter::default(), now);
     }
 
-    /// The same from a member that may not see every topic. As in Kafka, the group's regular expressions are
-    /// resolved with the filter of the member that sent the last heartbeat.
+    /// Like [`Self::consumer_heartbeat`], for a member that may not see every topic. As in Kafka, the group's
+    /// regular expressions are resolved with the filter of the member that sent the last heartbeat.
     pub fn consumer_heartbeat_with(
         &mut self,
         heartbeat: ConsumerHeartbeat,
@@ -305,14 +307,3 @@ impl CoordinatorShard for Groups {
         !self.persister_requests.is_empty()
     }
 }
-
-/// The former name of [`PersisterRequest`].
-#[deprecated(note = "renamed to `PersisterRequest`")]
-pub type Errand = PersisterRequest;
-
-/// The former name of [`PostCommit`].
-#[deprecated(note = "renamed to `PostCommit`")]
-pub type Then = PostCommit;
-
-#[deprecated(note = "renamed to `PersisterOperation`")]
-pub use self::PersisterOperation as ErrandKind;

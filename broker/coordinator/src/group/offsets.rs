@@ -1,4 +1,4 @@
-//! The offsets that a group has committed, in the log's terms and in memory's.
+//! A group's committed offsets, and their pending writes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -10,7 +10,7 @@ use wire::records::group::{GroupRecord, OffsetCommitKey};
 use super::Topics;
 use crate::journal::{Appended, Millis, Record, Reply};
 
-type Answer = Reply<Result<(), ResponseError>>;
+type ResultReply = Reply<Result<(), ResponseError>>;
 
 /// A group's committed offset for a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,18 +19,19 @@ pub struct CommittedOffset {
     pub offset: Offset,
     /// The epoch of the last record that was read, or [`LeaderEpoch::NONE`].
     pub leader_epoch: LeaderEpoch,
-    /// A note that the client keeps with it.
+    /// The client's metadata string.
     pub metadata: StrBytes,
     /// When it was committed.
     pub committed_at: Millis,
-    /// When it is forgotten, where the client has asked for a time of its own (OffsetCommit 2 to 4).
+    /// The expiry time, if the client set its own retention (OffsetCommit versions 2 to 4).
     pub expires_at: Option<Millis>,
 }
 
-/// An offset for one topic among those that have had the partition's topic name.
+/// A committed offset and its topic id, which tells a recreated topic from the deleted one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TopicOffset {
-    /// Nil if the record has none, as from earlier releases. The offset then applies to any topic of that name.
+    /// Nil if the record has none, as from earlier releases. The offset then applies to any topic of that
+    /// name.
     pub(crate) topic_id: TopicId,
     pub(crate) committed: CommittedOffset,
 }
@@ -43,14 +44,15 @@ impl TopicOffset {
     }
 }
 
-/// An offset and where its record is in the coordinator's log: of two commits the later record holds.
+/// A committed offset and the log offset of its record. Of two commits, the later record wins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Recorded {
     at: Offset,
     offset: TopicOffset,
 }
 
-/// A batch that changes a group's offsets. No such write depends on another, so each takes effect when it is committed.
+/// A batch that changes a group's offsets. No such write depends on another, so each takes effect when it is
+/// committed.
 #[derive(Clone, Debug)]
 pub(crate) enum OffsetWrite {
     Commit { offsets: Vec<(TopicPartition, TopicOffset)>, producer: Option<ProducerId> },
@@ -62,14 +64,14 @@ pub(crate) enum OffsetWrite {
 struct PendingWrite {
     write: OffsetWrite,
     /// The fetches that have seen this write and those before it.
-    readers: Vec<Answer>,
+    readers: Vec<ResultReply>,
 }
 
 /// One group's offsets.
 #[derive(Debug, Default)]
 pub(crate) struct Offsets {
     committed: BTreeMap<TopicPartition, Recorded>,
-    /// Committed inside transactions whose outcome is open.
+    /// The pending offsets of open transactions.
     open: BTreeMap<ProducerId, BTreeMap<TopicPartition, Recorded>>,
     /// The writes in flight, in the order of the log.
     pending: VecDeque<PendingWrite>,
@@ -86,7 +88,7 @@ impl Offsets {
         self.committed.iter().map(|(partition, recorded)| (partition, &recorded.offset.committed))
     }
 
-    /// Whether an offset of the partition, also a pending one or one in an open transaction, is for this very topic.
+    /// Whether any committed, in-flight or transactional offset of the partition has this topic id.
     pub(crate) fn has_offset_for(&self, partition: &TopicPartition, topic_id: TopicId) -> bool {
         let mut all =
             self.open.values().chain([&self.committed]).filter_map(|offsets| offsets.get(partition));
@@ -169,7 +171,7 @@ impl Offsets {
     pub(crate) fn with_pending_writes(&self) -> Self {
         let mut latest =
             Self { committed: self.committed.clone(), open: self.open.clone(), ..Self::default() };
-        // Their records will follow all that the log has.
+        // In-flight records must sort after every committed one.
         let mut at = Offset(i64::MAX / 2);
         for PendingWrite { write, .. } in &self.pending {
             latest.apply(write.clone(), at);
@@ -179,7 +181,7 @@ impl Offsets {
     }
 
     /// Responds once the writes that are in flight now are committed, or one of them has failed.
-    pub(crate) fn after_writes(&mut self, reply: Answer) {
+    pub(crate) fn after_writes(&mut self, reply: ResultReply) {
         match self.pending.back_mut() {
             Some(last) => last.readers.push(reply),
             None => reply.send(Ok(())),
@@ -209,7 +211,7 @@ impl Offsets {
         }
     }
 
-    /// The log has a commit at `at`, made by `producer` where it is part of a transaction.
+    /// Applies the commit record at log offset `at`. `producer` is set if it is transactional.
     pub(crate) fn record(
         &mut self,
         partition: TopicPartition,
@@ -224,7 +226,7 @@ impl Offsets {
         offsets.insert(partition, Recorded { at, offset });
     }
 
-    /// The log has a tombstone. It also covers earlier commits of open transactions, as compaction does.
+    /// Applies a tombstone. It also covers earlier commits of open transactions, as compaction does.
     pub(crate) fn forget(&mut self, partition: &TopicPartition) {
         self.committed.remove(partition);
         self.open.retain(|_, offsets| {
@@ -233,7 +235,7 @@ impl Offsets {
         });
     }
 
-    /// A transaction has ended.
+    /// Applies or discards a producer's pending offsets.
     pub(crate) fn end_transaction(&mut self, producer: ProducerId, committed: bool) {
         let offsets = self.open.remove(&producer).unwrap_or_default();
         for (partition, recorded) in offsets.into_iter().filter(|_| committed) {

@@ -19,7 +19,7 @@ use super::streams::StreamsGroup;
 use super::{Groups, Step, entry};
 
 impl Groups {
-    /// Applies a record that is in the log at `at`, written by `producer` where it is part of a transaction.
+    /// Applies the record at offset `at`. `producer` is set if it is transactional.
     pub(super) fn replay_bytes(
         &mut self,
         record: &Record,
@@ -121,7 +121,7 @@ impl Groups {
         }
     }
 
-    /// The whole log has been replayed: sessions begin to count.
+    /// Finishes loading and starts the session timers.
     pub(super) fn begin(&mut self, now: Millis) {
         // Left in the log, such a record would bring a deleted group back in Kafka's coordinator.
         for group_id in std::mem::take(&mut self.obsolete) {
@@ -129,7 +129,7 @@ impl Groups {
             let tombstone = ObsoleteGroupRecord::ConsumerGroupPartitionMetadata(key, None);
             self.entries.push(entry(None, vec![tombstone], Step::Nothing));
         }
-        // Tombstones leave groups behind of which nothing is known.
+        // Replaying tombstones leaves empty entries behind.
         self.groups.retain(|_, group| !group.is_unused());
         for group in self.groups.values_mut() {
             group.runtime = Runtime::new(group.kind.stored());

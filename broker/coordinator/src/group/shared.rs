@@ -1,4 +1,4 @@
-//! Share groups among the others: what the broker asks of them.
+//! Routes share group requests to their group.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,28 +9,29 @@ use wire::ids::{Offset, TopicId, TopicPartition};
 
 use crate::journal::{Millis, Reply};
 
-use super::consumer::ApiError;
+use super::consumer::HeartbeatError;
 use super::kind::Kind;
 use super::share::{PersisterRequest, ShareGroup};
 use super::{Context, Groups, ShareHeartbeat};
 
 impl Groups {
-    /// ShareGroupHeartbeat. The response comes when the log has what the member has changed.
+    /// ShareGroupHeartbeat. Responds once the resulting changes are committed.
     pub fn share_heartbeat(&mut self, heartbeat: ShareHeartbeat, now: Millis) {
         let group_id = heartbeat.request.group_id.0.clone();
         if heartbeat.request.member_epoch == 0 {
             self.create_share_group_if_unused(&group_id, now);
         } else if self.find(&group_id).is_none() {
-            return heartbeat.refuse(&ApiError(ResponseError::GroupIdNotFound, "there is no such group"));
+            return heartbeat
+                .refuse(&HeartbeatError(ResponseError::GroupIdNotFound, "there is no such group"));
         }
         if self.share(&group_id).is_none() {
             return heartbeat
-                .refuse(&ApiError(ResponseError::GroupIdNotFound, "the group is not a share group"));
+                .refuse(&HeartbeatError(ResponseError::GroupIdNotFound, "the group is not a share group"));
         }
         self.step_share(&group_id, now, |group, context| group.heartbeat(heartbeat, context));
     }
 
-    /// The partitions that a share group reads or has read, with their topics' identities.
+    /// A share group's initialized partitions, with their topic ids.
     ///
     /// # Errors
     /// When there is no such share group.
@@ -38,10 +39,10 @@ impl Groups {
         &self,
         group_id: &StrBytes,
     ) -> Result<Vec<(TopicId, TopicPartition)>, ResponseError> {
-        self.share(group_id).map(ShareGroup::kept).ok_or(ResponseError::GroupIdNotFound)
+        self.share(group_id).map(ShareGroup::initialized).ok_or(ResponseError::GroupIdNotFound)
     }
 
-    /// DeleteShareGroupOffsets. The response comes when the log has it.
+    /// DeleteShareGroupOffsets. Responds once the change is committed.
     pub fn forget_shared(
         &mut self,
         group_id: &StrBytes,
@@ -52,11 +53,10 @@ impl Groups {
         if self.share(group_id).is_none() {
             return reply.send(Err(ResponseError::GroupIdNotFound));
         }
-        self.step_share(group_id, now, |group, context| group.forget_topics(topics, reply, context));
+        self.step_share(group_id, now, |group, context| group.delete_offsets(topics, reply, context));
     }
 
-    /// AlterShareGroupOffsets: a share group without members, or one that is yet to be, is to continue from
-    /// other offsets.
+    /// AlterShareGroupOffsets. The group must be empty, and is created if it does not exist.
     pub fn reset_shared(
         &mut self,
         group_id: &StrBytes,
@@ -74,12 +74,6 @@ impl Groups {
     /// Takes the persister requests queued since the last call.
     pub fn take_persister_requests(&mut self) -> Vec<PersisterRequest> {
         std::mem::take(&mut self.persister_requests)
-    }
-
-    /// The former name of [`take_persister_requests`](Self::take_persister_requests).
-    #[deprecated(note = "renamed to `take_persister_requests`")]
-    pub fn take_errands(&mut self) -> Vec<PersisterRequest> {
-        self.take_persister_requests()
     }
 
     /// Handles the result of a persister request.

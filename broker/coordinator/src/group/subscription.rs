@@ -8,19 +8,19 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 /// The protocol type of consumers; Connect and others have their own.
 pub(crate) const CONSUMER: &str = "consumer";
 
-/// The limit of the topics in a list. Decoded, a name takes many times its bytes.
+/// The maximum number of topics in a list. A decoded name takes many times its encoded size.
 const TOPICS_MAX: i32 = 500_000;
 
 /// A consumer's subscribed topics and owned partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Subscription {
     pub(crate) topics: Vec<String>,
-    /// Since version 1: consumers that rebalance cooperatively keep what they have.
+    /// The owned partitions, which cooperative consumers keep during a rebalance. Since version 1.
     pub(crate) owned: BTreeMap<String, Vec<i32>>,
 }
 
 impl Subscription {
-    /// Reads a subscription of any version, or `None` where it is none.
+    /// Parses a subscription of any version; `None` if it is malformed.
     pub(crate) fn read(mut bytes: Bytes) -> Option<Self> {
         let version = bytes.try_get_i16().ok()?;
         let topics = read_names(&mut bytes)?;
@@ -40,13 +40,13 @@ impl Subscription {
     }
 }
 
-/// The partitions in an assignment of any version, or `None` where it is none.
+/// Parses an assignment of any version; `None` if it is malformed.
 pub(crate) fn read_assignment(mut bytes: Bytes) -> Option<BTreeMap<String, Vec<i32>>> {
     let _version = bytes.try_get_i16().ok()?;
     read_partitions(&mut bytes)
 }
 
-/// An assignment as every consumer reads it.
+/// Encodes an assignment in version 0, which every consumer can read.
 pub(crate) fn write_assignment(topics: &BTreeMap<String, Vec<i32>>) -> Bytes {
     let count = |length: usize| i32::try_from(length).unwrap_or(i32::MAX);
     let mut bytes = BytesMut::new();
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn assignments_are_kafkas() {
+    fn assignments_use_kafkas_encoding() {
         let topics = [("a".to_owned(), vec![1, 2]), ("b".to_owned(), vec![0])].into();
         let mut bytes = write_assignment(&topics);
         assert_eq!(read_assignment(bytes.clone()).as_ref(), Some(&topics));
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_subscription_is_told() {
+    fn a_malformed_subscription_is_rejected() {
         assert_eq!(Subscription::read(Bytes::from_static(b"\0\0\x7f\xff\xff\xff")), None);
         assert_eq!(Subscription::read(Bytes::new()), None);
     }

@@ -1,4 +1,4 @@
-//! One record on its way to a member of a share group, and to its end.
+//! The delivery state of one record in a share partition.
 
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::Offset;
@@ -9,10 +9,10 @@ use crate::journal::Millis;
 
 /// The final state of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum End {
-    Processed,
-    GivenUp,
-    /// Given up, and still to be written to the dead-letter queue.
+pub(super) enum FinalState {
+    Acknowledged,
+    Archived,
+    /// To be archived once it is written to the dead-letter queue.
     DeadLetter(DeadLetterCause),
 }
 
@@ -25,32 +25,32 @@ pub enum DeadLetterCause {
     DeliveryCountExceeded,
 }
 
-impl End {
-    /// The end of a record that is given up.
-    pub(super) fn given_up(cause: DeadLetterCause, has_dead_letter_queue: bool) -> Self {
-        if has_dead_letter_queue { Self::DeadLetter(cause) } else { Self::GivenUp }
+impl FinalState {
+    /// The final state of a record that was rejected or ran out of deliveries.
+    pub(super) fn undeliverable(cause: DeadLetterCause, has_dead_letter_queue: bool) -> Self {
+        if has_dead_letter_queue { Self::DeadLetter(cause) } else { Self::Archived }
     }
 }
 
-/// Where a record stands.
+/// A record's delivery state.
 ///
-/// | from | at | to |
+/// | from | event | to |
 /// |---|---|---|
-/// | `Waiting` | a member fetches | `Acquired` |
-/// | `Acquired` | it is not finished in time | `Waiting`, or `Decided` when that was the last try |
-/// | `Acquired` | its member releases it | `Released`, or `Decided` when that was the last try |
-/// | `Released` | the write of that has ended | `Waiting` |
+/// | `Available` | a member fetches | `Acquired` |
+/// | `Acquired` | its lock expires | `Available`, or `Decided` at the delivery limit |
+/// | `Acquired` | its member releases it | `Released`, or `Decided` at the delivery limit |
+/// | `Released` | the write completes | `Available` |
 /// | `Acquired` | it is accepted or rejected | `Decided` |
-/// | `Decided` | that is written | `Over` |
-/// | `Over` as a dead letter | the dead-letter queue has it | `Over` as given up |
-/// | `Decided` | that cannot be written | `Acquired`, as before |
+/// | `Decided` | the write succeeds | `Final` |
+/// | `Final` as a dead letter | the dead-letter queue has it | `Final` as archived |
+/// | `Decided` | the write fails | `Acquired`, as before |
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum RecordState {
-    Waiting,
+    Available,
     Acquired(Lock),
-    Released { is_on_its_way: bool },
-    Decided { end: End, lock: Lock, is_on_its_way: bool },
-    Over(End),
+    Released { is_writing: bool },
+    Decided { end: FinalState, lock: Lock, is_writing: bool },
+    Final(FinalState),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,30 +68,33 @@ pub(super) struct Delivery {
     pub(super) is_dirty: bool,
 }
 
-/// Kafka's numbers for what has become of records.
-const WAITING: i8 = 0;
-pub(super) const PROCESSED: i8 = 2;
+/// Kafka's delivery state codes.
+const AVAILABLE: i8 = 0;
+pub(super) const ACKNOWLEDGED: i8 = 2;
 pub(super) const ARCHIVING: i8 = 3;
-pub(super) const GIVEN_UP: i8 = 4;
+pub(super) const ARCHIVED: i8 = 4;
 
 impl Delivery {
-    pub(super) fn decide(&self, end: End) -> Option<Self> {
+    pub(super) fn decide(&self, end: FinalState) -> Option<Self> {
         let RecordState::Acquired(lock) = &self.state else { return None };
-        let state = RecordState::Decided { end, lock: lock.clone(), is_on_its_way: false };
+        let state = RecordState::Decided { end, lock: lock.clone(), is_writing: false };
         Some(Self { state, count: self.count, is_dirty: true })
     }
 
     pub(super) fn release(&self, limits: &DeliveryLimits, has_dead_letter_queue: bool) -> Option<Self> {
         if self.count >= limits.deliveries_max {
-            return self.decide(End::given_up(DeadLetterCause::DeliveryCountExceeded, has_dead_letter_queue));
+            return self.decide(FinalState::undeliverable(
+                DeadLetterCause::DeliveryCountExceeded,
+                has_dead_letter_queue,
+            ));
         }
-        Some(Self { state: RecordState::Waiting, count: self.count, is_dirty: true })
+        Some(Self { state: RecordState::Available, count: self.count, is_dirty: true })
     }
 
     /// As in Kafka, a record that its member releases is not delivered again before that is written.
     pub(super) fn await_write(mut self) -> Self {
-        if self.state == RecordState::Waiting {
-            self.state = RecordState::Released { is_on_its_way: false };
+        if self.state == RecordState::Available {
+            self.state = RecordState::Released { is_writing: false };
         }
         self
     }
@@ -104,12 +107,13 @@ impl Delivery {
 
     pub(super) fn batch(&self, first: i64, last: i64) -> StateBatch {
         let delivery_state = match self.state {
-            RecordState::Decided { end: End::Processed, .. } | RecordState::Over(End::Processed) => PROCESSED,
-            RecordState::Decided { end: End::GivenUp, .. } | RecordState::Over(End::GivenUp) => GIVEN_UP,
-            RecordState::Decided { end: End::DeadLetter(_), .. } | RecordState::Over(End::DeadLetter(_)) => {
-                ARCHIVING
-            }
-            RecordState::Waiting | RecordState::Acquired(_) | RecordState::Released { .. } => WAITING,
+            RecordState::Decided { end: FinalState::Acknowledged, .. }
+            | RecordState::Final(FinalState::Acknowledged) => ACKNOWLEDGED,
+            RecordState::Decided { end: FinalState::Archived, .. }
+            | RecordState::Final(FinalState::Archived) => ARCHIVED,
+            RecordState::Decided { end: FinalState::DeadLetter(_), .. }
+            | RecordState::Final(FinalState::DeadLetter(_)) => ARCHIVING,
+            RecordState::Available | RecordState::Acquired(_) | RecordState::Released { .. } => AVAILABLE,
         };
         let first_offset = Offset(first);
         let last_offset = Offset(last);
@@ -118,30 +122,30 @@ impl Delivery {
 
     /// Whether nothing more happens to the record once its state is written.
     pub(super) fn is_complete(&self) -> bool {
-        matches!(self.state, RecordState::Decided { end, .. } | RecordState::Over(end) if !matches!(end, End::DeadLetter(_)))
+        matches!(self.state, RecordState::Decided { end, .. } | RecordState::Final(end) if !matches!(end, FinalState::DeadLetter(_)))
     }
 
-    pub(super) fn on_its_way(&self) -> Self {
+    pub(super) fn begin_write(&self) -> Self {
         let state = match self.state.clone() {
-            RecordState::Decided { end, lock, .. } => RecordState::Decided { end, lock, is_on_its_way: true },
-            RecordState::Released { .. } => RecordState::Released { is_on_its_way: true },
+            RecordState::Decided { end, lock, .. } => RecordState::Decided { end, lock, is_writing: true },
+            RecordState::Released { .. } => RecordState::Released { is_writing: true },
             other => other,
         };
         Self { state, count: self.count, is_dirty: false }
     }
 
-    pub(super) fn arrived(&self, is_written: bool) -> Option<Self> {
+    pub(super) fn finish_write(&self, is_written: bool) -> Option<Self> {
         match &self.state {
-            RecordState::Decided { end, is_on_its_way: true, .. } if is_written => {
-                Some(Self { state: RecordState::Over(*end), ..self.clone() })
+            RecordState::Decided { end, is_writing: true, .. } if is_written => {
+                Some(Self { state: RecordState::Final(*end), ..self.clone() })
             }
-            RecordState::Decided { lock, is_on_its_way: true, .. } => {
+            RecordState::Decided { lock, is_writing: true, .. } => {
                 Some(Self { state: RecordState::Acquired(lock.clone()), ..self.clone() })
             }
-            RecordState::Released { is_on_its_way: true } => {
-                Some(Self { state: RecordState::Waiting, count: self.count, is_dirty: !is_written })
+            RecordState::Released { is_writing: true } => {
+                Some(Self { state: RecordState::Available, count: self.count, is_dirty: !is_written })
             }
-            RecordState::Waiting | RecordState::Over(_) if !is_written => {
+            RecordState::Available | RecordState::Final(_) if !is_written => {
                 Some(Self { is_dirty: true, ..self.clone() })
             }
             _ => None,

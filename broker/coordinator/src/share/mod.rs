@@ -1,8 +1,8 @@
-//! Share groups (KIP-932): the records of a partition, dealt out to members one by one.
+//! Record delivery for share groups (KIP-932).
 //!
-//! Three parts work together. The group's coordinator knows the members ([`crate::group`]). The leader of a
-//! partition deals out its records ([`Deliveries`]). What has become of them is kept in `__share_group_state`
-//! ([`ShareStates`]), so that the next leader continues from there.
+//! The group coordinator manages the members ([`crate::group`]). A partition's leader hands out its records
+//! ([`Deliveries`]). The share coordinator persists their state in `__share_group_state` ([`ShareStates`]),
+//! so that the next leader can resume.
 
 mod deliveries;
 mod delivery;
@@ -18,6 +18,8 @@ pub use delivery::DeadLetterCause;
 pub use state::ShareState;
 pub use states::{ShareStates, StateWrite};
 
+pub use crate::deprecated::share::*;
+
 use wire::records::share_state::SharePartitionKey;
 
 /// A share partition's key for [`partition_of`](crate::partition_of) in `__share_group_state`, and for
@@ -26,6 +28,3 @@ use wire::records::share_state::SharePartitionKey;
 pub fn coordinator_key(key: &SharePartitionKey) -> String {
     format!("{}:{}:{}", key.group_id, key.topic_id, key.partition)
 }
-
-#[deprecated(note = "renamed to `AcknowledgeType`")]
-pub use self::AcknowledgeType as Verdict;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Ranges<V>(BTreeMap<i64, (i64, V)>);
 
-/// Offsets from the first to the last, both included, and what holds for them.
+/// The first offset, the last offset (inclusive) and the value.
 pub(crate) type Range<'a, V> = (i64, i64, &'a V);
 
 impl<V> Default for Ranges<V> {
@@ -20,7 +20,7 @@ impl<V: Clone + PartialEq> Ranges<V> {
         self.0.iter().map(|(first, (last, value))| (*first, *last, value))
     }
 
-    /// The ranges that have offsets in `first..=last`, cut to it.
+    /// The ranges that overlap `first..=last`, clipped to it.
     pub(crate) fn within(&self, first: i64, last: i64) -> impl Iterator<Item = Range<'_, V>> {
         let from = self.0.range(..=first).next_back().map_or(first, |(from, _)| *from);
         let meets = move |from: i64, to: i64| first <= last && from <= last && to >= first;
@@ -28,7 +28,7 @@ impl<V: Clone + PartialEq> Ranges<V> {
         ranges.map(move |(from, (to, value))| (first.max(*from), last.min(*to), value))
     }
 
-    /// Lets `value` hold for `first..=last`.
+    /// Sets the value of `first..=last`.
     pub(crate) fn set(&mut self, first: i64, last: i64, value: V) {
         if first > last {
             return;
@@ -44,7 +44,7 @@ impl<V: Clone + PartialEq> Ranges<V> {
         self.join(first);
     }
 
-    /// Changes what holds for `first..=last`, where something does; `None` leaves it as it is.
+    /// Maps the existing values in `first..=last`. Returning `None` keeps a value.
     pub(crate) fn change(&mut self, first: i64, last: i64, change: impl Fn(&V) -> Option<V>) {
         let changed = |(from, to, value): Range<'_, V>| Some((from, to, change(value)?));
         for (from, to, value) in self.within(first, last).filter_map(changed).collect::<Vec<_>>() {
@@ -52,13 +52,12 @@ impl<V: Clone + PartialEq> Ranges<V> {
         }
     }
 
-    /// Forgets everything before `offset`.
     pub(crate) fn remove_before(&mut self, offset: i64) {
         self.split_at(offset);
         self.0 = self.0.split_off(&offset);
     }
 
-    /// Makes a range begin at `offset` if there is one across it.
+    /// Splits the range that contains `offset`, so that a range starts there.
     fn split_at(&mut self, offset: i64) {
         if let Some((first, (last, value))) = self.0.range_mut(..offset).next_back()
             && *last >= offset
@@ -70,7 +69,7 @@ impl<V: Clone + PartialEq> Ranges<V> {
         }
     }
 
-    /// Makes one range of the two that meet at `offset`, if they say the same.
+    /// Merges the two ranges that meet at `offset`, if their values are equal.
     fn join(&mut self, offset: i64) {
         let Some((_, (last, value))) = self.0.range(..offset).next_back() else { return };
         let Some((end, next)) = self.0.get(&offset) else { return };
@@ -111,9 +110,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn ranges_say_what_single_offsets_do(steps in prop::collection::vec(step(), 0..30)) {
+        fn ranges_match_a_per_offset_model(steps in prop::collection::vec(step(), 0..30)) {
             let mut ranges = Ranges::default();
             let mut model = [None::<u8>; 40];
+
             for step in steps {
                 match step {
                     Step::Set(first, last, value) => {
@@ -132,6 +132,7 @@ mod tests {
                     }
                 }
             }
+
             let mut found = [None; 40];
             for (first, last, value) in ranges.iter() {
                 found[first as usize..=last as usize].fill(Some(*value));

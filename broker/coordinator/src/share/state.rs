@@ -6,36 +6,35 @@ use wire::records::share_state::{ShareSnapshotValue, StateBatch};
 use super::ranges::Ranges;
 use crate::journal::Millis;
 
-/// The start of a partition that nobody of the group has read: its leader decides where to begin.
-pub(super) const UNDECIDED: Offset = Offset(-1);
+/// The start offset until the partition's leader has chosen one.
+pub(super) const UNINITIALIZED_OFFSET: Offset = Offset(-1);
 
 /// The count of completed deliveries from a leader that does not report one.
 pub(super) const UNKNOWN_COUNT: i32 = -1;
 
-/// Write tokens are at most this, where no state epoch is.
+/// The highest write token. It is negative, so tokens cannot collide with state epochs.
 const TOKEN_MAX: i32 = i32::MIN / 2;
 
 /// A share group's progress in a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShareState {
-    /// Grows whenever the group begins again.
+    /// Increases whenever the share partition is reinitialized.
     pub state_epoch: i32,
-    /// The newest leader that has asked.
+    /// The highest leader epoch seen, which fences older leaders.
     pub leader_epoch: LeaderEpoch,
-    /// Everything before is done with; -1 where nobody has read yet.
+    /// The share-partition start offset; -1 until the leader has chosen one.
     pub start: Offset,
-    /// The number of completed deliveries from there on, as the leader last reported it; -1 if unknown.
+    /// The number of completed deliveries from `start` on, as the leader last reported it; -1 if unknown.
     pub complete_count: i32,
-    /// The delivery state code and delivery count of the records from there on.
+    /// The delivery state code and delivery count of the records from `start` on.
     batches: Ranges<(i8, i16)>,
     /// When it was initialized. No two states of a share partition have the same time.
     pub(super) created_at: Millis,
 }
 
 impl ShareState {
-    /// The state of a group that is to begin at `start`.
     pub(super) fn new(state_epoch: i32, start: Offset, created_at: Millis) -> Self {
-        let complete_count = if start == UNDECIDED { UNKNOWN_COUNT } else { 0 };
+        let complete_count = if start == UNINITIALIZED_OFFSET { UNKNOWN_COUNT } else { 0 };
         Self {
             state_epoch,
             leader_epoch: LeaderEpoch(0),
@@ -46,8 +45,8 @@ impl ShareState {
         }
     }
 
-    /// A value for a leader to write with in place of the state epoch. That epoch repeats when a group is deleted
-    /// and its name is used again, and this does not.
+    /// A fencing token that a leader sends in place of the state epoch. Unlike the epoch, it does not repeat
+    /// when a group is deleted and recreated.
     #[must_use]
     pub fn write_token(&self) -> i32 {
         TOKEN_MAX - (self.created_at.rem_euclid(1 << 30) as i32)

@@ -1,8 +1,8 @@
-//! The coordinator of share state: that of the share partitions in one partition of `__share_group_state`.
+//! The share coordinator for one partition of `__share_group_state`.
 //!
-//! Every share partition has a snapshot in the log, and the changes since. What lies before the oldest
-//! snapshot is of no use: [`ShareStates::take_redundant`] lets the broker delete it, and a snapshot that has
-//! become old is written again.
+//! The log holds a snapshot of each share partition, followed by updates. Records before the oldest current
+//! snapshot are redundant, and [`ShareStates::take_redundant`] lets the broker delete them. Old snapshots are
+//! rewritten so that this offset advances.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -11,11 +11,10 @@ use kafka_protocol::ResponseError;
 use wire::ids::{LeaderEpoch, Offset, ProducerId, TopicId};
 use wire::records::share_state::{SharePartitionKey, ShareStateRecord, ShareUpdateValue, StateBatch};
 
-use super::state::{ShareState, UNDECIDED, UNKNOWN_COUNT};
+use super::state::{ShareState, UNINITIALIZED_OFFSET, UNKNOWN_COUNT};
 use crate::journal::{AppendError, Appended, Content, CoordinatorShard, Entry, Millis, Record, Reply};
 
-/// After so many changes to a snapshot a new one is written
-/// (`share.coordinator.snapshot.update.records.per.snapshot`).
+/// The number of updates between snapshots (`share.coordinator.snapshot.update.records.per.snapshot`).
 const CHANGES_MAX: u32 = 500;
 
 /// The most snapshots that are renewed together. One at a time could not keep up with many share partitions.
@@ -24,32 +23,33 @@ const RENEWALS_MAX: usize = 64;
 /// The default of Kafka's `share.coordinator.state.topic.prune.interval.ms`.
 const PRUNE_INTERVAL_MS: Millis = 300_000;
 
-/// The obsolete records that the log may keep.
+/// Limits on the obsolete records in the log.
 #[derive(Clone, Copy, Debug)]
-struct Slack {
-    /// A snapshot that lies so many records back is written again, so that the log can be trimmed.
+struct PruneLimits {
+    /// A snapshot this many records behind the log end is rewritten, so that the log can be pruned.
     behind_max: usize,
-    /// With many snapshots it may lie further back, or they would be written again and again.
+    /// The minimum distance per share partition. Without it, many snapshots would keep triggering each
+    /// other's rewrites.
     behind_per_snapshot: usize,
-    /// The log is trimmed by so many records at least.
+    /// The minimum number of records to prune at once.
     trim_min: i64,
 }
 
-impl Slack {
+impl PruneLimits {
     const USUAL: Self = Self { behind_max: 20_000, behind_per_snapshot: 4, trim_min: 5_000 };
     const SHORT_OF_SPACE: Self = Self { behind_max: 64, behind_per_snapshot: 2, trim_min: 32 };
 }
 
-type Answer<T> = Reply<Result<T, ResponseError>>;
+type ResultReply<T> = Reply<Result<T, ResponseError>>;
 
 /// The state that a partition's leader persists.
 #[derive(Clone, Debug)]
 pub struct StateWrite {
-    /// The epoch of the state that it continues from.
+    /// The state epoch or write token that the leader read.
     pub state_epoch: i32,
-    /// Its own.
+    /// The writer's leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// Everything before is done with; -1 leaves it as it is.
+    /// The new start offset; -1 leaves it unchanged.
     pub start: Offset,
     /// The states of later records.
     pub batches: Vec<StateBatch>,
@@ -58,10 +58,10 @@ pub struct StateWrite {
 /// An operation on one share partition.
 #[derive(Debug)]
 enum Operation {
-    Initialize { state_epoch: i32, start: Offset, created_at: Millis, reply: Answer<()> },
-    Read { leader_epoch: LeaderEpoch, reply: Answer<ShareState> },
-    Write { write: StateWrite, complete_count: i32, reply: Answer<()> },
-    Delete { reply: Answer<()> },
+    Initialize { state_epoch: i32, start: Offset, created_at: Millis, reply: ResultReply<()> },
+    Read { leader_epoch: LeaderEpoch, reply: ResultReply<ShareState> },
+    Write { write: StateWrite, complete_count: i32, reply: ResultReply<()> },
+    Delete { reply: ResultReply<()> },
     Describe { reply: Reply<Option<ShareState>> },
 }
 
@@ -71,18 +71,18 @@ pub struct PostCommit(SharePartitionKey, Step);
 
 #[derive(Debug)]
 enum Step {
-    /// There is a new snapshot.
-    Snapshot { state: ShareState, reply: Option<Answer<()>> },
-    /// Something has changed.
-    Update { value: ShareUpdateValue, answer: Done },
-    /// It is forgotten.
-    Deleted { reply: Answer<()> },
+    /// A ShareSnapshot record.
+    Snapshot { state: ShareState, reply: Option<ResultReply<()>> },
+    /// A ShareUpdate record.
+    Update { value: ShareUpdateValue, update_reply: UpdateReply },
+    /// A tombstone.
+    Deleted { reply: ResultReply<()> },
 }
 
 #[derive(Debug)]
-enum Done {
-    Written(Answer<()>),
-    Read(Answer<ShareState>),
+enum UpdateReply {
+    Written(ResultReply<()>),
+    Read(ResultReply<ShareState>),
 }
 
 #[derive(Debug, Default)]
@@ -92,7 +92,7 @@ struct Slot {
     snapshot_epoch: i32,
     snapshot_at: Offset,
     changes: u32,
-    /// A change is on its way to the log; the others wait for it.
+    /// Whether a write is in flight. Other operations queue behind it.
     writing: bool,
     waiting: VecDeque<Operation>,
 }
@@ -101,12 +101,12 @@ struct Slot {
 #[derive(Debug, Default)]
 pub struct ShareStates {
     slots: BTreeMap<SharePartitionKey, Slot>,
-    /// Where the snapshots lie, the oldest first.
+    /// The log offset of each share partition's snapshot, oldest first.
     snapshots: BTreeSet<(Offset, SharePartitionKey)>,
-    /// Where the log ends, as far as it is known here.
+    /// The offset after the last record that was replayed or committed.
     end: Offset,
-    /// Up to where the broker was told to cut it.
-    cut: Offset,
+    /// The last offset that [`Self::take_redundant`] returned.
+    pruned_to: Offset,
     is_short_of_space: bool,
     /// When the log is next pruned, however little it has grown.
     prune_at: Option<Millis>,
@@ -118,18 +118,18 @@ pub struct ShareStates {
 }
 
 impl ShareStates {
-    /// InitializeShareGroupState: a group begins with a partition, or begins again.
+    /// InitializeShareGroupState: creates or resets a share partition's state.
     pub fn initialize(
         &mut self,
         key: SharePartitionKey,
         state_epoch: i32,
         start: Offset,
-        reply: Answer<()>,
+        reply: ResultReply<()>,
         now: Millis,
     ) {
         let created_at = (now + self.wall_offset_ms).max(self.last_created_at + 1);
         self.last_created_at = created_at;
-        self.ask(key, Operation::Initialize { state_epoch, start, created_at, reply }, now);
+        self.enqueue(key, Operation::Initialize { state_epoch, start, created_at, reply }, now);
     }
 
     /// ReadShareGroupState for the leader of `leader_epoch`. It fences earlier leaders.
@@ -137,14 +137,14 @@ impl ShareStates {
         &mut self,
         key: SharePartitionKey,
         leader_epoch: LeaderEpoch,
-        reply: Answer<ShareState>,
+        reply: ResultReply<ShareState>,
         now: Millis,
     ) {
-        self.ask(key, Operation::Read { leader_epoch, reply }, now);
+        self.enqueue(key, Operation::Read { leader_epoch, reply }, now);
     }
 
     /// WriteShareGroupState version 0, which has no count of completed deliveries.
-    pub fn write(&mut self, key: SharePartitionKey, write: StateWrite, reply: Answer<()>, now: Millis) {
+    pub fn write(&mut self, key: SharePartitionKey, write: StateWrite, reply: ResultReply<()>, now: Millis) {
         self.write_with_count(key, write, UNKNOWN_COUNT, reply, now);
     }
 
@@ -154,15 +154,15 @@ impl ShareStates {
         key: SharePartitionKey,
         write: StateWrite,
         complete_count: i32,
-        reply: Answer<()>,
+        reply: ResultReply<()>,
         now: Millis,
     ) {
-        self.ask(key, Operation::Write { write, complete_count, reply }, now);
+        self.enqueue(key, Operation::Write { write, complete_count, reply }, now);
     }
 
-    /// DeleteShareGroupState. What is not there is deleted.
-    pub fn delete(&mut self, key: SharePartitionKey, reply: Answer<()>, now: Millis) {
-        self.ask(key, Operation::Delete { reply }, now);
+    /// DeleteShareGroupState. It succeeds if the state does not exist.
+    pub fn delete(&mut self, key: SharePartitionKey, reply: ResultReply<()>, now: Millis) {
+        self.enqueue(key, Operation::Delete { reply }, now);
     }
 
     /// ReadShareGroupStateSummary.
@@ -173,51 +173,50 @@ impl ShareStates {
 
     /// As [`Self::get`], once the partition's earlier operations have ended.
     pub fn describe(&mut self, key: SharePartitionKey, reply: Reply<Option<ShareState>>, now: Millis) {
-        self.ask(key, Operation::Describe { reply }, now);
+        self.enqueue(key, Operation::Describe { reply }, now);
     }
 
-    /// A topic was deleted, and what groups have read of it means nothing any more.
+    /// Deletes every group's state for a deleted topic.
     pub fn forget_topic(&mut self, topic: TopicId, now: Millis) {
         let keys: Vec<_> = self.slots.keys().filter(|key| key.topic_id == topic).cloned().collect();
         for key in keys {
-            let (reply, _nobody) = Reply::channel();
+            let (reply, _receiver) = Reply::channel();
             self.delete(key, reply, now);
         }
     }
 
-    /// Everything before this offset of the log can be deleted, if that is worth the while since the last
-    /// time.
+    /// The offset below which the log can be deleted, if pruning is due.
     pub fn take_redundant(&mut self) -> Option<Offset> {
         let is_due = self.has_errands();
-        self.cut = if is_due { self.redundant() } else { self.cut };
-        is_due.then_some(self.cut)
+        self.pruned_to = if is_due { self.redundant() } else { self.pruned_to };
+        is_due.then_some(self.pruned_to)
     }
 
-    /// Says whether a replica of the log is on a full disk. The log then keeps few obsolete records.
+    /// Sets whether a replica of the log is on a full disk. The log then keeps few obsolete records.
     pub fn set_short_of_space(&mut self, is_short: bool, now: Millis) {
         self.is_short_of_space = is_short;
         self.renew_oldest(now);
     }
 
-    const fn slack(&self) -> Slack {
-        if self.is_short_of_space { Slack::SHORT_OF_SPACE } else { Slack::USUAL }
+    const fn prune_limits(&self) -> PruneLimits {
+        if self.is_short_of_space { PruneLimits::SHORT_OF_SPACE } else { PruneLimits::USUAL }
     }
 
     fn redundant(&self) -> Offset {
         self.snapshots.first().map_or(self.end, |(at, _)| *at)
     }
 
-    fn ask(&mut self, key: SharePartitionKey, operation: Operation, now: Millis) {
+    fn enqueue(&mut self, key: SharePartitionKey, operation: Operation, now: Millis) {
         self.slots.entry(key.clone()).or_default().waiting.push_back(operation);
         self.advance(&key, now);
     }
 
-    /// Sees to what waits, up to the next change that the log must have first.
+    /// Runs queued operations until one needs a log write.
     fn advance(&mut self, key: &SharePartitionKey, now: Millis) {
         while let Some(slot) = self.slots.get_mut(key).filter(|slot| !slot.writing)
             && let Some(operation) = slot.waiting.pop_front()
         {
-            if let Some((record, step)) = slot.carry_out(key, operation, now + self.wall_offset_ms) {
+            if let Some((record, step)) = slot.execute(key, operation, now + self.wall_offset_ms) {
                 slot.writing = true;
                 self.push(key, record, step);
             }
@@ -234,7 +233,7 @@ impl ShareStates {
         self.entries.push(Entry { content, then: PostCommit(key.clone(), step) });
     }
 
-    /// Takes over a snapshot that the log has, or the lack of one.
+    /// Applies a committed snapshot, or a tombstone if `state` is `None`.
     fn apply(&mut self, key: &SharePartitionKey, state: Option<ShareState>, at: Offset) {
         let slot = self.slots.entry(key.clone()).or_default();
         if slot.state.is_some() {
@@ -248,14 +247,14 @@ impl ShareStates {
     }
 
     /// The offset before which a snapshot is renewed.
-    fn oldest_kept(&self, slack: Slack) -> Offset {
-        let behind_max = slack.behind_max.max(self.snapshots.len() * slack.behind_per_snapshot);
+    fn oldest_kept(&self, prune_limits: PruneLimits) -> Offset {
+        let behind_max = prune_limits.behind_max.max(self.snapshots.len() * prune_limits.behind_per_snapshot);
         Offset(self.end.0.saturating_sub(i64::try_from(behind_max).unwrap_or(i64::MAX)))
     }
 
     /// Writes the oldest snapshots again when they keep too much of the log from being deleted.
     fn renew_oldest(&mut self, now: Millis) {
-        let oldest_kept = self.oldest_kept(self.slack()).max(self.prune_target);
+        let oldest_kept = self.oldest_kept(self.prune_limits()).max(self.prune_target);
         let old: Vec<_> = self
             .snapshots
             .iter()
@@ -275,13 +274,13 @@ impl ShareStates {
 
 impl Slot {
     /// Completes an operation, or returns the change that must be written first.
-    fn carry_out(
+    fn execute(
         &mut self,
         key: &SharePartitionKey,
         operation: Operation,
         now: Millis,
     ) -> Option<(ShareStateRecord, Step)> {
-        // Kafka's word for a share partition that was never initialized.
+        // Kafka's error for a share partition that was never initialized.
         const UNKNOWN: ResponseError = ResponseError::InvalidRequest;
         match (operation, &self.state) {
             (Operation::Initialize { state_epoch, reply, .. }, Some(state))
@@ -295,7 +294,7 @@ impl Slot {
                 reply.send(Ok(()));
             }
             (Operation::Initialize { state_epoch, start, created_at, reply }, _) => {
-                let state = ShareState::new(state_epoch, start.max(UNDECIDED), created_at);
+                let state = ShareState::new(state_epoch, start.max(UNINITIALIZED_OFFSET), created_at);
                 let record = self.snapshot(key, &state, now);
                 return Some((record, Step::Snapshot { state, reply: Some(reply) }));
             }
@@ -309,8 +308,13 @@ impl Slot {
             }
             (Operation::Read { leader_epoch, reply }, Some(state)) => {
                 let state_epoch = state.state_epoch;
-                let write = StateWrite { state_epoch, leader_epoch, start: UNDECIDED, batches: Vec::new() };
-                return Some(self.update(key, write, state.complete_count, Done::Read(reply)));
+                let write = StateWrite {
+                    state_epoch,
+                    leader_epoch,
+                    start: UNINITIALIZED_OFFSET,
+                    batches: Vec::new(),
+                };
+                return Some(self.update(key, write, state.complete_count, UpdateReply::Read(reply)));
             }
             (Operation::Write { reply, .. }, None) => reply.send(Err(UNKNOWN)),
             (Operation::Write { write, complete_count, reply }, Some(state)) => {
@@ -330,7 +334,7 @@ impl Slot {
                     let record = self.snapshot(key, &state, now);
                     return Some((record, Step::Snapshot { state, reply: Some(reply) }));
                 } else {
-                    return Some(self.update(key, write, complete_count, Done::Written(reply)));
+                    return Some(self.update(key, write, complete_count, UpdateReply::Written(reply)));
                 }
             }
             (Operation::Delete { reply }, None) => reply.send(Ok(())),
@@ -352,7 +356,7 @@ impl Slot {
         key: &SharePartitionKey,
         write: StateWrite,
         complete_count: i32,
-        answer: Done,
+        update_reply: UpdateReply,
     ) -> (ShareStateRecord, Step) {
         let value = ShareUpdateValue {
             snapshot_epoch: self.snapshot_epoch,
@@ -361,7 +365,7 @@ impl Slot {
             delivery_complete_count: complete_count,
             state_batches: write.batches,
         };
-        (ShareStateRecord::Update(key.clone(), Some(value.clone())), Step::Update { value, answer })
+        (ShareStateRecord::Update(key.clone(), Some(value.clone())), Step::Update { value, update_reply })
     }
 }
 
@@ -401,7 +405,7 @@ impl CoordinatorShard for ShareStates {
         }
     }
 
-    /// Nobody writes to this log in a transaction.
+    /// This log has no transactional records.
     fn end_transaction(&mut self, _producer: ProducerId, _committed: bool) {}
 
     fn loaded(&mut self, now: Millis) {
@@ -415,7 +419,7 @@ impl CoordinatorShard for ShareStates {
 
     fn tick(&mut self, now: Millis) {
         if self.prune_at.take_if(|at| *at <= now).is_some() {
-            self.prune_target = self.oldest_kept(Slack::SHORT_OF_SPACE);
+            self.prune_target = self.oldest_kept(PruneLimits::SHORT_OF_SPACE);
             self.renew_oldest(now);
         }
     }
@@ -442,6 +446,7 @@ impl CoordinatorShard for ShareStates {
             self.end = self.end.max(at.plus(1));
         }
         self.prune_at.get_or_insert(now + PRUNE_INTERVAL_MS);
+
         let outcome = appended.map_err(ResponseError::from);
         match step {
             Step::Snapshot { state, reply } => {
@@ -456,10 +461,11 @@ impl CoordinatorShard for ShareStates {
                 }
                 reply.send(outcome.map(|_| ()));
             }
-            Step::Update { value, answer } => self.updated(&key, &value, answer, outcome),
+            Step::Update { value, update_reply } => self.updated(&key, &value, update_reply, outcome),
         }
-        // Before the waiting operations, or a busy share partition would never be renewed. After a refusal, the
-        // next write or the next call of `set_short_of_space` tries again.
+
+        // Do this before the queued operations, or a busy share partition would never be renewed. After a
+        // failed append, the next write or the next call of `set_short_of_space` tries again.
         if outcome.is_ok() {
             self.renew_oldest(now);
         }
@@ -467,8 +473,8 @@ impl CoordinatorShard for ShareStates {
     }
 
     fn has_errands(&self) -> bool {
-        let is_pruned = self.cut < self.prune_target && self.prune_target <= self.redundant();
-        is_pruned || self.redundant().0 - self.cut.0 >= self.slack().trim_min
+        let is_pruned = self.pruned_to < self.prune_target && self.prune_target <= self.redundant();
+        is_pruned || self.redundant().0 - self.pruned_to.0 >= self.prune_limits().trim_min
     }
 
     fn frees_space(then: &PostCommit) -> bool {
@@ -481,7 +487,7 @@ impl ShareStates {
         &mut self,
         key: &SharePartitionKey,
         value: &ShareUpdateValue,
-        answer: Done,
+        update_reply: UpdateReply,
         outcome: Result<Offset, ResponseError>,
     ) {
         let Some(slot) = self.slots.get_mut(key) else { return };
@@ -495,9 +501,9 @@ impl ShareStates {
             );
             slot.changes += 1;
         }
-        match answer {
-            Done::Written(reply) => reply.send(outcome.map(|_| ())),
-            Done::Read(reply) => reply.send(outcome.map(|_| state.clone())),
+        match update_reply {
+            UpdateReply::Written(reply) => reply.send(outcome.map(|_| ())),
+            UpdateReply::Read(reply) => reply.send(outcome.map(|_| state.clone())),
         }
     }
 }

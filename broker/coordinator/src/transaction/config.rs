@@ -4,7 +4,7 @@ use kafka_protocol::ResponseError;
 
 use crate::journal::Millis;
 
-/// The settings that transactions follow.
+/// The transaction coordinator's settings.
 #[derive(Clone, Debug)]
 pub struct TransactionConfig {
     /// `transaction.max.timeout.ms`

@@ -1,4 +1,4 @@
-//! Transactions: those whose ids belong to one partition of `__transaction_state` (KIP-98, KIP-890).
+//! The transaction coordinator for one partition of `__transaction_state` (KIP-98, KIP-890).
 //!
 //! [`Transactions`] is a state machine without I/O. A transactional id changes only once the change is
 //! committed; until then other requests get CONCURRENT_TRANSACTIONS.
@@ -30,33 +30,35 @@ use slot::Slot;
 use transition::End;
 pub use version::TransactionVersion;
 
+pub use crate::deprecated::transaction::*;
+
 /// The backoff before a failed write that no client will retry is attempted again.
 const RETRY_MS: Millis = 1_000;
 
-/// The producer that may continue, or what the asker must do instead.
+/// The producer id and epoch to continue with, or the error for the client.
 pub type Answer = Result<Producer, ResponseError>;
 
 /// The action to take once a transactional id's next state is committed.
 #[derive(Debug)]
 pub struct PostCommit {
     transactional_id: StrBytes,
-    /// `None` forgets it.
+    /// `None` deletes the transactional id.
     next: Option<Transaction>,
     reply: Option<(Reply<Answer>, Answer)>,
 }
 
-/// A transaction that is decided, and whose partitions are to be told so.
+/// A prepared transaction whose markers must be written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ending {
     /// The transactional id.
     pub transactional_id: StrBytes,
-    /// In whose name the markers are written.
+    /// The producer id and epoch for the markers.
     pub producer: Producer,
-    /// Whether the transaction itself was of the epoch before.
+    /// Whether the markers' epoch is one above the transaction's (KIP-890).
     pub is_of_next_epoch: bool,
     /// Commit or abort.
     pub decision: Decision,
-    /// Where they belong.
+    /// The partitions that need a marker.
     pub partitions: BTreeSet<TopicPartition>,
 }
 
@@ -69,7 +71,7 @@ pub struct Init {
     pub timeout_ms: i32,
     /// The producer's current id and epoch, if it is recovering from an error.
     pub expected: Option<Producer>,
-    /// A producer id that nobody has. It may be [`ProducerId::NONE`] for a known transactional id, unless
+    /// An unused producer id. It may be [`ProducerId::NONE`] for a known transactional id, unless
     /// [`Transactions::needs_producer_id`].
     pub fresh: ProducerId,
 }
@@ -85,7 +87,7 @@ pub struct EndRequest {
     pub decision: Decision,
     /// Whether the producer takes a new epoch from the response (since version 5).
     pub new_epoch: bool,
-    /// A producer id that nobody has, where [`Transactions::needs_producer_id`] says so.
+    /// An unused producer id, if [`Transactions::needs_producer_id`].
     pub fresh: Option<ProducerId>,
 }
 
@@ -103,7 +105,7 @@ pub struct Transactions {
 }
 
 impl Transactions {
-    /// Without transactions: the log is to be replayed.
+    /// An empty shard, ready for log replay.
     #[must_use]
     pub fn new(config: Arc<TransactionConfig>) -> Self {
         let slots = BTreeMap::new();
@@ -124,7 +126,7 @@ impl Transactions {
         Self { version, ..self }
     }
 
-    /// InitProducerId: the response is who the producer is from now on.
+    /// InitProducerId. Responds with the new producer id and epoch.
     pub fn init(&mut self, init: Init, reply: Reply<Answer>, now: Millis) {
         if let Err(error) = self.config.check_init(&init.transactional_id, init.timeout_ms) {
             return reply.send(Err(error));
@@ -133,20 +135,22 @@ impl Transactions {
         if fresh.is_none() && !self.slots.contains_key(&init.transactional_id) {
             return reply.send(Err(ResponseError::CoordinatorLoadInProgress));
         }
+
         let may_resume = self.version.bumps_epochs();
         let id = owned_text(&init.transactional_id);
         let slot =
             self.slots.entry(id.clone()).or_insert_with(|| Slot::new(Transaction::new(init.fresh, now)));
         let next =
             slot.ready().and_then(|known| known.init(init.expected, init.timeout_ms, fresh, may_resume, now));
+
         match next {
             Err(error) => reply.send(Err(error)),
             Ok(next) => {
                 let begins = next.status == Status::Empty;
-                // The former transaction ends first; the asker finds that done when it comes again.
-                let answer =
+                // The open transaction is aborted first, and the client retries until that completes.
+                let response =
                     if begins { Ok(next.producer) } else { Err(ResponseError::ConcurrentTransactions) };
-                self.write(&id, Some(next), Some((reply, answer)));
+                self.write(&id, Some(next), Some((reply, response)));
             }
         }
     }
@@ -168,7 +172,8 @@ impl Transactions {
         }
     }
 
-    /// Whether `partition` is part of the producer's open transaction: a leader asks before it takes records.
+    /// Checks that `partition` is in the producer's open transaction. A leader does this before it appends
+    /// (KIP-890).
     ///
     /// # Errors
     /// The error for the producer.
@@ -188,10 +193,10 @@ impl Transactions {
     /// Whether the next [`EndRequest`] needs a fresh producer id.
     #[must_use]
     pub fn needs_producer_id(&self, transactional_id: &StrBytes) -> bool {
-        self.slots.get(transactional_id).is_some_and(|slot| slot.transaction.is_epoch_spent())
+        self.slots.get(transactional_id).is_some_and(|slot| slot.transaction.is_epoch_exhausted())
     }
 
-    /// EndTxn. The response comes with the decision in the log; the markers follow.
+    /// EndTxn. Responds once PrepareCommit or PrepareAbort is committed. The markers are written afterwards.
     pub fn end(&mut self, request: EndRequest, reply: Reply<Answer>, now: Millis) {
         let EndRequest { transactional_id, producer, decision, new_epoch, fresh } = request;
         let known = self.slot(&transactional_id).and_then(|slot| {
@@ -206,14 +211,14 @@ impl Transactions {
                 reply.send(self.known(&transactional_id).map(Transaction::next_producer));
             }
             Ok(End::Decide(next)) => {
-                let answer = Ok(next.next_producer());
-                self.write(&owned_text(&transactional_id), Some(next), Some((reply, answer)));
+                let response = Ok(next.next_producer());
+                self.write(&owned_text(&transactional_id), Some(next), Some((reply, response)));
             }
         }
     }
 
-    /// Transactions that were decided since the last time: every partition must get its marker, however long
-    /// it takes.
+    /// Takes the transactions prepared since the last call. The caller must retry their markers until all are
+    /// written.
     pub fn take_endings(&mut self) -> Vec<Ending> {
         std::mem::take(&mut self.endings)
     }
@@ -248,7 +253,7 @@ impl Transactions {
         self.slots.get(transactional_id).ok_or(ResponseError::InvalidProducerIdMapping)
     }
 
-    /// Does what nobody needs to ask for.
+    /// Makes the transition that is due without a request: completion, abort on timeout, or expiry of the id.
     fn advance(&mut self, id: &StrBytes, now: Millis) {
         let Some(slot) = self.slots.get(id) else { return };
         let known = &slot.transaction;
@@ -263,7 +268,7 @@ impl Transactions {
             };
             self.write(id, next, None);
         }
-        self.set_alarm(id);
+        self.set_timer(id);
     }
 
     fn write(&mut self, id: &StrBytes, next: Option<Transaction>, reply: Option<(Reply<Answer>, Answer)>) {
@@ -278,7 +283,7 @@ impl Transactions {
         }
     }
 
-    fn set_alarm(&mut self, id: &StrBytes) {
+    fn set_timer(&mut self, id: &StrBytes) {
         if let Some(at) = self.slots.get(id).and_then(|slot| slot.deadline(&self.config)) {
             self.timers.set(id, at);
         }
@@ -298,7 +303,7 @@ impl CoordinatorShard for Transactions {
         }
     }
 
-    /// Nobody writes to this log in a transaction.
+    /// This log has no transactional records.
     fn end_transaction(&mut self, _producer: ProducerId, _committed: bool) {}
 
     fn loaded(&mut self, now: Millis) {
@@ -328,6 +333,7 @@ impl CoordinatorShard for Transactions {
         let Some(slot) = self.slots.get_mut(&id) else { return };
         debug_assert!(slot.writing, "a transactional id is not replaced while its change is written");
         slot.writing = false;
+
         match (appended, next) {
             (Ok(_), Some(next)) => {
                 slot.marked = false;
@@ -337,20 +343,21 @@ impl CoordinatorShard for Transactions {
             (Ok(_), None) => {
                 self.slots.remove(&id);
             }
-            // It was never more than asked for.
+            // The id's first InitProducerId failed, so it has no committed state.
             (Err(_), _) if slot.transaction.producer.epoch.0 < 0 => {
                 self.slots.remove(&id);
             }
-            (Err(_), _) => slot.quiet_until = now + RETRY_MS,
+            (Err(_), _) => slot.retry_at = now + RETRY_MS,
         }
-        if let Some((reply, answer)) = reply {
+
+        if let Some((reply, response)) = reply {
             let for_client = |error| match error {
                 AppendError::TooLarge => ResponseError::UnknownServerError,
                 error => error.into(),
             };
-            reply.send(appended.map_err(for_client).and(answer));
+            reply.send(appended.map_err(for_client).and(response));
         }
-        self.set_alarm(&id);
+        self.set_timer(&id);
     }
 
     fn has_errands(&self) -> bool {
@@ -362,7 +369,3 @@ impl CoordinatorShard for Transactions {
         then.next.as_ref().is_none_or(|next| matches!(next.status, Status::Prepare(_) | Status::Complete(_)))
     }
 }
-
-/// The former name of [`PostCommit`].
-#[deprecated(note = "renamed to `PostCommit`")]
-pub type Then = PostCommit;

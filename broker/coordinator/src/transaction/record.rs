@@ -1,4 +1,4 @@
-//! A transactional id in the log.
+//! Converts transaction state to and from log records.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,6 @@ fn shifted(mut value: TransactionLogValue, by_ms: Millis) -> TransactionLogValue
 }
 
 impl Transactions {
-    /// Applies a record.
     pub(super) fn replay_record(&mut self, record: TransactionRecord) {
         let TransactionRecord::Transaction(TransactionLogKey { transactional_id: id }, value) = record;
         match value.filter(|value| value.transaction_status != DEAD) {
@@ -46,16 +45,17 @@ impl Transactions {
         };
     }
 
-    /// The whole log has been replayed: what was decided continues.
+    /// Finishes loading: resumes prepared transactions and starts the timers.
     pub(super) fn begin(&mut self, now: Millis) {
-        // The previous coordinator's clock may be ahead, and deadlines must not wait for this one to catch up.
+        // The previous coordinator's clock may be ahead, and deadlines must not wait for this one to catch
+        // up.
         for Slot { transaction, .. } in self.slots.values_mut() {
             transaction.updated_at = transaction.updated_at.min(now);
             transaction.started_at = transaction.started_at.map(|at| at.min(now));
         }
         for id in self.slots.keys().cloned().collect::<Vec<_>>() {
             self.endings.extend(self.slots.get(&id).and_then(|slot| slot.ending(&id)));
-            self.set_alarm(&id);
+            self.set_timer(&id);
         }
         if !self.slots.is_empty() {
             let transactional_ids = self.slots.len();
@@ -66,7 +66,7 @@ impl Transactions {
 }
 
 impl Status {
-    /// Kafka's number for it: its place among all.
+    /// Kafka's status code, which is the index in [`Self::ALL`].
     fn code(self) -> i8 {
         (0..).zip(Self::ALL).find(|(_, status)| *status == self).map_or(0, |(code, _)| code)
     }
@@ -85,13 +85,15 @@ impl From<&Transaction> for TransactionLogValue {
         for TopicPartition { topic, partition } in &transaction.partitions {
             topics.entry(topic.as_str()).or_default().push(*partition);
         }
+
         let topic = |(name, partition_ids): (&str, _)| TransactionPartitions {
             topic: name.to_owned().into(),
             partition_ids,
         };
-        let nobody = Producer { id: ProducerId::NONE, epoch: ProducerEpoch(-1) };
-        let successor = transaction.successor.unwrap_or(nobody);
+        let no_producer = Producer { id: ProducerId::NONE, epoch: ProducerEpoch(-1) };
+        let successor = transaction.successor.unwrap_or(no_producer);
         let is_empty = matches!(transaction.status, Status::Empty);
+
         Self {
             producer_id: transaction.producer.id,
             previous_producer_id: transaction.former_id.unwrap_or(ProducerId::NONE),

@@ -9,24 +9,24 @@ use crate::journal::Millis;
 #[derive(Debug)]
 pub(super) struct Slot {
     pub(super) transaction: Transaction,
-    /// A change is on its way to the log.
+    /// Whether a write is in flight.
     pub(super) writing: bool,
     /// All partitions have the marker, and the completion must be written.
     pub(super) marked: bool,
-    /// Time alone changes nothing before this.
-    pub(super) quiet_until: Millis,
+    /// The end of the backoff after a failed write. Timers wait for it.
+    pub(super) retry_at: Millis,
 }
 
 impl Slot {
     pub(super) fn new(transaction: Transaction) -> Self {
-        Self { transaction, writing: false, marked: false, quiet_until: 0 }
+        Self { transaction, writing: false, marked: false, retry_at: 0 }
     }
 
     pub(super) fn ready(&self) -> Result<&Transaction, ResponseError> {
         if self.writing { Err(ResponseError::ConcurrentTransactions) } else { Ok(&self.transaction) }
     }
 
-    /// Whether this is a legal transition; `None` forgets the transactional id. A decision is final, and is
+    /// Whether this is a legal transition; `None` deletes the transactional id. A decision is final, and is
     /// complete only once every partition has its marker. An epoch goes back only under a new producer id.
     pub(super) fn may_become(&self, next: Option<&Transaction>) -> bool {
         let known = &self.transaction;
@@ -38,13 +38,13 @@ impl Slot {
             Status::Prepare(Decision::Commit) => known.status == Status::Ongoing,
             Status::Complete(decision) => known.status == Status::Prepare(decision) && self.marked,
         };
-        let may_change_id = known.is_epoch_spent() || known.successor.is_some();
+        let may_change_id = known.is_epoch_exhausted() || known.successor.is_some();
         let is_same_producer =
             next.producer.id == known.producer.id && next.producer.epoch >= known.producer.epoch;
         may_follow && (is_same_producer || may_change_id)
     }
 
-    /// When time alone changes the transaction.
+    /// The time of the next timer-driven transition.
     pub(super) fn deadline(&self, config: &TransactionConfig) -> Option<Millis> {
         let known = &self.transaction;
         let at = match known.status {
@@ -56,7 +56,7 @@ impl Slot {
             Status::Prepare(_) => return None,
             Status::Empty | Status::Complete(_) => known.updated_at.saturating_add(config.id_expiration_ms),
         };
-        Some(at.max(self.quiet_until))
+        Some(at.max(self.retry_at))
     }
 
     pub(super) fn ending(&self, id: &StrBytes) -> Option<Ending> {

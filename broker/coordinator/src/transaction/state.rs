@@ -6,26 +6,26 @@ use wire::ids::{ProducerEpoch, ProducerId, TopicPartition};
 
 use crate::journal::{Millis, Producer};
 
-/// Where a transaction stands.
+/// The state of a transaction.
 ///
-/// | from | at | to |
+/// | from | event | to |
 /// |---|---|---|
 /// | `Empty`, `Complete…` | InitProducerId | `Empty`, in a new epoch |
 /// | `Empty`, `Complete…` | partitions are added | `Ongoing` |
 /// | `Ongoing` | EndTxn | `PrepareCommit` or `PrepareAbort` |
-/// | `Ongoing` | its time is over, or InitProducerId | `PrepareAbort`, in a new epoch that fences the producer |
+/// | `Ongoing` | a timeout, or InitProducerId | `PrepareAbort`, in a new epoch that fences the producer |
 /// | `PrepareCommit`, `PrepareAbort` | all partitions have the marker | `CompleteCommit`, `CompleteAbort` |
 ///
 /// A `Prepare…` state is final: it survives any crash, and only the markers are missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// Known, and without a transaction yet.
+    /// No transaction has started yet.
     Empty,
-    /// Takes records and offsets.
+    /// A transaction is open.
     Ongoing,
-    /// Decided; the partitions are being told.
+    /// The outcome is decided, and the markers are being written.
     Prepare(Decision),
-    /// Over.
+    /// All markers are written.
     Complete(Decision),
 }
 
@@ -39,7 +39,7 @@ pub enum Decision {
 }
 
 impl Status {
-    /// All of them.
+    /// Every status, in the order of Kafka's codes.
     pub const ALL: [Self; 6] = [
         Self::Empty,
         Self::Ongoing,
@@ -63,22 +63,22 @@ impl Status {
     }
 }
 
-/// A transactional id, as the log has it.
+/// The committed state of a transactional id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
     /// The producer that owns the transactional id.
     pub producer: Producer,
     /// The previous epoch, if its producer may still resume with InitProducerId (KIP-360).
     pub former_epoch: Option<ProducerEpoch>,
-    /// The id before `producer.id`, which had no epochs left. Kept until the next change, for retries.
+    /// The previous producer id, whose epochs were exhausted. It is kept until the next change, for retries.
     pub former_id: Option<ProducerId>,
-    /// Takes the place of `producer` once the transaction is complete, as there are no epochs left.
+    /// Replaces `producer` once the transaction is complete, if its epochs are exhausted.
     pub successor: Option<Producer>,
     /// The transaction timeout.
     pub timeout_ms: i32,
-    /// Where it stands.
+    /// The transaction's state.
     pub status: Status,
-    /// Where it has written.
+    /// The partitions in the current transaction.
     pub partitions: BTreeSet<TopicPartition>,
     /// When the last transaction began.
     pub started_at: Option<Millis>,

@@ -40,8 +40,8 @@ pub(crate) struct Consumer {
     member_id: StrBytes,
     generation: i32,
     phase: Phase,
-    heard_at: Millis,
-    /// The topics as they were when it made the assignment, if it leads: it sees to it that they are read.
+    confirmed_at: Millis,
+    /// On the group leader, the topics version of its last assignment. It rejoins when that changes.
     assigned: Option<i64>,
 }
 
@@ -51,7 +51,7 @@ impl Consumer {
     }
 
     fn is_in_session(&self, now: Millis) -> bool {
-        now - self.heard_at < SESSION_MS.into()
+        now - self.confirmed_at < SESSION_MS.into()
     }
 }
 
@@ -100,17 +100,17 @@ impl super::Consumer for Consumer {
         self.phase = match std::mem::take(&mut self.phase) {
             Phase::Stopped => Phase::Stopped,
             Phase::Join => self.join(groups, now),
-            Phase::Joining(mut answer) => match answer.try_recv() {
-                Ok(answer) => self.joined(answer, groups, topics, now),
-                Err(TryRecvError::Empty) => Phase::Joining(answer),
+            Phase::Joining(mut response) => match response.try_recv() {
+                Ok(response) => self.joined(response, groups, topics, now),
+                Err(TryRecvError::Empty) => Phase::Joining(response),
                 Err(TryRecvError::Closed) => panic!("the coordinator has forgotten a member that waits"),
             },
-            Phase::Syncing(mut answer) => match answer.try_recv() {
-                Ok(answer) if answer.error_code == 0 => {
-                    Phase::Reads(read_assignment(answer.assignment, topics))
+            Phase::Syncing(mut response) => match response.try_recv() {
+                Ok(response) if response.error_code == 0 => {
+                    Phase::Reads(read_assignment(response.assignment, topics))
                 }
-                Ok(answer) => self.after(answer.error_code),
-                Err(TryRecvError::Empty) => Phase::Syncing(answer),
+                Ok(response) => self.after(response.error_code),
+                Err(TryRecvError::Empty) => Phase::Syncing(response),
                 Err(TryRecvError::Closed) => panic!("the coordinator has forgotten a member that waits"),
             },
             Phase::Reads(_) if !self.is_in_session(now) => Phase::Join,
@@ -119,7 +119,7 @@ impl super::Consumer for Consumer {
             }
             Phase::Reads(partitions) => match groups.heartbeat(&self.heartbeat(), now) {
                 Ok(()) => {
-                    self.heard_at = now;
+                    self.confirmed_at = now;
                     Phase::Reads(partitions)
                 }
                 Err(error) => self.after(error.code()),
@@ -130,7 +130,7 @@ impl super::Consumer for Consumer {
 
 impl Consumer {
     fn join(&self, groups: &mut Groups, now: Millis) -> Phase {
-        let (reply, answer) = Reply::channel();
+        let (reply, response) = Reply::channel();
         let protocol =
             JoinGroupRequestProtocol::default().with_name("range".into()).with_metadata(subscription());
         let request = JoinGroupRequest::default()
@@ -143,41 +143,41 @@ impl Consumer {
             .with_protocols(vec![protocol]);
         let client = Client { id: "test".into(), host: "/127.0.0.1".into() };
         groups.join(Join { request, client, takes_id_first: true, can_skip_assignment: true }, reply, now);
-        Phase::Joining(answer)
+        Phase::Joining(response)
     }
 
     fn joined(
         &mut self,
-        answer: JoinGroupResponse,
+        response: JoinGroupResponse,
         groups: &mut Groups,
         topics: &dyn Topics,
         now: Millis,
     ) -> Phase {
-        if answer.error_code != 0 {
-            if answer.error_code == ResponseError::MemberIdRequired.code() {
-                self.member_id = answer.member_id;
+        if response.error_code != 0 {
+            if response.error_code == ResponseError::MemberIdRequired.code() {
+                self.member_id = response.member_id;
             }
-            return self.after(answer.error_code);
+            return self.after(response.error_code);
         }
-        self.member_id = answer.member_id;
-        self.generation = answer.generation_id;
-        let leads = answer.leader == self.member_id && !answer.skip_assignment;
+        self.member_id = response.member_id;
+        self.generation = response.generation_id;
+        let leads = response.leader == self.member_id && !response.skip_assignment;
         // A new leader assigns again, because topics may have grown while it was away.
-        let version = if answer.skip_assignment { -1 } else { topics.version() };
-        self.assigned = (answer.leader == self.member_id).then_some(version);
+        let version = if response.skip_assignment { -1 } else { topics.version() };
+        self.assigned = (response.leader == self.member_id).then_some(version);
         let readers: Vec<_> =
-            answer.members.into_iter().filter(|_| leads).map(|member| member.member_id).collect();
-        let (reply, answer) = Reply::channel();
+            response.members.into_iter().filter(|_| leads).map(|member| member.member_id).collect();
+        let (reply, response) = Reply::channel();
         let request = SyncGroupRequest::default()
             .with_group_id(StrBytes::from(GROUP).into())
             .with_member_id(self.member_id.clone())
             .with_group_instance_id(self.instance_id.clone())
             .with_generation_id(self.generation)
             .with_assignments(assign(&readers, topics));
-        // The response may be long on its way: the session counts from the question.
-        self.heard_at = now;
+        // The response may be delayed, so count the session from the request.
+        self.confirmed_at = now;
         groups.sync(request, reply, now);
-        Phase::Syncing(answer)
+        Phase::Syncing(response)
     }
 
     fn after(&mut self, error_code: i16) -> Phase {
@@ -209,7 +209,7 @@ fn subscription() -> Bytes {
     bytes.freeze()
 }
 
-/// Deals the partitions out one by one.
+/// Assigns the partitions round-robin.
 fn assign(readers: &[StrBytes], topics: &dyn Topics) -> Vec<SyncGroupRequestAssignment> {
     let partitions = TOPICS.iter().flat_map(|name| {
         let count = topics.by_name(name).expect("a topic").partitions;

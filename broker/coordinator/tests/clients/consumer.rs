@@ -1,4 +1,4 @@
-//! A consumer as KIP-848 wants it: it releases partitions before it says so, and takes new ones after that.
+//! A KIP-848 consumer. It revokes partitions before it reports that, and only then takes new ones.
 
 use std::collections::BTreeMap;
 
@@ -20,18 +20,18 @@ const SESSION_MS: Millis = 45_000;
 #[derive(Debug, Default)]
 pub(crate) struct Consumer {
     name: &'static str,
-    lives: usize,
+    incarnations: usize,
     running: bool,
     instance_id: Option<StrBytes>,
     pattern: Option<StrBytes>,
     member_epoch: i32,
     owned: Partitions,
     assigned: Option<Partitions>,
-    /// When it last asked, and when it asked what was last answered.
-    asked_at: Millis,
-    heard_at: Millis,
-    answer: Option<Receiver<ConsumerGroupHeartbeatResponse>>,
-    /// It says all that there is to say, as after a lost answer.
+    /// The send times of the last request and of the last successful one.
+    sent_at: Millis,
+    confirmed_at: Millis,
+    response: Option<Receiver<ConsumerGroupHeartbeatResponse>>,
+    /// Whether the next heartbeat is a full request, as after a lost response.
     complete: bool,
 }
 
@@ -46,28 +46,28 @@ impl Consumer {
     }
 
     fn is_in_session(&self, now: Millis) -> bool {
-        now - self.heard_at < SESSION_MS
+        now - self.confirmed_at < SESSION_MS
     }
 
     fn member_id(&self) -> StrBytes {
-        format!("{}-{}", self.name, self.lives).into()
+        format!("{}-{}", self.name, self.incarnations).into()
     }
 
-    fn hear(&mut self, answer: &ConsumerGroupHeartbeatResponse) {
+    fn handle_response(&mut self, response: &ConsumerGroupHeartbeatResponse) {
         let fenced =
             [ResponseError::UnknownMemberId, ResponseError::FencedMemberEpoch].map(|error| error.code());
-        if answer.error_code == ResponseError::UnreleasedInstanceId.code() {
+        if response.error_code == ResponseError::UnreleasedInstanceId.code() {
             self.member_epoch = 0;
-        } else if fenced.contains(&answer.error_code) {
+        } else if fenced.contains(&response.error_code) {
             (self.member_epoch, self.assigned) = (0, None);
             self.owned.clear();
-        } else if answer.error_code != 0 {
+        } else if response.error_code != 0 {
             self.complete = true;
         } else {
-            self.heard_at = self.asked_at;
+            self.confirmed_at = self.sent_at;
             self.complete = false;
-            self.member_epoch = answer.member_epoch;
-            if let Some(assignment) = &answer.assignment {
+            self.member_epoch = response.member_epoch;
+            if let Some(assignment) = &response.assignment {
                 let topics = assignment.topic_partitions.iter();
                 let of_topic = |topic: &AssignedTopic| {
                     topic.partitions.iter().map(|partition| (topic.topic_id, *partition)).collect::<Vec<_>>()
@@ -78,7 +78,7 @@ impl Consumer {
     }
 
     fn heartbeat(&mut self, groups: &mut Groups, now: Millis) -> Receiver<ConsumerGroupHeartbeatResponse> {
-        let mut says_owned = self.complete || self.member_epoch == 0;
+        let mut reports_owned = self.complete || self.member_epoch == 0;
         if let Some(assigned) = &self.assigned
             && self.member_epoch > 0
         {
@@ -88,8 +88,9 @@ impl Consumer {
             if self.owned == *assigned {
                 self.assigned = None;
             }
-            says_owned = true;
+            reports_owned = true;
         }
+
         let mut topics = BTreeMap::<Uuid, Vec<i32>>::new();
         for (topic, partition) in &self.owned {
             topics.entry(*topic).or_default().push(*partition);
@@ -102,7 +103,7 @@ impl Consumer {
             .with_instance_id(self.instance_id.clone())
             .with_member_epoch(self.member_epoch)
             .with_rebalance_timeout_ms(-1);
-        if says_owned {
+        if reports_owned {
             request.topic_partitions = Some(topics.into_iter().map(topic).collect());
         }
         if self.complete || self.member_epoch == 0 {
@@ -115,19 +116,20 @@ impl Consumer {
                 }
             }
         }
-        self.asked_at = now;
-        let (reply, answer) = Reply::channel();
+
+        self.sent_at = now;
+        let (reply, response) = Reply::channel();
         let client = Client { id: "test".into(), host: "/127.0.0.1".into() };
         groups.consumer_heartbeat(ConsumerHeartbeat { request, client, reply }, now);
-        answer
+        response
     }
 }
 
 impl super::Consumer for Consumer {
     fn start(&mut self, now: Millis) {
         if !self.running {
-            (self.running, self.member_epoch, self.heard_at) = (true, 0, now);
-            self.lives += 1;
+            (self.running, self.member_epoch, self.confirmed_at) = (true, 0, now);
+            self.incarnations += 1;
         }
     }
 
@@ -138,23 +140,23 @@ impl super::Consumer for Consumer {
         if !self.is_in_session(now) {
             self.owned.clear();
         }
-        match self.answer.as_mut().map(Receiver::try_recv) {
-            Some(Ok(answer)) => self.hear(&answer),
+        match self.response.as_mut().map(Receiver::try_recv) {
+            Some(Ok(response)) => self.handle_response(&response),
             Some(Err(TryRecvError::Empty)) => return,
             Some(Err(TryRecvError::Closed)) => self.complete = true,
             None => {}
         }
-        self.answer = Some(self.heartbeat(groups, now));
+        self.response = Some(self.heartbeat(groups, now));
     }
 
     fn crash(&mut self) {
         self.running = false;
         self.owned.clear();
         self.assigned = None;
-        self.answer = None;
+        self.response = None;
     }
 
-    /// It notices that its response is lost, and says everything again.
+    /// Nothing to do: `step` notices the closed channel and sends a full request.
     fn reconnect(&mut self) {}
 
     fn leave(&mut self, groups: &mut Groups, now: Millis) {

@@ -1,4 +1,4 @@
-//! Consumers as Kafka's clients are, of both protocols.
+//! Models of Kafka's classic and KIP-848 consumers.
 
 pub(crate) mod classic;
 pub(crate) mod consumer;
@@ -31,7 +31,7 @@ pub(crate) struct Identity {
 pub(crate) trait Consumer: std::fmt::Debug {
     fn start(&mut self, now: Millis);
 
-    /// One step of what every such client does.
+    /// Runs one iteration of the client's poll loop.
     fn step(&mut self, groups: &mut Groups, topics: &dyn Topics, now: Millis);
 
     /// The process dies, and restarts without state.

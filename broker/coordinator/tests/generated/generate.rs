@@ -1,7 +1,7 @@
 //! Draws a plan from a seed.
 //!
-//! Each seed uses a random subset of the kinds of event, with weights of its own (swarm testing). A uniform mix
-//! would rarely stay undisturbed long enough to reach a deep state.
+//! Each seed uses a random subset of the kinds of event, with weights of its own (swarm testing). A uniform
+//! mix would rarely stay undisturbed long enough to reach a deep state.
 
 use coordinator::share::{AcknowledgeType, DeliveryLimits};
 use rand::rngs::StdRng;
@@ -151,6 +151,7 @@ impl Dice {
             &[classic, Consumer, Streams, Share],
         ];
         let protocols = self.pick(protocols);
+
         let count = self.members;
         let member = |_| MemberSetup {
             protocol: self.pick(protocols),

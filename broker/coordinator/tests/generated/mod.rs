@@ -5,8 +5,8 @@
 //! deleted and created again. Models of Kafka's guarantees check every response. At the end the faults stop,
 //! and the group must become stable and idle.
 //!
-//! Each kind of fault has a name. Those in `ci/known-failures.txt` are tolerated, and any other fails the test
-//! with a shrunk plan. To replay seed 7, and shrink each of its faults, known or not:
+//! Each kind of fault has a name. Those in `ci/known-failures.txt` are tolerated, and any other fails the
+//! test with a shrunk plan. To replay seed 7, and shrink each of its faults, known or not:
 //!
 //! ```sh
 //! COORDINATOR_FIRST_SEED=7 COORDINATOR_SEEDS=1 \

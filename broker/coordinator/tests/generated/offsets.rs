@@ -1,4 +1,5 @@
-//! The model of the group's committed offsets: a list of writes, in the order in which the coordinator got them.
+//! The model of the group's committed offsets: a list of writes, in the order in which the coordinator got
+//! them.
 //!
 //! Each commit writes its own position in that list as the offset, so a fetched offset names its write.
 
@@ -154,8 +155,8 @@ impl Offsets {
         self.writes.iter().map(|write| &write.request).chain(markers)
     }
 
-    /// Checks the commit that the last append has completed. It must not follow its member's removal in the log,
-    /// nor another member's fetch of the offset that it replaces: both would process the same records.
+    /// Checks the commit that the last append has completed. It must not follow its member's removal in the
+    /// log, nor another member's fetch of the offset that it replaces: both would process the same records.
     pub(super) fn check_commits(&mut self, groups: &Groups, faults: &mut Faults) {
         let completed = self.member_commits.extract_if(.., |it| it.request.outcome() != Outcome::Pending);
         for commit in completed.filter(|it| it.request.outcome() == Outcome::Done) {
@@ -235,13 +236,15 @@ impl Offsets {
         }
     }
 
-    /// Looks for a write that may be the partition's last and gives the fetched offset. The error names the fault.
+    /// Looks for a write that may be the partition's last and gives the fetched offset. The error names the
+    /// fault.
     fn explain(&self, partition: Partition, fetched: Option<usize>, now: Millis) -> Result<(), &'static str> {
         if let Some(Change::Commit { partitions, .. }) = fetched.map(|position| &self.writes[position].change)
             && !partitions.contains(&partition)
         {
             return Err("new-topic-inherits-offset");
         }
+
         let mut may_be_deleted = false;
         for (position, write) in self.writes.iter().enumerate().rev() {
             let is_done = match write.request.outcome() {

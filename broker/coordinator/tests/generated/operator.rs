@@ -29,7 +29,7 @@ impl World {
         }
     }
 
-    /// Only the coordinators that are running hear of it.
+    /// Only running coordinators are notified.
     pub(super) fn delete_topic(&mut self, topic: usize) {
         let Some(topic) = self.cluster.by_name(NAMES[topic]) else { return };
         self.cluster.delete(topic.id);

@@ -76,8 +76,8 @@ pub(super) enum Health {
     Healthy,
     /// Completes nothing before [`Event::Complete`] or [`Event::Fail`].
     Slow,
-    /// Other clients keep a log busy all the time, and each round of appends takes so long. The persister is
-    /// not affected.
+    /// Other clients keep a log busy all the time, and each round of appends takes this long. The persister
+    /// is not affected.
     Lagging(Millis),
     /// A log refuses every write, and the persister loses every response.
     Failing,
@@ -87,10 +87,12 @@ pub(super) enum Health {
 #[derive(Clone, Debug)]
 pub(super) enum Event {
     Wait(Millis),
-    /// So many times, every member sends its next request and does its periodic commit, and a second passes.
+    /// This many rounds. In each, every member sends its next request and its periodic commit, and a second
+    /// passes.
     Rounds(usize),
 
-    /// A member sends its next request, and starts first if it is not running. Between its steps it is paused.
+    /// A member sends its next request, and starts first if it is not running. Between its steps it is
+    /// paused.
     Step(usize),
     /// A member's heartbeats stop or continue. It can still commit and fetch.
     Mute(usize, bool),
@@ -128,10 +130,10 @@ pub(super) enum Event {
         records_max: i64,
         is_limit_strict: bool,
     },
-    /// Acknowledges up to so many of the ranges that a member has acquired.
+    /// Acknowledges up to this many of the ranges that a member has acquired.
     Acknowledge(usize, AcknowledgeType, usize),
 
-    /// Creates the topic with so many partitions, or adds one if it exists.
+    /// Creates the topic with this many partitions, or adds one if it exists.
     CreateOrGrowTopic(usize, i32),
     DeleteTopic(usize),
     DeleteGroup,
@@ -147,7 +149,7 @@ pub(super) enum Event {
     FetchOffsets,
     /// Another group uses the same partition of `__consumer_offsets`.
     OtherGroupCommits,
-    /// Another group writes so many times to the same partition of `__share_group_state`.
+    /// Another group writes this many times to the same partition of `__share_group_state`.
     OtherGroupAcknowledges(usize),
 
     Set(Component, Health),

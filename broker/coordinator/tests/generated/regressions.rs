@@ -1,4 +1,5 @@
-//! Shrunk plans of faults that are fixed. They stay when a change to the generator gives the seeds other plans.
+//! Shrunk plans of faults that are fixed. They stay when a change to the generator gives the seeds other
+//! plans.
 
 use coordinator::share::{AcknowledgeType, DeliveryLimits};
 

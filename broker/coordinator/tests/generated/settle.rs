@@ -11,10 +11,10 @@ use super::topics::{self, Partitions};
 use super::world::World;
 
 const ROUND_MS: Millis = 3_000;
-/// So many rounds are longer than any session or lock.
+/// Enough rounds to outlast any session or lock.
 const IDLE_ROUNDS: usize = 4;
 const ROUNDS_MAX: usize = 40;
-/// No partition needs so many fetches, even if each gets one record.
+/// No partition needs this many fetches, even if each gets one record.
 const FETCHES_MAX: usize = 20_000;
 
 /// Kafka takes new snapshots and prunes the share state log every five minutes.
@@ -51,7 +51,8 @@ impl World {
         Ok(())
     }
 
-    /// Runs healthy members until they have their partitions and nothing is written. Returns whether that came.
+    /// Runs healthy members until they have their partitions and nothing is written. Returns whether that
+    /// happened.
     fn run_until_idle(&mut self) -> Result<bool, Aborted> {
         let mut idle_rounds = 0;
         for _ in 0..ROUNDS_MAX {

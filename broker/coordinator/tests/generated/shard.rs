@@ -18,7 +18,8 @@ pub(super) struct Shard<M: CoordinatorShard> {
     /// expire in an idle coordinator too.
     pub(super) writes: usize,
     in_flight: Vec<Entry<M::Then>>,
-    /// When the current round began, if one is in flight. In a lagging log it may have no entry of this machine.
+    /// When the current round began, if one is in flight. In a lagging log it may have no entry of this
+    /// machine.
     round_began_at: Option<Millis>,
 }
 
@@ -34,7 +35,8 @@ impl<M: CoordinatorShard> Shard<M> {
         }
     }
 
-    /// Begins a round unless one is in flight, and ends it unless the log is slow. Returns whether it ended one.
+    /// Begins a round unless one is in flight, and ends it unless the log is slow. Returns whether it ended
+    /// one.
     pub(super) fn run(&mut self, now: Millis, after_append: impl FnMut(&M)) -> bool {
         let Some(machine) = &mut self.machine else { return false };
         let is_lagging = matches!(self.health, Health::Lagging(_));
@@ -61,7 +63,8 @@ impl<M: CoordinatorShard> Shard<M> {
         true
     }
 
-    /// The bits of `refused` select the batches that fail, in a cycle. `after_append` sees the machine after each batch, so in the order of the log.
+    /// The bits of `refused` select the batches that fail, in a cycle. `after_append` sees the machine after
+    /// each batch, so in the order of the log.
     pub(super) fn end_round(&mut self, refused: u8, now: Millis, mut after_append: impl FnMut(&M)) {
         let Some(machine) = &mut self.machine else { return };
         self.round_began_at = None;

@@ -19,7 +19,7 @@ use super::share::Shares;
 use super::topics::{self, NAMES, Partitions};
 use crate::protocols::harness::{Cluster, GROUP};
 
-/// One event causes no more rounds of writes and persister requests than this, unless they never end.
+/// More rounds of writes and persister requests than this after one event count as a busy loop.
 const ROUNDS_MAX: usize = 60;
 
 pub(super) struct World {
@@ -107,7 +107,7 @@ impl World {
         self.faults.report(&format!("{symptom}/{}", group_type(self.groups.machine.as_ref())), detail);
     }
 
-    /// Applies an event, and all that follows from it without another.
+    /// Applies an event, then runs until nothing is left to do.
     pub(super) fn apply(&mut self, event: &Event) -> Result<(), Aborted> {
         self.cluster.reset_lookups();
         match *event {
@@ -213,8 +213,8 @@ impl World {
         }
     }
 
-    fn stop_member(&mut self, at: usize, says_so: bool) {
-        self.members[at].leave(self.groups.machine.as_mut().filter(|_| says_so), self.now);
+    fn stop_member(&mut self, at: usize, sends_leave: bool) {
+        self.members[at].leave(self.groups.machine.as_mut().filter(|_| sends_leave), self.now);
         self.offsets.end_transaction(at, false);
     }
 

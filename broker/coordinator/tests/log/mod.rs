@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use coordinator::journal::{AppendError, Content, CoordinatorShard, Millis, Record};
 use wire::ids::{Offset, ProducerId};
 
-/// Records as any later coordinator finds them.
+/// The records that a new coordinator would replay.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Log {
     written: Vec<Written>,
@@ -20,7 +20,7 @@ enum Written {
 }
 
 impl Log {
-    /// Appends what a coordinator has asked for, or refuses it.
+    /// Appends a coordinator's queued entries, or fails them with `outcome`.
     pub(crate) fn append(
         &mut self,
         machine: &mut impl CoordinatorShard,
@@ -85,7 +85,7 @@ impl Log {
         }
     }
 
-    /// Gives a new coordinator all that there is to go by.
+    /// Replays the log into a new coordinator.
     pub(crate) fn load<M: CoordinatorShard>(&self, mut machine: M, now: Millis) -> M {
         for (at, written) in (0..).zip(&self.written).skip(self.start) {
             match written {

@@ -85,7 +85,7 @@ fn an_earlier_epoch_commits_only_partitions_that_were_owned_since() {
 }
 
 #[test]
-fn a_missing_group_is_reported_in_the_terms_of_the_version() {
+fn the_error_for_a_missing_group_depends_on_the_version() {
     let mut harness = Harness::new(&[("t", 1)]);
     for (version, error) in [
         ((false, 8), IllegalGeneration),

@@ -18,7 +18,7 @@ use crate::log::Log;
 
 pub(crate) const GROUP: &str = "app";
 
-/// A coordinator that looks at the cluster so often while the clock stands still is in an endless loop.
+/// This many metadata lookups without the clock advancing indicate an endless loop.
 const LOOKUPS_MAX: usize = 20_000;
 
 /// The cluster's topics, and the group's settings.

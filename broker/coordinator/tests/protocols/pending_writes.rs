@@ -1,4 +1,4 @@
-//! Decisions on a state that is not committed yet, and the return from it after a failed write.
+//! Decisions on uncommitted state, and rollback after a failed write.
 
 use coordinator::group::{Client, GroupConfig, Groups, Join, ShareHeartbeat};
 use coordinator::journal::{AppendError, CoordinatorShard, Reply};

@@ -159,11 +159,13 @@ fn an_invalid_topology_is_refused_and_leaves_no_group() {
         ),
         (changed(|subs| subs[0].source_topic_regex.push("i.*".into())), InvalidRequest),
     ];
+
     let mut harness = Harness::new(&[("in", 2)]);
     for (at, (subtopologies, error)) in cases.into_iter().enumerate() {
         assert_eq!(send(&mut harness, join("a", subtopologies)).error_code, error.code(), "case {at}");
         assert_eq!(harness.group_types(), [""; 0], "case {at}");
     }
+
     send(&mut harness, join("a", counting()));
     assert_eq!(send(&mut harness, join("b", vec![reading("0", &["in"])])).error_code, InvalidRequest.code());
 }

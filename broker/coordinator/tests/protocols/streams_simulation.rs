@@ -27,7 +27,7 @@ enum Event {
     Leave(usize),
     Append(bool),
     Wait(Millis),
-    Move,
+    Failover,
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -38,19 +38,19 @@ fn event() -> impl Strategy<Value = Event> {
         1 => (0..THREADS).prop_map(Event::Leave),
         12 => prop::bool::weighted(0.9).prop_map(Event::Append),
         4 => (1..4_000i64).prop_map(Event::Wait),
-        1 => Just(Event::Move),
+        1 => Just(Event::Failover),
     ]
 }
 
 #[derive(Debug, Default)]
 struct Thread {
-    lives: usize,
+    incarnations: usize,
     epoch: i32,
     active: Vec<TaskIds>,
     standby: Vec<TaskIds>,
     /// The time of the last request, and of the last one that got a response.
     sent_at: Millis,
-    heard_at: Millis,
+    confirmed_at: Millis,
     /// After a failure the next request has every field.
     is_unsure: bool,
     pending: Option<Receiver<StreamsHeartbeatResult>>,
@@ -58,11 +58,11 @@ struct Thread {
 
 impl Thread {
     fn restart(&mut self) {
-        *self = Self { lives: self.lives + 1, ..Self::default() };
+        *self = Self { incarnations: self.incarnations + 1, ..Self::default() };
     }
 
     fn request(&self, at: usize) -> StreamsGroupHeartbeatRequest {
-        let member_id = format!("{at}-{}", self.lives);
+        let member_id = format!("{at}-{}", self.incarnations);
         if self.epoch == 0 {
             // The first two threads share a process.
             return StreamsGroupHeartbeatRequest {
@@ -96,7 +96,7 @@ impl Thread {
     fn handle(&mut self, response: StreamsGroupHeartbeatResponse) {
         self.is_unsure = response.error_code != 0;
         if response.error_code == 0 {
-            (self.epoch, self.heard_at) = (response.member_epoch, self.sent_at);
+            (self.epoch, self.confirmed_at) = (response.member_epoch, self.sent_at);
             if let Some(tasks) = response.active_tasks.zip(response.standby_tasks) {
                 (self.active, self.standby) = tasks;
             }
@@ -131,11 +131,11 @@ fn apply(event: Event, threads: &mut [Thread], harness: &mut Harness) {
             harness.now += time_ms;
             harness.groups.tick(harness.now);
         }
-        Event::Move => harness.reload(),
+        Event::Failover => harness.reload(),
     }
     threads
         .iter_mut()
-        .filter(|thread| thread.epoch > 0 && harness.now - thread.heard_at >= TIMEOUT_MS)
+        .filter(|thread| thread.epoch > 0 && harness.now - thread.confirmed_at >= TIMEOUT_MS)
         .for_each(Thread::restart);
     let (mut running, mut hosted) = (BTreeSet::new(), BTreeSet::new());
     for (at, thread) in threads.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! The cluster's topics, without a cluster.
+//! In-memory topic metadata.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};

@@ -12,7 +12,7 @@ use crate::group::subscription::{CONSUMER, Subscription};
 use super::{ClassicGroup, Member, State};
 
 impl ClassicGroup {
-    /// The topics that members read, or `None` where their subscriptions cannot be read.
+    /// The subscribed topics; `None` if a subscription cannot be parsed.
     pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
         let mut topics = BTreeSet::new();
         if self.members.is_empty() {

@@ -1,4 +1,4 @@
-//! JoinGroup: who is let in, and when a generation begins.
+//! JoinGroup: admits members and starts new generations.
 
 use std::collections::BTreeMap;
 
@@ -14,64 +14,65 @@ use crate::journal::{Millis, Reply, owned_text};
 
 use super::{ClassicGroup, Client, FirstRebalance, Member, Phase, State, common_protocols};
 
-/// A JoinGroup, and what its version says of the client.
+/// A JoinGroup request, and the client capabilities that its version implies.
 #[derive(Clone, Debug)]
 pub struct Join {
     /// The JoinGroup request.
     pub request: JoinGroupRequest,
     /// The client that sent it.
     pub client: Client,
-    /// Since version 4 a newcomer comes back with the id that it is given, so that a lost answer leaves no
-    /// ghost (KIP-394).
+    /// Since version 4, a new member must rejoin with the id that it is given, so that a lost response leaves
+    /// no orphaned member (KIP-394).
     pub takes_id_first: bool,
     /// Since version 9 a leader can be told that there is nothing to assign (KIP-814).
     pub can_skip_assignment: bool,
 }
 
 enum Admission {
-    /// Gets an id, and must come back with it.
-    Expect,
+    /// Gets MEMBER_ID_REQUIRED with a new id, and must rejoin with that.
+    RequireMemberId,
     /// Becomes a member.
     Enter,
-    /// A static member that was restarted takes the place of its former self (KIP-345).
+    /// A restarted static member replaces this member id (KIP-345).
     Replace(StrBytes),
     /// A member takes part in the next generation.
     Rejoin,
-    /// A member is told the present generation: it has missed the response, or nothing has changed for it.
-    Remind,
+    /// Gets the current generation without a rebalance: it missed the response, or its metadata is unchanged.
+    ResendGeneration,
 }
 
 impl ClassicGroup {
     pub(crate) fn join(&mut self, join: Join, reply: Reply<JoinGroupResponse>, context: &mut Context<'_>) {
         match self.admit(&join, context) {
             Err(error @ ResponseError::GroupMaxSizeReached) => {
-                self.expected.remove(&join.request.member_id);
+                self.pending_members.remove(&join.request.member_id);
                 reply.send(refusal(StrBytes::default(), error));
             }
             Err(error) => reply.send(refusal(join.request.member_id, error)),
-            Ok(Admission::Expect) => {
+            Ok(Admission::RequireMemberId) => {
                 let member_id = new_member_id(&join.client.id);
                 let timeout_ms = Millis::from(join.request.session_timeout_ms);
-                self.expected.insert(member_id.clone(), context.now + timeout_ms);
+                self.pending_members.insert(member_id.clone(), context.now + timeout_ms);
                 reply.send(refusal(member_id, ResponseError::MemberIdRequired));
             }
-            Ok(Admission::Enter) => self.enter_member(join, reply, context),
+            Ok(Admission::Enter) => self.add_member(join, reply, context),
             Ok(Admission::Replace(former_id)) => self.replace(&former_id, join, reply, context),
             Ok(Admission::Rejoin) => self.rejoin(join, reply, context),
-            Ok(Admission::Remind) => {
+            Ok(Admission::ResendGeneration) => {
                 let member_id = &join.request.member_id;
                 reply.send(self.generation_for(member_id));
-                self.members.entry(member_id.clone()).and_modify(|member| member.heard_of(context.now));
+                self.members.entry(member_id.clone()).and_modify(|member| member.renew_session(context.now));
             }
         }
     }
 
     fn admit(&self, join: &Join, context: &Context<'_>) -> Result<Admission, ResponseError> {
         let request = &join.request;
-        if !self.can_agree_with(&request.protocol_type, &request.protocols) {
+        if !self.supports_protocols(&request.protocol_type, &request.protocols) {
             return Err(ResponseError::InconsistentGroupProtocol);
         }
-        let newcomer = |admission| {
+
+        let unless_full = |admission| {
             let full = self.members.len() >= context.config.group_size_max;
             if full { Err(ResponseError::GroupMaxSizeReached) } else { Ok(admission) }
         };
@@ -80,26 +81,27 @@ impl ClassicGroup {
             return match instance_id {
                 Some(instance_id) => match self.static_member(instance_id) {
                     Some(former_id) => Ok(Admission::Replace(former_id.clone())),
-                    None => newcomer(Admission::Enter),
+                    None => unless_full(Admission::Enter),
                 },
-                None if join.takes_id_first => newcomer(Admission::Expect),
-                None => newcomer(Admission::Enter),
+                None if join.takes_id_first => unless_full(Admission::RequireMemberId),
+                None => unless_full(Admission::Enter),
             };
         }
-        if instance_id.is_none() && self.expected.contains_key(&request.member_id) {
-            return newcomer(Admission::Enter);
+        if instance_id.is_none() && self.pending_members.contains_key(&request.member_id) {
+            return unless_full(Admission::Enter);
         }
+
         let member = self.member(&request.member_id, instance_id)?;
         let unchanged = member.protocols == request.protocols;
         Ok(match self.state {
-            State::CompletingRebalance if unchanged => Admission::Remind,
-            State::Stable if unchanged && !self.is_leader(&request.member_id) => Admission::Remind,
+            State::CompletingRebalance if unchanged => Admission::ResendGeneration,
+            State::Stable if unchanged && !self.is_leader(&request.member_id) => Admission::ResendGeneration,
             _ => Admission::Rejoin,
         })
     }
 
-    /// Whether some assignor is known to every member and to who offers `protocols`.
-    fn can_agree_with(&self, protocol_type: &StrBytes, protocols: &[JoinGroupRequestProtocol]) -> bool {
+    /// Whether the protocol type matches, and every member supports the same one of `protocols`.
+    fn supports_protocols(&self, protocol_type: &StrBytes, protocols: &[JoinGroupRequestProtocol]) -> bool {
         if self.members.is_empty() {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
@@ -111,20 +113,22 @@ impl ClassicGroup {
         self.members.values().map(|member| member.protocols.as_slice())
     }
 
-    fn enter_member(&mut self, join: Join, reply: Reply<JoinGroupResponse>, context: &mut Context<'_>) {
+    fn add_member(&mut self, join: Join, reply: Reply<JoinGroupResponse>, context: &mut Context<'_>) {
         let Join { request, client, .. } = join;
         let member_id = if request.member_id.is_empty() {
             new_member_id(request.group_instance_id.as_ref().unwrap_or(&client.id))
         } else {
             owned_text(&request.member_id)
         };
-        self.expected.remove(&member_id);
+        self.pending_members.remove(&member_id);
+
         if self.members.is_empty() {
             self.protocol_type = Some(owned_text(&request.protocol_type));
         }
         if let State::PreparingRebalance { first: Some(first), .. } = &mut self.state {
             first.joined = true;
         }
+
         let mut member = Member {
             instance_id: request.group_instance_id.as_ref().map(owned_text),
             client,
@@ -133,11 +137,12 @@ impl ClassicGroup {
             protocols: Vec::new(),
             assignment: Bytes::new(),
             phase: Phase::Idle,
-            newcomer: true,
+            is_new: true,
             expires_at: context.now,
         };
-        member.adopt(&request);
+        member.update_from(&request);
         member.await_join(reply, context.now);
+
         self.leader.get_or_insert_with(|| member_id.clone());
         self.members.insert(member_id, member);
         self.rebalance(context);
@@ -145,8 +150,8 @@ impl ClassicGroup {
 
     fn rejoin(&mut self, join: Join, reply: Reply<JoinGroupResponse>, context: &mut Context<'_>) {
         if let Some(member) = self.members.get_mut(&join.request.member_id) {
-            member.adopt(&join.request);
-            member.heard_of(context.now);
+            member.update_from(&join.request);
+            member.renew_session(context.now);
             member.await_join(reply, context.now);
             self.rebalance(context);
         }
@@ -162,40 +167,45 @@ impl ClassicGroup {
         let Some(mut member) = self.members.remove(former_id) else { return };
         let member_id = new_member_id(join.request.group_instance_id.as_ref().unwrap_or(&join.client.id));
         tracing::info!(group = %self.id, former = %former_id, member = %member_id, "static member rejoined");
+
         std::mem::take(&mut member.phase).refuse(former_id, ResponseError::FencedInstanceId);
-        member.adopt(&join.request);
+        member.update_from(&join.request);
         member.client = join.client;
-        member.heard_of(context.now);
+        member.renew_session(context.now);
+
         let former_leader = self.leader.clone();
         if self.is_leader(former_id) {
             self.leader = Some(member_id.clone());
         }
         self.members.insert(member_id.clone(), member);
+
         if self.state != State::Stable || self.choose_protocol() != self.protocol {
             self.members.entry(member_id).and_modify(|member| member.await_join(reply, context.now));
             return self.rebalance(context);
         }
-        // Nothing changes for the group, so it need not rebalance: the member's new id is all that the log
-        // must have.
-        let mut answer = self.generation_for(&member_id);
-        // The member joins again without an id, because the former one then has its place back.
+
+        // No rebalance is needed. Only the new member id has to be written.
+        let mut response = self.generation_for(&member_id);
+        // A failed write restores the old member id, so the client must rejoin without one.
         let failure =
             self.generation_for(&StrBytes::default()).with_leader(former_leader.clone().unwrap_or_default());
         if join.can_skip_assignment {
-            answer.skip_assignment = self.is_leader(&member_id);
+            response.skip_assignment = self.is_leader(&member_id);
         } else {
-            // An older leader would assign again: it is told of another one.
-            answer.leader = former_leader.unwrap_or_default();
-            answer.members = Vec::new();
+            // An older client would compute an assignment if it saw itself as the leader, so report the old
+            // leader id.
+            response.leader = former_leader.unwrap_or_default();
+            response.members = Vec::new();
         }
+
         self.store();
         context.runtime.respond(None, |written| match written {
-            Ok(()) => reply.send(answer),
+            Ok(()) => reply.send(response),
             Err(error) => reply.send(failure.with_error_code(ResponseError::from(error).code())),
         });
     }
 
-    /// Starts a rebalance where none is under way.
+    /// Starts a rebalance unless the group is already preparing one.
     pub(crate) fn rebalance(&mut self, context: &mut Context<'_>) {
         match self.state {
             State::PreparingRebalance { .. } => {}
@@ -220,11 +230,12 @@ impl ClassicGroup {
         self.begin_generation_if_ready(context);
     }
 
-    /// Ends the wait for members once nobody is missing; the first rebalance lasts its time all the same.
+    /// Completes the join phase once all members have joined or it times out. The initial rebalance always
+    /// waits out its delay.
     pub(crate) fn begin_generation_if_ready(&mut self, context: &mut Context<'_>) {
         let State::PreparingRebalance { ends_at, first } = self.state else { return };
-        let all_here = self.expected.is_empty() && self.members.values().all(Member::is_joining);
-        if ends_at > context.now && (first.is_some() || !all_here) {
+        let all_joined = self.pending_members.is_empty() && self.members.values().all(Member::is_joining);
+        if ends_at > context.now && (first.is_some() || !all_joined) {
             return;
         }
         if let Some(first) = first {
@@ -240,11 +251,12 @@ impl ClassicGroup {
     }
 
     fn begin_generation(&mut self, context: &mut Context<'_>) {
-        // A static member may be away for as long as its session lasts.
+        // A static member that has not rejoined stays until its session expires.
         self.members.retain(|_, member| member.is_joining() || member.instance_id.is_some());
         if self.members.is_empty() {
             return self.become_empty(context);
         }
+
         let joined = |id: &StrBytes| self.members.get(id).is_some_and(Member::is_joining);
         if !self.leader.as_ref().is_some_and(joined) {
             let Some(leader) = self.members.keys().find(|id| joined(id)).cloned() else {
@@ -255,19 +267,21 @@ impl ClassicGroup {
             self.leader = Some(leader);
         }
         debug_assert!(self.leader.as_ref().is_some_and(joined), "the leader of a generation has joined it");
+
         self.generation += 1;
         self.protocol = self.choose_protocol();
         self.sync_by = context.now + self.rebalance_timeout_ms();
         self.enter(State::CompletingRebalance, context.wall);
         tracing::info!(group = %self.id, generation = self.generation, members = self.members.len(), "new generation");
+
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
-            let answer = self.generation_for(&member_id);
+            let response = self.generation_for(&member_id);
             if let Some(member) = self.members.get_mut(&member_id)
                 && let Phase::Joining(reply) = std::mem::replace(&mut member.phase, Phase::Joined)
             {
-                member.newcomer = false;
-                member.heard_of(context.now);
-                reply.send(answer);
+                member.is_new = false;
+                member.renew_session(context.now);
+                reply.send(response);
             }
         }
     }
@@ -332,8 +346,8 @@ pub fn refusal(member_id: StrBytes, error: ResponseError) -> JoinGroupResponse {
         .with_member_id(member_id)
 }
 
-/// An id that nobody has, by which people recognise the client.
+/// A unique member id, prefixed with the client id.
 pub(crate) fn new_member_id(client_id: &StrBytes) -> StrBytes {
-    // The id must fit into a string of a record, however long the client's is.
+    // Truncate the prefix so that the id fits a record's string field.
     format!("{:.1000}-{}", client_id.as_str(), uuid::Uuid::new_v4()).into()
 }

@@ -22,7 +22,7 @@ impl ClassicGroup {
             }
             _ => leaving.member_id.clone(),
         };
-        if self.expected.remove(&member_id).is_some() {
+        if self.pending_members.remove(&member_id).is_some() {
             // As in Kafka, the group rebalances although the member has not joined yet.
             if self.state != State::Empty {
                 self.rebalance(context);
@@ -45,7 +45,7 @@ impl ClassicGroup {
         self.rebalance(context);
     }
 
-    /// Removes who has joined this generation and never asked for its assignment.
+    /// Removes the members that joined this generation but sent no SyncGroup.
     pub(super) fn remove_unsynced(&mut self, context: &mut Context<'_>) {
         let unsynced = self.members.iter().filter(|(_, member)| matches!(member.phase, Phase::Joined));
         for member_id in unsynced.map(|(id, _)| id.clone()).collect::<Vec<_>>() {

@@ -12,9 +12,9 @@ use crate::journal::{Millis, Reply, owned_text};
 
 use super::join::refusal;
 
-/// A newcomer whose client has given up on its JoinGroup is forgotten after this long, whatever its own
-/// timeouts are.
-const NEWCOMER_TIMEOUT_MS: Millis = 5 * 60 * 1000;
+/// A new member expires after this long in the join phase, regardless of its own timeouts, because its client
+/// may have abandoned the request.
+const NEW_MEMBER_JOIN_TIMEOUT_MS: Millis = 5 * 60 * 1000;
 
 /// The client behind a member, as `describe` shows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub(crate) enum Phase {
 }
 
 impl Phase {
-    /// Ends a wait without success.
+    /// Fails the pending JoinGroup or SyncGroup, if any.
     pub(crate) fn refuse(self, member_id: &StrBytes, error: ResponseError) {
         match self {
             Self::Joining(reply) => reply.send(refusal(member_id.clone(), error)),
@@ -68,14 +68,14 @@ pub(crate) struct Member {
     pub(crate) assignment: Bytes,
     pub(crate) phase: Phase,
     /// Not yet part of a generation.
-    pub(crate) newcomer: bool,
-    /// When it is taken for dead, unless it is waiting for the group.
+    pub(crate) is_new: bool,
+    /// The session deadline. [`Self::deadline`] decides whether it applies.
     pub(crate) expires_at: Millis,
 }
 
 impl Member {
-    /// Takes over what a JoinGroup says of the member.
-    pub(crate) fn adopt(&mut self, request: &JoinGroupRequest) {
+    /// Updates the timeouts and protocols from a JoinGroup request.
+    pub(crate) fn update_from(&mut self, request: &JoinGroupRequest) {
         self.session_timeout_ms = request.session_timeout_ms;
         // Version 0 has no timeout of its own for rebalances.
         let has_own = request.rebalance_timeout_ms >= 0;
@@ -84,28 +84,28 @@ impl Member {
         self.protocols = owned_protocols(&request.protocols);
     }
 
-    pub(crate) fn heard_of(&mut self, now: Millis) {
+    pub(crate) fn renew_session(&mut self, now: Millis) {
         self.expires_at = now + Millis::from(self.session_timeout_ms);
     }
 
     pub(crate) fn await_join(&mut self, reply: Reply<JoinGroupResponse>, now: Millis) {
         self.phase = Phase::Joining(reply);
-        if self.newcomer {
-            self.expires_at = now + NEWCOMER_TIMEOUT_MS;
+        if self.is_new {
+            self.expires_at = now + NEW_MEMBER_JOIN_TIMEOUT_MS;
         }
     }
 
     /// The time at which the member's session expires.
     pub(crate) fn deadline(&self) -> Option<Millis> {
         let waits = matches!(self.phase, Phase::Joining(_) | Phase::Syncing(_));
-        (self.newcomer || !waits).then_some(self.expires_at)
+        (self.is_new || !waits).then_some(self.expires_at)
     }
 
     pub(crate) fn is_joining(&self) -> bool {
         matches!(self.phase, Phase::Joining(_))
     }
 
-    /// Its subscription in the terms of `protocol`.
+    /// Its subscription metadata for `protocol`.
     pub(crate) fn metadata(&self, protocol: Option<&StrBytes>) -> Bytes {
         let known = self.protocols.iter().find(|known| Some(&known.name) == protocol);
         known.map(|known| known.metadata.clone()).unwrap_or_default()
@@ -121,7 +121,7 @@ pub(crate) fn common_protocols<'a>(
     names.reduce(|common, names| &common & &names).unwrap_or_default()
 }
 
-/// Copies of their own: see [`owned_text`].
+/// Copies the protocols so that they do not keep the request buffer alive.
 pub(crate) fn owned_protocols(protocols: &[JoinGroupRequestProtocol]) -> Vec<JoinGroupRequestProtocol> {
     let owned = |known: &JoinGroupRequestProtocol| {
         protocol(owned_text(&known.name), Bytes::copy_from_slice(&known.metadata))
@@ -129,7 +129,6 @@ pub(crate) fn owned_protocols(protocols: &[JoinGroupRequestProtocol]) -> Vec<Joi
     protocols.iter().map(owned).collect()
 }
 
-/// An assignor's name, and a subscription in its terms.
 pub(crate) fn protocol(name: StrBytes, metadata: Bytes) -> JoinGroupRequestProtocol {
     JoinGroupRequestProtocol::default().with_name(name).with_metadata(metadata)
 }

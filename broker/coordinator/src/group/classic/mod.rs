@@ -25,14 +25,14 @@ use crate::journal::Millis;
 
 use super::{Commit, Context};
 
-/// Where a classic group stands.
+/// The state of a classic group.
 ///
-/// | from | at | to |
+/// | from | event | to |
 /// |---|---|---|
 /// | `Empty` | a member joins | `PreparingRebalance`, which lasts the initial delay |
-/// | `PreparingRebalance` | all members have joined, or its end comes | `CompletingRebalance`, or `Empty` where none is left |
-/// | `CompletingRebalance` | the log has the leader's assignment | `Stable` |
-/// | `CompletingRebalance` | a member joins anew, leaves, dies or does not sync in time | `PreparingRebalance` |
+/// | `PreparingRebalance` | all have joined, or a timeout | `CompletingRebalance`, or `Empty` if all left |
+/// | `CompletingRebalance` | the leader's assignment is committed | `Stable` |
+/// | `CompletingRebalance` | a member joins, leaves, dies or does not sync in time | `PreparingRebalance` |
 /// | `Stable` | a member joins, leaves or dies, or one changes its subscription | `PreparingRebalance` |
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
@@ -42,7 +42,7 @@ pub(crate) enum State {
     PreparingRebalance { ends_at: Millis, first: Option<FirstRebalance> },
     /// Waits for the leader's assignment, and for members to ask for theirs.
     CompletingRebalance,
-    /// Every member can have its assignment.
+    /// The assignment is committed.
     Stable,
 }
 
@@ -52,7 +52,7 @@ pub(crate) enum State {
 pub(crate) struct FirstRebalance {
     /// The remaining time by which the rebalance may be delayed.
     remaining_ms: Millis,
-    /// Whether someone has joined since it was last put off.
+    /// Whether a member has joined since the delay was last extended.
     joined: bool,
 }
 
@@ -87,11 +87,11 @@ pub(crate) struct ClassicGroup {
     /// The assignor that all members know and most prefer.
     pub(crate) protocol: Option<StrBytes>,
     pub(crate) leader: Option<StrBytes>,
-    /// When who has not asked for its assignment is removed.
+    /// Members that have sent no SyncGroup by this time are removed.
     sync_by: Millis,
     pub(crate) members: BTreeMap<StrBytes, Member>,
-    /// Newcomers that were given an id and have not come back with it, and when they are forgotten.
-    pub(crate) expected: BTreeMap<StrBytes, Millis>,
+    /// Pending members, which were given an id but have not rejoined with it, and their expiry times.
+    pub(crate) pending_members: BTreeMap<StrBytes, Millis>,
     /// The latest record for the log. As in Kafka, a rebalance is not in it until the leader has assigned.
     pub(crate) stored: Option<Arc<GroupMetadataValue>>,
 }
@@ -108,7 +108,7 @@ impl ClassicGroup {
             leader: None,
             sync_by: 0,
             members: BTreeMap::new(),
-            expected: BTreeMap::new(),
+            pending_members: BTreeMap::new(),
             stored: None,
         }
     }
@@ -123,7 +123,7 @@ impl ClassicGroup {
         self.state_since = wall;
     }
 
-    /// The member that `instance_id` (`group.instance.id`) stands for at present.
+    /// The current member id of a `group.instance.id`.
     pub(crate) fn static_member(&self, instance_id: &StrBytes) -> Option<&StrBytes> {
         self.members
             .iter()
@@ -137,7 +137,7 @@ impl ClassicGroup {
 
     pub(crate) fn may_commit(&mut self, commit: &Commit, now: Millis) -> Result<(), ResponseError> {
         self.member_of_generation(&commit.member_id, commit.instance_id.as_ref(), commit.generation)?;
-        self.members.entry(commit.member_id.clone()).and_modify(|member| member.heard_of(now));
+        self.members.entry(commit.member_id.clone()).and_modify(|member| member.renew_session(now));
         // The member does not know yet which partitions are its own. A transaction has no way to retry.
         if self.state == State::CompletingRebalance && commit.producer.is_none() {
             Err(ResponseError::RebalanceInProgress)
@@ -160,12 +160,12 @@ impl ClassicGroup {
             _ => self.awaits_sync().then_some(self.sync_by),
         };
         let members = self.members.values().filter_map(Member::deadline);
-        members.chain(self.expected.values().copied()).chain(state).min()
+        members.chain(self.pending_members.values().copied()).chain(state).min()
     }
 
     /// Removes members whose sessions have expired, and completes phases that are due.
     pub(crate) fn tick(&mut self, context: &mut Context<'_>) {
-        self.expected.retain(|_, expires_at| *expires_at > context.now);
+        self.pending_members.retain(|_, expires_at| *expires_at > context.now);
         let is_due = |member: &Member| member.deadline().is_some_and(|deadline| deadline <= context.now);
         let due = self.members.iter().filter(|(_, member)| is_due(member)).map(|(id, _)| id.clone());
         for member_id in due.collect::<Vec<_>>() {

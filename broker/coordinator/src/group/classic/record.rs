@@ -1,4 +1,4 @@
-//! A classic group's record in the log, and the return to it after a failed write.
+//! A classic group's log record, and the rollback after a failed write.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use crate::group::Context;
 use crate::journal::{AppendError, Millis};
 
 impl ClassicGroup {
-    /// Has the group written as it is now.
+    /// Stages the group's current state for the next write.
     pub(crate) fn store(&mut self) {
         let assignments = self.members.iter().map(|(id, member)| (id.clone(), member.assignment.clone()));
         self.store_with(&assignments.collect());
     }
 
-    /// Has the group written with these assignments, by member id.
+    /// Stages the group's state with these assignments, by member id.
     pub(super) fn store_with(&mut self, assignments: &BTreeMap<StrBytes, Bytes>) {
         let member = |(id, member): (&StrBytes, &Member)| MemberMetadata {
             member_id: id.clone(),
@@ -45,7 +45,7 @@ impl ClassicGroup {
         self.stored.clone().filter(|value| value.generation == self.generation)
     }
 
-    /// The group as the log has it. Its members' sessions begin again.
+    /// Rebuilds a group from its record, with fresh sessions.
     pub(crate) fn from_record(id: StrBytes, value: Arc<GroupMetadataValue>, now: Millis) -> Self {
         let mut group = Self::new(id, now);
         group.generation = value.generation;
@@ -71,13 +71,13 @@ impl ClassicGroup {
             protocols: vec![protocol(assignor, recorded.subscription.clone())],
             assignment: recorded.assignment.clone(),
             phase: Phase::Idle,
-            newcomer: false,
+            is_new: false,
             expires_at: now + Millis::from(recorded.session_timeout),
         };
         self.members.insert(recorded.member_id.clone(), member);
     }
 
-    /// Undoes what depended on a failed write. Members that have joined or left stay so, as in Kafka.
+    /// Undoes what depended on a failed write. Joins and leaves are not undone, as in Kafka.
     pub(crate) fn roll_back(
         &mut self,
         committed: Option<Arc<GroupMetadataValue>>,
@@ -94,7 +94,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Gives each static member's place back to the member id that the log has.
+    /// Restores the committed member id of each static member.
     fn restore_static_members(&mut self, value: &GroupMetadataValue, now: Millis) {
         for recorded in &value.members {
             if !self.members.contains_key(&recorded.member_id) {
@@ -113,7 +113,6 @@ pub(crate) fn record(group_id: &StrBytes, value: &GroupMetadataValue) -> GroupRe
     GroupRecord::GroupMetadata(GroupMetadataKey { group: group_id.clone() }, Some(value.clone()))
 }
 
-/// The record that takes a classic group out of the log.
 pub(crate) fn tombstones(group_id: &StrBytes) -> Vec<GroupRecord> {
     vec![GroupRecord::GroupMetadata(GroupMetadataKey { group: group_id.clone() }, None)]
 }

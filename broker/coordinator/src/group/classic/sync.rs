@@ -1,4 +1,4 @@
-//! SyncGroup and Heartbeat: how the leader's assignment comes to the members, and who is alive.
+//! SyncGroup and Heartbeat.
 
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
@@ -12,7 +12,7 @@ use crate::journal::{Millis, Reply};
 use super::{ClassicGroup, Member, Phase, State};
 
 impl ClassicGroup {
-    /// The member that a request speaks for, unless another has taken its place.
+    /// Looks up a member, and checks that it has not been fenced by another with its instance id.
     pub(crate) fn member(
         &self,
         member_id: &StrBytes,
@@ -46,17 +46,17 @@ impl ClassicGroup {
         if let Err(error) = self.may_sync(&request) {
             return reply.send(SyncGroupResponse::default().with_error_code(error.code()));
         }
-        let answer = self.assignment_for(&request.member_id);
+        let response = self.assignment_for(&request.member_id);
         let Some(member) = self.members.get_mut(&request.member_id) else { return };
-        member.heard_of(context.now);
+        member.renew_session(context.now);
         if self.state == State::Stable {
             member.phase = Phase::Idle;
-            return reply.send(answer);
+            return reply.send(response);
         }
         debug_assert!(!member.is_joining(), "every JoinGroup is answered before a generation syncs");
         let repeated = std::mem::replace(&mut member.phase, Phase::Syncing(reply));
         repeated.refuse(&request.member_id, ResponseError::RebalanceInProgress);
-        // As in Kafka, the first assignment of a generation holds.
+        // As in Kafka, the first assignment of a generation wins.
         if self.is_leader(&request.member_id) && self.stored_generation().is_none() {
             let given = request.assignments.into_iter();
             self.store_with(
@@ -71,7 +71,8 @@ impl ClassicGroup {
             request.group_instance_id.as_ref(),
             request.generation_id,
         )?;
-        let differs = |asked: &Option<StrBytes>, own: &Option<StrBytes>| asked.is_some() && asked != own;
+        let differs =
+            |requested: &Option<StrBytes>, own: &Option<StrBytes>| requested.is_some() && requested != own;
         if differs(&request.protocol_type, &self.protocol_type)
             || differs(&request.protocol_name, &self.protocol)
         {
@@ -84,7 +85,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Sends the members their assignments, if the log has them.
+    /// Sends the members their assignments once those are committed.
     pub(crate) fn complete_rebalance_if_committed(&mut self, context: &mut Context<'_>) {
         let Some(value) = self.stored_generation().filter(|_| self.state == State::CompletingRebalance)
         else {
@@ -103,18 +104,18 @@ impl ClassicGroup {
         self.end_sync(Ok(()), context.now);
     }
 
-    /// Answers all who wait for their assignment.
+    /// Completes all pending SyncGroup requests.
     pub(super) fn end_sync(&mut self, outcome: Result<(), ResponseError>, now: Millis) {
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
-            let answer = match outcome {
+            let response = match outcome {
                 Ok(()) => self.assignment_for(&member_id),
                 Err(error) => SyncGroupResponse::default().with_error_code(error.code()),
             };
             let Some(member) = self.members.get_mut(&member_id) else { continue };
             match std::mem::take(&mut member.phase) {
                 Phase::Syncing(reply) => {
-                    member.heard_of(now);
-                    reply.send(answer);
+                    member.renew_session(now);
+                    reply.send(response);
                 }
                 // It may still ask for this generation's assignment.
                 Phase::Joined if outcome.is_ok() => member.phase = Phase::Joined,
@@ -135,7 +136,7 @@ impl ClassicGroup {
     pub(crate) fn heartbeat(&mut self, request: &HeartbeatRequest, now: Millis) -> Result<(), ResponseError> {
         let instance_id = request.group_instance_id.as_ref();
         self.member_of_generation(&request.member_id, instance_id, request.generation_id)?;
-        self.members.entry(request.member_id.clone()).and_modify(|member| member.heard_of(now));
+        self.members.entry(request.member_id.clone()).and_modify(|member| member.renew_session(now));
         match self.state {
             State::Empty => Err(ResponseError::UnknownMemberId),
             State::PreparingRebalance { .. } => Err(ResponseError::RebalanceInProgress),

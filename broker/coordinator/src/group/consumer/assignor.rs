@@ -1,4 +1,4 @@
-//! Which member reads which partition.
+//! Server-side partition assignors.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,11 +14,11 @@ pub(crate) type Assignment = BTreeMap<StrBytes, Partitions>;
 /// A server-side assignor, chosen by the members (`group.remote.assignor`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Assignor {
-    /// Everyone gets the same number of partitions, and keeps as many as that allows.
+    /// Balances the members' partition counts, and keeps existing assignments where possible.
     #[default]
     Uniform,
-    /// Everyone gets a range of each topic, the same one in topics that the same members read, so that they
-    /// can be joined.
+    /// Gives each member a range of each topic, so that co-partitioned topics with the same subscribers can
+    /// be joined.
     Range,
 }
 
@@ -92,28 +92,27 @@ fn range(spec: &GroupSpec) -> Assignment {
 }
 
 fn uniform(spec: &GroupSpec, present: &Assignment) -> Assignment {
-    let mut shares = Shares::new(spec);
+    let mut builder = AssignmentBuilder::new(spec);
     for (member, partitions) in present.iter().filter(|(member, _)| spec.members.contains_key(*member)) {
         for (topic, partition) in partitions {
             let exists = spec.topics.get(topic).is_some_and(|count| partition < count);
             if exists && spec.wants(member, topic) {
-                shares.give((*topic, *partition), member);
+                builder.give((*topic, *partition), member);
             }
         }
     }
     for partition in spec.partitions() {
-        if !shares.owners.contains_key(&partition)
-            && let Some((_, member)) = shares.least_loaded(&partition.0)
+        if !builder.owners.contains_key(&partition)
+            && let Some((_, member)) = builder.least_loaded(&partition.0)
         {
-            shares.give(partition, &member);
+            builder.give(partition, &member);
         }
     }
-    while shares.balance() {}
-    shares.into_assignment()
+    while builder.balance() {}
+    builder.into_assignment()
 }
 
-/// Members of a share group can read the same partition: every partition has a reader, and every reader a
-/// partition.
+/// The share group assignor. Members may share a partition, so that none of them is idle.
 pub(crate) fn shared(spec: &GroupSpec, present: &Assignment) -> Assignment {
     let mut assignment = uniform(spec, present);
     let mut readers: BTreeMap<(TopicId, i32), usize> =
@@ -134,7 +133,7 @@ pub(crate) fn shared(spec: &GroupSpec, present: &Assignment) -> Assignment {
 }
 
 /// The assignment under construction.
-struct Shares<'a> {
+struct AssignmentBuilder<'a> {
     spec: &'a GroupSpec,
     owners: BTreeMap<(TopicId, i32), StrBytes>,
     loads: BTreeMap<StrBytes, usize>,
@@ -142,7 +141,7 @@ struct Shares<'a> {
     by_load: BTreeSet<(usize, StrBytes)>,
 }
 
-impl<'a> Shares<'a> {
+impl<'a> AssignmentBuilder<'a> {
     fn new(spec: &'a GroupSpec) -> Self {
         let loads: BTreeMap<_, _> = spec.members.keys().map(|member| (member.clone(), 0)).collect();
         let by_load = loads.iter().map(|(member, load)| (*load, member.clone())).collect();
@@ -169,8 +168,8 @@ impl<'a> Shares<'a> {
         self.by_load.iter().find(|(_, member)| self.spec.wants(member, topic)).cloned()
     }
 
-    /// Moves partitions to members that have at least two fewer. Ends, as every move lowers the sum of
-    /// squared loads.
+    /// Moves partitions to members that have at least two fewer, and returns whether any moved. Repeated
+    /// calls terminate, because each move lowers the sum of squared loads.
     fn balance(&mut self) -> bool {
         let mut moved = false;
         for partition in self.spec.partitions() {
@@ -227,7 +226,7 @@ mod tests {
         }
     }
 
-    /// Every partition that someone wants has one reader, who wants it.
+    /// Checks that each subscribed partition is assigned to exactly one subscriber.
     fn check(spec: &GroupSpec, assignment: &Assignment) {
         assert!(assignment.keys().eq(spec.members.keys()));
         let mut readers = BTreeMap::new();
@@ -265,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn sharing_leaves_nobody_idle_and_no_partition_unread() {
+    fn the_share_assignor_covers_every_member_and_partition() {
         let wanted: BTreeSet<_> = [topic(1)].into();
         let spec = |members: usize| GroupSpec {
             topics: [(topic(1), 3)].into(),

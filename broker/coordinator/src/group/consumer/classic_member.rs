@@ -24,7 +24,7 @@ use crate::journal::{Millis, Reply};
 /// The metadata that only classic-protocol members have.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ClassicMetadata {
-    /// They bring their own session timeout.
+    /// Classic members choose their own session timeout.
     pub(crate) session_timeout_ms: i32,
     /// The assignors that they would use, best first, each with its subscription.
     pub(crate) protocols: Vec<JoinGroupRequestProtocol>,
@@ -41,12 +41,16 @@ impl ConsumerGroup {
         else {
             return reply.send(refusal(join.request.member_id, ResponseError::InconsistentGroupProtocol));
         };
-        let classic = self.state.members.iter().filter_map(|(_, member)| member.terms.as_ref());
-        let offers = classic.map(|terms| terms.protocols.as_slice()).chain([request.protocols.as_slice()]);
+
+        let classic = self.state.members.iter().filter_map(|(_, member)| member.classic_metadata.as_ref());
+        let offers = classic
+            .map(|classic_metadata| classic_metadata.protocols.as_slice())
+            .chain([request.protocols.as_slice()]);
         let policy = context.topics.protocol_settings(&self.id).migration_policy;
         if common_protocols(offers).is_empty() || policy == MigrationPolicy::Disabled {
             return reply.send(refusal(join.request.member_id, ResponseError::InconsistentGroupProtocol));
         }
+
         let mut member_id = request.member_id.clone();
         if member_id.is_empty() {
             member_id = new_member_id(&join.client.id);
@@ -60,6 +64,7 @@ impl ConsumerGroup {
         {
             return reply.send(refusal(member_id, error));
         }
+
         let known = self.state.members.get(&member_id);
         let owned = subscription.owned.into_iter().filter_map(|(name, partitions)| {
             let topic = context.topics.by_name(&name)?;
@@ -75,7 +80,7 @@ impl ConsumerGroup {
             .with_subscribed_topic_names(Some(names.collect()))
             .with_subscribed_topic_regex(Some(StrBytes::default()))
             .with_topic_partitions(Some(owned.collect()));
-        let terms = ClassicMetadata {
+        let classic_metadata = ClassicMetadata {
             session_timeout_ms: request.session_timeout_ms,
             protocols: owned_protocols(&request.protocols),
         };
@@ -83,7 +88,8 @@ impl ConsumerGroup {
             .with_generation_id(-1)
             .with_protocol_type(Some(CONSUMER.into()))
             .with_protocol_name(Some(preferred.name.clone()));
-        match self.apply(&data, &join.client, Some(terms), context) {
+
+        match self.apply(&data, &join.client, Some(classic_metadata), context) {
             Ok(Accepted { response: accepted, renewal }) => {
                 context.runtime.respond(renewal, move |written| {
                     reply.send(match written {
@@ -121,7 +127,8 @@ impl ConsumerGroup {
     ) -> Result<(SyncGroupResponse, Renewal), ResponseError> {
         let instance_id = request.group_instance_id.as_ref();
         let member = self.classic_member(&request.member_id, instance_id, request.generation_id)?;
-        let protocol = member.terms.as_ref().and_then(|terms| terms.protocols.first());
+        let protocol =
+            member.classic_metadata.as_ref().and_then(|classic_metadata| classic_metadata.protocols.first());
         let is_other_type = request.protocol_type.as_deref().is_some_and(|name| name != CONSUMER);
         let is_other_name = |name: &StrBytes| protocol.is_none_or(|protocol| protocol.name != *name);
         if is_other_type || request.protocol_name.as_ref().is_some_and(is_other_name) {
@@ -134,7 +141,7 @@ impl ConsumerGroup {
         Ok((response, renewal(&request.member_id, Some(member), member, context)))
     }
 
-    /// Heartbeat: the member is sent to join again when it is to have other partitions.
+    /// Heartbeat. Returns REBALANCE_IN_PROGRESS if the member must rejoin to get a new epoch or assignment.
     pub(crate) fn classic_heartbeat(
         &mut self,
         request: &HeartbeatRequest,
@@ -191,7 +198,7 @@ impl ConsumerGroup {
         if let Some(instance_id) = instance_id {
             self.check_instance(member_id, instance_id)?;
         }
-        let member = self.state.members.get(member_id).filter(|member| member.terms.is_some());
+        let member = self.state.members.get(member_id).filter(|member| member.classic_metadata.is_some());
         let member = member.ok_or(ResponseError::UnknownMemberId)?;
         if member.epoch == generation { Ok(member) } else { Err(ResponseError::IllegalGeneration) }
     }
@@ -211,6 +218,6 @@ impl Member {
 
     /// The member's own session timeout, if it has one.
     pub(super) fn session_timeout_ms(&self) -> Option<Millis> {
-        self.terms.as_ref().map(|terms| terms.session_timeout_ms.into())
+        self.classic_metadata.as_ref().map(|classic_metadata| classic_metadata.session_timeout_ms.into())
     }
 }

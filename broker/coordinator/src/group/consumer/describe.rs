@@ -10,7 +10,7 @@ use super::assignor::Partitions;
 use super::state::{GroupState, Member};
 use super::topics::Topics;
 
-/// Members by the protocol that they speak, as the response numbers them.
+/// The values of the response's `MemberType` field.
 const CLASSIC_MEMBER: i8 = 0;
 const CONSUMER_MEMBER: i8 = 1;
 
@@ -29,7 +29,11 @@ impl GroupState {
                 .with_subscribed_topic_regex(Some(member.pattern.clone().unwrap_or_default()))
                 .with_assignment(assignment(&(&member.assigned | &member.revoking), topics))
                 .with_target_assignment(assignment(&target, topics))
-                .with_member_type(if member.terms.is_some() { CLASSIC_MEMBER } else { CONSUMER_MEMBER })
+                .with_member_type(if member.classic_metadata.is_some() {
+                    CLASSIC_MEMBER
+                } else {
+                    CONSUMER_MEMBER
+                })
         };
         response::DescribedGroup::default()
             .with_group_id(group_id.clone().into())

@@ -1,4 +1,4 @@
-//! ConsumerGroupHeartbeat: what a member says changes the group; what the group is then, the member is told.
+//! Applies a ConsumerGroupHeartbeat to the group's state.
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -18,18 +18,18 @@ use super::assignor::{Assignment, Assignor, GroupSpec, Partitions};
 use super::classic_member::ClassicMetadata;
 use super::filter::TopicFilter;
 use super::pattern;
-use super::state::{AWAY, GroupState, Matches, Member, MemberState};
+use super::state::{GroupState, Matches, Member, MemberState, STATIC_LEAVE_EPOCH};
 use super::topics::Topics;
 
 /// A member's epoch when it joins, and when it leaves permanently.
-const JOINS: i32 = 0;
-const LEAVES: i32 = -1;
+const JOIN_EPOCH: i32 = 0;
+const LEAVE_EPOCH: i32 = -1;
 
-/// Why a heartbeat is refused, and in words.
+/// The error code and message of a rejected heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ApiError(pub(crate) ResponseError, pub(crate) &'static str);
+pub(crate) struct HeartbeatError(pub(crate) ResponseError, pub(crate) &'static str);
 
-impl ApiError {
+impl HeartbeatError {
     pub(crate) const UNKNOWN_MEMBER: Self =
         Self(ResponseError::UnknownMemberId, "the group has no such member");
 
@@ -38,10 +38,10 @@ impl ApiError {
     }
 }
 
-const UNKNOWN_ASSIGNOR: ApiError =
-    ApiError(ResponseError::UnsupportedAssignor, "the assignor is not one of group.consumer.assignors");
+const UNKNOWN_ASSIGNOR: HeartbeatError =
+    HeartbeatError(ResponseError::UnsupportedAssignor, "the assignor is not one of group.consumer.assignors");
 
-type Outcome<T> = Result<T, ApiError>;
+type Outcome<T> = Result<T, HeartbeatError>;
 
 /// The topics and assignors that a group's members may use.
 pub(super) struct Policy<'a> {
@@ -59,12 +59,12 @@ pub(super) enum HeartbeatResult {
 }
 
 impl GroupState {
-    /// Takes in what a member says. Nothing has changed where it is refused.
+    /// Applies a heartbeat. The state is unchanged on error.
     pub(super) fn apply_heartbeat(
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
         client: &Client,
-        terms: Option<ClassicMetadata>,
+        classic_metadata: Option<ClassicMetadata>,
         policy: &Policy<'_>,
         context: &Context<'_>,
     ) -> Outcome<HeartbeatResult> {
@@ -72,11 +72,22 @@ impl GroupState {
             return Err(UNKNOWN_ASSIGNOR);
         }
         match request.member_epoch {
-            JOINS => self.join(request, client, terms, policy, context).map(HeartbeatResult::Present),
-            LEAVES | AWAY => self.leave(request).map(|()| HeartbeatResult::Left(request.member_epoch)),
+            JOIN_EPOCH => {
+                self.join(request, client, classic_metadata, policy, context).map(HeartbeatResult::Present)
+            }
+            LEAVE_EPOCH | STATIC_LEAVE_EPOCH => {
+                self.leave(request).map(|()| HeartbeatResult::Left(request.member_epoch))
+            }
             _ => {
-                let updated = self.current_member(request)?.clone().updated(request, client, terms);
-                self.adopt(&request.member_id, owned_text(&request.member_id), updated, policy, context)?;
+                let updated =
+                    self.current_member(request)?.clone().updated(request, client, classic_metadata);
+                self.put_member(
+                    &request.member_id,
+                    owned_text(&request.member_id),
+                    updated,
+                    policy,
+                    context,
+                )?;
                 Ok(HeartbeatResult::Present(request.member_id.clone()))
             }
         }
@@ -86,48 +97,54 @@ impl GroupState {
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
         client: &Client,
-        terms: Option<ClassicMetadata>,
+        classic_metadata: Option<ClassicMetadata>,
         policy: &Policy<'_>,
         context: &Context<'_>,
     ) -> Outcome<StrBytes> {
         let member_id = owned_text(&request.member_id);
-        let namesake =
+        let same_instance =
             request.instance_id.as_ref().and_then(|instance_id| self.members.by_instance(instance_id));
-        let former_id = namesake.unwrap_or(&member_id).clone();
+        let former_id = same_instance.unwrap_or(&member_id).clone();
         let former = self.members.get(&former_id).map(|former| &**former);
+
         if former.is_none() && self.members.len() >= context.config.consumer_group_size_max {
-            return Err(ApiError(
+            return Err(HeartbeatError(
                 ResponseError::GroupMaxSizeReached,
                 "the group has reached its maximum size",
             ));
         }
-        // Members of the classic protocol do not say that they go for a while.
-        let is_held = |former: &Member| former.epoch != AWAY && former.terms.is_none() && terms.is_none();
+        // Classic members have no temporary leave (epoch -2), so they can be replaced without one.
+        let is_held = |former: &Member| {
+            former.epoch != STATIC_LEAVE_EPOCH
+                && former.classic_metadata.is_none()
+                && classic_metadata.is_none()
+        };
         if former_id != member_id && former.is_some_and(is_held) {
-            return Err(ApiError(
+            return Err(HeartbeatError(
                 ResponseError::UnreleasedInstanceId,
                 "another member has this group.instance.id",
             ));
         }
-        let mut member = former.cloned().unwrap_or_default().updated(request, client, terms);
+
+        let mut member = former.cloned().unwrap_or_default().updated(request, client, classic_metadata);
         // A member that joins again under its own id keeps its epoch until it is reconciled.
-        if former_id != member_id || member.epoch == AWAY {
-            (member.epoch, member.former_epoch) = (JOINS, JOINS);
+        if former_id != member_id || member.epoch == STATIC_LEAVE_EPOCH {
+            (member.epoch, member.previous_epoch) = (JOIN_EPOCH, JOIN_EPOCH);
         }
-        self.adopt(&former_id, member_id.clone(), member, policy, context)?;
+        self.put_member(&former_id, member_id.clone(), member, policy, context)?;
         Ok(member_id)
     }
 
     fn leave(&mut self, request: &ConsumerGroupHeartbeatRequest) -> Outcome<()> {
         let member_id = self.identify(request)?.clone();
-        if request.member_epoch != AWAY {
+        if request.member_epoch != STATIC_LEAVE_EPOCH {
             self.remove(&member_id);
             return Ok(());
         }
 
-        // Its partitions wait for it until its session ends.
+        // A static member keeps its partitions until its session expires.
         self.members.update(&member_id, |member| {
-            member.epoch = AWAY;
+            member.epoch = STATIC_LEAVE_EPOCH;
             member.state = MemberState::Stable;
             member.revoking.clear();
             member.assignment_epochs = member.assigned.iter().map(|partition| (*partition, 0)).collect();
@@ -147,9 +164,10 @@ impl GroupState {
 
     fn identify<'a>(&'a self, request: &'a ConsumerGroupHeartbeatRequest) -> Outcome<&'a StrBytes> {
         if let Some(instance_id) = &request.instance_id {
-            let unknown = ApiError(ResponseError::UnknownMemberId, "no member has this group.instance.id");
+            let unknown =
+                HeartbeatError(ResponseError::UnknownMemberId, "no member has this group.instance.id");
             if *self.members.by_instance(instance_id).ok_or(unknown)? != request.member_id {
-                return Err(ApiError(
+                return Err(HeartbeatError(
                     ResponseError::FencedInstanceId,
                     "another member has this group.instance.id",
                 ));
@@ -158,29 +176,30 @@ impl GroupState {
         if self.members.contains(&request.member_id) {
             Ok(&request.member_id)
         } else {
-            Err(ApiError::UNKNOWN_MEMBER)
+            Err(HeartbeatError::UNKNOWN_MEMBER)
         }
     }
 
     fn current_member(&self, request: &ConsumerGroupHeartbeatRequest) -> Outcome<&Member> {
         let member_id = self.identify(request)?;
-        let member = self.members.get(member_id).ok_or(ApiError::UNKNOWN_MEMBER)?;
-        // A response that was lost leaves the member one epoch behind, with no more than it had.
+        let member = self.members.get(member_id).ok_or(HeartbeatError::UNKNOWN_MEMBER)?;
+        // After a lost response the member sends its previous epoch. Accept that if it owns only partitions
+        // that are still assigned to it.
         let owned = owned_partitions(request);
-        let is_behind = request.member_epoch == member.former_epoch
+        let is_behind = request.member_epoch == member.previous_epoch
             && owned.is_some_and(|owned| owned.is_subset(&member.assigned));
         if request.member_epoch == member.epoch || is_behind {
             Ok(member)
         } else {
-            Err(ApiError(
+            Err(HeartbeatError(
                 ResponseError::FencedMemberEpoch,
                 "the member is fenced: it must revoke its partitions and rejoin",
             ))
         }
     }
 
-    /// Puts `member` in the place of `former_id`, which differs if a static member has restarted.
-    fn adopt(
+    /// Stores `member` in place of `former_id`. The ids differ if a static member has restarted.
+    fn put_member(
         &mut self,
         former_id: &StrBytes,
         member_id: StrBytes,
@@ -194,12 +213,14 @@ impl GroupState {
             let matches =
                 Matches::find(pattern, &policy.filter.names(context.topics), context.topics, context.wall);
             let invalid = "the expression is not a valid RE2 pattern, or is too large";
-            let matches = matches.ok_or(ApiError(ResponseError::InvalidRegularExpression, invalid))?;
+            let matches = matches.ok_or(HeartbeatError(ResponseError::InvalidRegularExpression, invalid))?;
             self.patterns.insert(pattern.clone(), matches);
         }
+
         if self.epoch == 0 {
             (self.epoch, self.target_epoch) = (FIRST_EPOCH, FIRST_EPOCH);
         }
+
         let assignor = self.assignor(policy.assignors);
         let former = self.members.get(former_id).cloned().unwrap_or_default();
         let is_same = former.topics == member.topics && former.pattern == member.pattern;
@@ -218,7 +239,7 @@ impl GroupState {
 
     /// Resolves the regular expressions again if topic names have changed. An unchanged result needs no
     /// record.
-    pub(super) fn match_again(
+    pub(super) fn refresh_patterns(
         &mut self,
         names_hash: &mut Option<u64>,
         filter: &TopicFilter,
@@ -244,7 +265,7 @@ impl GroupState {
         }
     }
 
-    /// Looks up the subscribed topics. If they have changed, the epoch is to be higher than `epoch`.
+    /// Looks up the subscribed topics. If they have changed, raises the group epoch above `epoch`.
     pub(super) fn update_subscriptions(&mut self, epoch: i32, topics: &dyn Topics) {
         self.patterns.retain(|pattern, _| self.members.uses_pattern(pattern));
         let known = self.subscribed_topics().filter_map(|name| topics.by_name(name));
@@ -256,7 +277,7 @@ impl GroupState {
         }
     }
 
-    /// Makes a new target where members, subscriptions or topics have changed.
+    /// Computes a new target assignment if the group epoch has advanced.
     pub(super) fn assign(&mut self, policy: &Policy<'_>, context: &Context<'_>) {
         if self.epoch <= self.target_epoch {
             return;
@@ -271,14 +292,14 @@ impl GroupState {
 }
 
 impl Member {
-    /// The member with what the request changes.
+    /// Applies the fields that the request sets.
     fn updated(
         mut self,
         request: &ConsumerGroupHeartbeatRequest,
         client: &Client,
-        terms: Option<ClassicMetadata>,
+        classic_metadata: Option<ClassicMetadata>,
     ) -> Self {
-        self.terms = terms;
+        self.classic_metadata = classic_metadata;
         if let Some(names) = &request.subscribed_topic_names {
             self.topics = names.iter().map(|name| owned_text(name)).collect();
         }
@@ -308,19 +329,18 @@ impl Matches {
     }
 }
 
-/// The partitions that a member says it has, if it says so.
+/// The partitions that the member reports as owned; `None` if it omits the field.
 pub(super) fn owned_partitions(request: &ConsumerGroupHeartbeatRequest) -> Option<Partitions> {
     let topics = request.topic_partitions.as_ref()?.iter();
     Some(topics.flat_map(|topic| topic.partitions.iter().map(|at| (TopicId(topic.topic_id), *at))).collect())
 }
 
-/// Whether the member says everything about itself, as it does after an error: then it is told everything.
+/// Whether this is a full request, which a client sends after an error. It gets a full response.
 pub(super) fn is_complete(request: &ConsumerGroupHeartbeatRequest) -> bool {
     let subscribes = request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
     request.rebalance_timeout_ms >= 0 && subscribes && request.topic_partitions.is_some()
 }
 
-/// Partitions as the response names them.
 pub(super) fn assignment(partitions: &Partitions) -> response::Assignment {
     let topics: BTreeSet<TopicId> = partitions.iter().map(|(topic, _)| *topic).collect();
     let of_topic = |topic: TopicId| {

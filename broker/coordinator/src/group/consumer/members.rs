@@ -1,4 +1,5 @@
-//! The members of a consumer group, with the indexes that keep a heartbeat's cost independent of their number.
+//! The members of a consumer group, with the indexes that keep a heartbeat's cost independent of their
+//! number.
 
 use std::sync::Arc;
 
@@ -21,7 +22,7 @@ impl<K: Ord> Default for Counts<K> {
 }
 
 impl<K: Ord + Clone> Counts<K> {
-    /// Counts a member's keys `after` in the place of those `before`.
+    /// Replaces a member's keys `before` by `after` in the counts.
     fn exchange<'a>(
         &mut self,
         before: impl Iterator<Item = &'a K> + Clone,
@@ -163,8 +164,8 @@ impl Members {
         self.topics.exchange(before.topics.iter(), after.topics.iter());
         self.patterns.exchange(before.pattern.iter(), after.pattern.iter());
         self.assignors.exchange(before.assignor.iter(), after.assignor.iter());
-        self.classic_count += usize::from(after.terms.is_some());
-        self.classic_count -= usize::from(before.terms.is_some());
+        self.classic_count += usize::from(after.classic_metadata.is_some());
+        self.classic_count -= usize::from(before.classic_metadata.is_some());
     }
 }
 

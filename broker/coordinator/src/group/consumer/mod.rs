@@ -32,7 +32,7 @@ pub use topics::{Topic, Topics};
 
 pub(crate) use assignor::{Assignment, GroupSpec, Partitions, shared};
 pub(crate) use classic_member::ClassicMetadata;
-pub(crate) use heartbeat::ApiError;
+pub(crate) use heartbeat::HeartbeatError;
 pub(crate) use record::{
     by_topic, changes, differences, encode_for_first_release, from_target, tombstones, with_epochs,
 };
@@ -40,21 +40,20 @@ pub(crate) use state::{GroupState, Member, MemberState};
 
 use heartbeat::{HeartbeatResult, Policy, assignment, is_complete, owned_partitions};
 
-/// A heartbeat, from whom, and where its response goes.
+/// A ConsumerGroupHeartbeat request, its sender and its response channel.
 #[derive(Debug)]
 pub struct Heartbeat {
     /// The heartbeat request.
     pub request: ConsumerGroupHeartbeatRequest,
     /// The client that sent it.
     pub client: Client,
-    /// Where it is answered.
+    /// The response channel.
     pub reply: Reply<ConsumerGroupHeartbeatResponse>,
 }
 
 impl Heartbeat {
-    /// Answers that the member cannot be part of the group.
     pub(crate) fn refuse(self, error: ResponseError, message: &'static str) {
-        self.reply.send(refused(&ApiError(error, message)));
+        self.reply.send(refused(&HeartbeatError(error, message)));
     }
 }
 
@@ -93,7 +92,7 @@ impl ConsumerGroup {
         self.names_hash = None;
     }
 
-    /// The full timeouts of every member.
+    /// A renewal for every member, which restarts its timeouts.
     pub(crate) fn renewals(&self, context: &Context<'_>) -> Vec<Renewal> {
         self.state.members.iter().map(|(id, member)| renewal(id, None, member, context)).collect()
     }
@@ -118,7 +117,7 @@ impl ConsumerGroup {
             Ok(Accepted { response, renewal }) => {
                 context.runtime.respond(renewal, |written| match written {
                     Ok(()) => reply.send(response),
-                    Err(error) => reply.send(refused(&ApiError::not_written(error))),
+                    Err(error) => reply.send(refused(&HeartbeatError::not_written(error))),
                 });
                 true
             }
@@ -136,7 +135,7 @@ impl ConsumerGroup {
         topics: &dyn Topics,
     ) -> Option<&Member> {
         let member = self.state.members.get(&request.member_id)?;
-        let says_more = request.subscribed_topic_names.is_some()
+        let has_updates = request.subscribed_topic_names.is_some()
             || request.subscribed_topic_regex.is_some()
             || request.server_assignor.is_some()
             || request.rack_id.is_some()
@@ -146,7 +145,7 @@ impl ConsumerGroup {
             && member.epoch == request.member_epoch
             && member.state == MemberState::Stable
             && member.instance_id == request.instance_id;
-        (is_settled && !says_more && self.topics_version == topics.version()).then_some(member)
+        (is_settled && !has_updates && self.topics_version == topics.version()).then_some(member)
     }
 
     /// Applies a heartbeat, or the JoinGroup or LeaveGroup of a classic member.
@@ -154,15 +153,16 @@ impl ConsumerGroup {
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
         client: &Client,
-        terms: Option<ClassicMetadata>,
+        classic_metadata: Option<ClassicMetadata>,
         context: &Context<'_>,
-    ) -> Result<Accepted, ApiError> {
+    ) -> Result<Accepted, HeartbeatError> {
         let before = self.state.members.get(&request.member_id).cloned();
         let filter = self.filter.clone().unwrap_or_default();
         let settings = context.topics.protocol_settings(&self.id);
         let policy = Policy { filter: &filter, assignors: &settings.consumer_assignors };
-        let result =
-            self.change(context, |state| state.apply_heartbeat(request, client, terms, &policy, context))?;
+        let result = self.change(context, |state| {
+            state.apply_heartbeat(request, client, classic_metadata, &policy, context)
+        })?;
 
         let member_id = match result {
             HeartbeatResult::Present(member_id) => member_id,
@@ -195,7 +195,7 @@ impl ConsumerGroup {
         if std::mem::replace(&mut self.topics_version, topics_version) != topics_version
             && let Some(filter) = &self.filter
         {
-            state.match_again(&mut self.names_hash, filter, context.topics, context.wall);
+            state.refresh_patterns(&mut self.names_hash, filter, context.topics, context.wall);
         }
 
         let result = change(state);
@@ -211,8 +211,8 @@ impl ConsumerGroup {
         before: Option<&Member>,
         is_complete: bool,
         context: &Context<'_>,
-    ) -> Result<Accepted, ApiError> {
-        let member = self.state.members.get(member_id).ok_or(ApiError::UNKNOWN_MEMBER)?;
+    ) -> Result<Accepted, HeartbeatError> {
+        let member = self.state.members.get(member_id).ok_or(HeartbeatError::UNKNOWN_MEMBER)?;
         let has_changed = before.is_none_or(|before| before.assigned != member.assigned);
         let response = ConsumerGroupHeartbeatResponse::default()
             .with_member_id(Some(member_id.clone()))
@@ -241,8 +241,8 @@ fn renewal(member_id: &StrBytes, before: Option<&Member>, member: &Member, conte
     }
 }
 
-fn refused(refusal: &ApiError) -> ConsumerGroupHeartbeatResponse {
-    let ApiError(error, message) = refusal;
+fn refused(refusal: &HeartbeatError) -> ConsumerGroupHeartbeatResponse {
+    let HeartbeatError(error, message) = refusal;
     ConsumerGroupHeartbeatResponse::default()
         .with_error_code(error.code())
         .with_error_message(Some(StrBytes::from_static_str(message)))

@@ -17,7 +17,7 @@ impl GroupState {
         topics: &dyn Topics,
     ) -> Result<(), ResponseError> {
         let member = self.members.get(&commit.member_id).ok_or(ResponseError::UnknownMemberId)?;
-        if !has_member_epochs && member.terms.is_none() {
+        if !has_member_epochs && member.classic_metadata.is_none() {
             return Err(ResponseError::UnsupportedVersion);
         }
         let is_owned = |TopicPartition { topic, partition }: &TopicPartition| {
@@ -39,6 +39,10 @@ impl GroupState {
 
 impl Member {
     fn stale_epoch(&self) -> ResponseError {
-        if self.terms.is_some() { ResponseError::IllegalGeneration } else { ResponseError::StaleMemberEpoch }
+        if self.classic_metadata.is_some() {
+            ResponseError::IllegalGeneration
+        } else {
+            ResponseError::StaleMemberEpoch
+        }
     }
 }

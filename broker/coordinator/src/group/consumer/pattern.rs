@@ -14,12 +14,12 @@ pub(super) fn compile(pattern: &str) -> Option<Regex> {
         return None;
     }
     let pattern = expand_quotes(pattern);
-    // Classes such as `\w` are ASCII in RE2, and much smaller so. Only `\p{..}` needs Unicode.
+    // Classes such as `\w` are ASCII in RE2, which also compiles much smaller. Only `\p{..}` needs Unicode.
     [false, true].into_iter().find_map(|unicode| {
         let build = |pattern: &str| {
             RegexBuilder::new(pattern).unicode(unicode).size_limit(COMPILED_BYTES_MAX).build().ok()
         };
-        // Alone first, or `a)(b` would be accepted between the parentheses.
+        // Compile it unwrapped first: the added parentheses would make `a)(b` valid.
         build(&pattern).and_then(|_| build(&format!("^(?:{pattern})$")))
     })
 }

@@ -11,8 +11,8 @@ use super::state::{GroupState, Member, MemberState};
 use super::topics::Topics;
 
 impl GroupState {
-    /// Takes a member as far towards its target as it can go now. `owned` is what it says that it has, if it
-    /// does.
+    /// Moves a member as far towards its target assignment as is possible now. `owned` is what its heartbeat
+    /// reports.
     pub(super) fn reconcile(
         &mut self,
         member_id: &StrBytes,
@@ -54,7 +54,7 @@ impl Member {
     ) {
         let kept: Partitions = self.assigned.intersection(target).copied().collect();
         let revoking: Partitions = self.assigned.difference(target).copied().collect();
-        self.former_epoch = self.epoch;
+        self.previous_epoch = self.epoch;
 
         // The member may not have received its last assignment, and then has nothing to revoke.
         if !revoking.is_empty() && owned.is_none_or(|owned| !owned.is_disjoint(&revoking)) {
@@ -74,14 +74,14 @@ impl Member {
         self.epoch = epoch;
     }
 
-    /// Adds the partitions of topics that it no longer subscribes to to those that it is revoking.
+    /// Also revokes the partitions of topics that the member has unsubscribed from.
     fn revoke_unsubscribed(&mut self, subscribed: &BTreeSet<TopicId>) {
         let (kept, dropped): (Partitions, Partitions) =
             self.assigned.iter().partition(|(topic, _)| subscribed.contains(topic));
         if !dropped.is_empty() {
             self.revoking.extend(dropped);
             self.assigned = kept;
-            self.former_epoch = self.epoch;
+            self.previous_epoch = self.epoch;
         }
     }
 }

@@ -28,6 +28,7 @@ pub(crate) fn changes(group_id: &StrBytes, former: &GroupState, next: &GroupStat
     let mut records = Vec::new();
     let (removed, changed): (Vec<_>, Vec<_>) =
         former.members.differences(&next.members).into_iter().partition(|it| it.after.is_none());
+
     // Kafka's loader demands this order of a removed member's tombstones.
     for difference in removed {
         let group_id = || group_id.clone();
@@ -42,10 +43,12 @@ pub(crate) fn changes(group_id: &StrBytes, former: &GroupState, next: &GroupStat
             GroupRecord::ConsumerGroupMemberMetadata(metadata, None),
         ]);
     }
+
     for (regular_expression, matches) in differences(&former.patterns, &next.patterns) {
         let key = ConsumerGroupRegularExpressionKey { group_id: group_id.clone(), regular_expression };
         records.push(GroupRecord::ConsumerGroupRegularExpression(key, matches.map(Into::into)));
     }
+
     for Difference { member_id, before, after: member } in changed {
         let member_id = member_id.clone();
         let key = ConsumerGroupMemberMetadataKey { group_id: group_id.clone(), member_id: member_id.clone() };
@@ -59,10 +62,12 @@ pub(crate) fn changes(group_id: &StrBytes, former: &GroupState, next: &GroupStat
             records.push(GroupRecord::ConsumerGroupCurrentMemberAssignment(key, current));
         }
     }
+
     if (former.epoch, former.topics_hash) != (next.epoch, next.topics_hash) {
         let value = ConsumerGroupMetadataValue { epoch: next.epoch, metadata_hash: next.topics_hash };
         records.push(GroupRecord::ConsumerGroupMetadata(group_key(group_id), Some(value)));
     }
+
     for Difference { member_id, after: partitions, .. } in members::differences(&former.target, &next.target)
     {
         if partitions.is_none() && former.members.contains(member_id) && !next.members.contains(member_id) {
@@ -78,6 +83,7 @@ pub(crate) fn changes(group_id: &StrBytes, former: &GroupState, next: &GroupStat
         });
         records.push(GroupRecord::ConsumerGroupTargetAssignmentMember(key, value));
     }
+
     if former.target_epoch != next.target_epoch {
         let key = ConsumerGroupTargetAssignmentMetadataKey { group_id: group_id.clone() };
         let value = ConsumerGroupTargetAssignmentMetadataValue {
@@ -89,7 +95,7 @@ pub(crate) fn changes(group_id: &StrBytes, former: &GroupState, next: &GroupStat
     records
 }
 
-/// The records that take an empty group out of the log.
+/// The tombstones that delete an empty group.
 pub(crate) fn tombstones(group_id: &StrBytes) -> Vec<GroupRecord> {
     let target = ConsumerGroupTargetAssignmentMetadataKey { group_id: group_id.clone() };
     vec![
@@ -102,7 +108,7 @@ fn group_key(group_id: &StrBytes) -> ConsumerGroupMetadataKey {
     ConsumerGroupMetadataKey { group_id: group_id.clone() }
 }
 
-/// Every key whose value is not the same, with what it is now.
+/// The keys that differ between the maps, each with its value in `next`.
 pub(crate) fn differences<'a, V: PartialEq>(
     former: &'a BTreeMap<StrBytes, V>,
     next: &'a BTreeMap<StrBytes, V>,
@@ -112,7 +118,7 @@ pub(crate) fn differences<'a, V: PartialEq>(
     gone.chain(changed.map(|(key, value)| (key.clone(), Some(value))))
 }
 
-/// Partitions as records and messages have them.
+/// Groups partitions by topic.
 pub(crate) fn by_topic<T>(partitions: &Partitions, of_topic: impl Fn(TopicId, Vec<i32>) -> T) -> Vec<T> {
     let mut topics = BTreeMap::<TopicId, Vec<i32>>::new();
     for (topic, partition) in partitions {
@@ -180,7 +186,7 @@ impl From<&Member> for ConsumerGroupMemberMetadataValue {
             subscribed_topic_regex: Some(member.pattern.clone().unwrap_or_default()),
             rebalance_timeout_ms: member.rebalance_timeout_ms,
             server_assignor: member.assignor.map(|assignor| assignor.name().into()),
-            classic_member_metadata: member.terms.as_ref().map(Into::into),
+            classic_member_metadata: member.classic_metadata.as_ref().map(Into::into),
         }
     }
 }
@@ -189,7 +195,7 @@ impl From<&Member> for ConsumerGroupCurrentMemberAssignmentValue {
     fn from(member: &Member) -> Self {
         Self {
             member_epoch: member.epoch,
-            previous_member_epoch: member.former_epoch,
+            previous_member_epoch: member.previous_epoch,
             state: member.state.code(),
             assigned_partitions: current(&member.assigned, member),
             partitions_pending_revocation: current(&member.revoking, member),
@@ -198,13 +204,13 @@ impl From<&Member> for ConsumerGroupCurrentMemberAssignmentValue {
 }
 
 impl From<&ClassicMetadata> for ClassicMemberMetadata {
-    fn from(terms: &ClassicMetadata) -> Self {
+    fn from(classic_metadata: &ClassicMetadata) -> Self {
         let protocol = |protocol: &JoinGroupRequestProtocol| ClassicProtocol {
             name: protocol.name.clone(),
             metadata: protocol.metadata.clone(),
         };
-        let supported_protocols = terms.protocols.iter().map(protocol).collect();
-        Self { session_timeout_ms: terms.session_timeout_ms, supported_protocols }
+        let supported_protocols = classic_metadata.protocols.iter().map(protocol).collect();
+        Self { session_timeout_ms: classic_metadata.session_timeout_ms, supported_protocols }
     }
 }
 
@@ -217,7 +223,7 @@ impl From<ClassicMemberMetadata> for ClassicMetadata {
 }
 
 impl MemberState {
-    /// Kafka's number for it.
+    /// The value in Kafka's records.
     fn code(self) -> i8 {
         match self {
             Self::Stable => 0,
@@ -237,7 +243,7 @@ impl MemberState {
 }
 
 impl GroupState {
-    /// Applies a record of this group. Others are not for it.
+    /// Applies a consumer group record, and ignores other types.
     pub(crate) fn replay(&mut self, record: GroupRecord) {
         match record {
             GroupRecord::ConsumerGroupMetadata(_, value) => {
@@ -253,7 +259,7 @@ impl GroupState {
             GroupRecord::ConsumerGroupCurrentMemberAssignment(key, Some(value)) => {
                 self.replay_member(key.member_id, |member| member.assign(&value));
             }
-            // The member's other tombstone says the same.
+            // The member metadata tombstone removes the member.
             GroupRecord::ConsumerGroupCurrentMemberAssignment(_, None) => {}
             GroupRecord::ConsumerGroupTargetAssignmentMetadata(_, value) => {
                 let value = value.unwrap_or_default();
@@ -294,12 +300,12 @@ impl Member {
         self.rebalance_timeout_ms = value.rebalance_timeout_ms;
         self.assignor = value.server_assignor.and_then(|name| Assignor::from_name(&name));
         let classic = value.classic_member_metadata.filter(|classic| !classic.supported_protocols.is_empty());
-        self.terms = classic.map(Into::into);
+        self.classic_metadata = classic.map(Into::into);
     }
 
     fn assign(&mut self, value: &ConsumerGroupCurrentMemberAssignmentValue) {
         self.epoch = value.member_epoch;
-        self.former_epoch = value.previous_member_epoch;
+        self.previous_epoch = value.previous_member_epoch;
         self.state = MemberState::of(value);
         self.assigned = from_current(&value.assigned_partitions);
         self.revoking = from_current(&value.partitions_pending_revocation);

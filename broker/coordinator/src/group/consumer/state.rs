@@ -1,4 +1,4 @@
-//! A consumer group as the log has it.
+//! A consumer group's persistent state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -16,13 +16,12 @@ use super::classic_member::ClassicMetadata;
 use super::members::Members;
 use super::topics::Topics;
 
-/// Everything that outlives this coordinator. What changes from one of these to the next is what the log
-/// gets.
+/// The state that survives a failover. Each write holds the difference between two of these.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GroupState {
-    /// Grows whenever members, subscriptions or topics change.
+    /// The group epoch. It is bumped when members, subscriptions or topics change.
     pub(crate) epoch: i32,
-    /// Of the topics that the members read: tells whether they have changed.
+    /// A hash of the subscribed topics' metadata, to detect changes.
     pub(crate) topics_hash: i64,
     pub(crate) members: Members,
     /// The group epoch that `target` was made for.
@@ -45,11 +44,11 @@ pub(crate) struct Matches {
 
 /// A member's reconciliation state.
 ///
-/// | from | at | to |
+/// | from | event | to |
 /// |---|---|---|
-/// | any | the target takes partitions away that it has | `Revoking`, in its present epoch |
+/// | any | it owns partitions outside its target | `Revoking`, in its present epoch |
 /// | `Revoking` | it has revoked them | `Stable` or `Waiting`, in the group's epoch |
-/// | any | others still have partitions that it is to get | `Waiting` |
+/// | any | others still own partitions of its target | `Waiting` |
 /// | `Waiting` | they have revoked them | `Stable` |
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum MemberState {
@@ -71,12 +70,12 @@ pub(crate) struct Member {
     pub(crate) pattern: Option<StrBytes>,
     pub(crate) rebalance_timeout_ms: i32,
     pub(crate) assignor: Option<Assignor>,
-    /// Where it speaks the classic protocol.
-    pub(crate) terms: Option<ClassicMetadata>,
-    /// The group epoch that the member has caught up with, or [`AWAY`].
+    /// Set if the member uses the classic protocol.
+    pub(crate) classic_metadata: Option<ClassicMetadata>,
+    /// The group epoch that the member has caught up with, or [`STATIC_LEAVE_EPOCH`].
     pub(crate) epoch: i32,
-    /// The one before: the response that told the member of `epoch` may have been lost.
-    pub(crate) former_epoch: i32,
+    /// The previous member epoch, kept in case the last response was lost.
+    pub(crate) previous_epoch: i32,
     pub(crate) state: MemberState,
     pub(crate) assigned: Partitions,
     /// The partitions pending revocation.
@@ -85,8 +84,8 @@ pub(crate) struct Member {
     pub(crate) assignment_epochs: BTreeMap<(TopicId, i32), i32>,
 }
 
-/// The epoch of a static member that has left for a while.
-pub(crate) const AWAY: i32 = -2;
+/// The epoch of a static member that has left temporarily.
+pub(crate) const STATIC_LEAVE_EPOCH: i32 = -2;
 
 impl GroupState {
     /// The one of the `allowed` assignors that most members ask for, or else the first.
@@ -121,7 +120,8 @@ impl GroupState {
         spec
     }
 
-    /// The partitions of `target` that `member` is not assigned, and that no other member owns or is revoking.
+    /// The partitions of `target` that `member` is not assigned, and that no other member owns or is
+    /// revoking.
     pub(crate) fn released(&self, member: &Member, target: &Partitions) -> Partitions {
         let is_released = |partition: &&(TopicId, i32)| {
             self.members.holders(partition) == usize::from(member.revoking.contains(partition))
@@ -151,7 +151,7 @@ impl GroupState {
 }
 
 impl GroupSpec {
-    /// Differs, but for the rarest chance, once a topic or its number of partitions does.
+    /// A hash of the topic ids and partition counts.
     pub(crate) fn topics_hash(&self) -> i64 {
         if self.topics.is_empty() {
             return 0;

@@ -1,4 +1,4 @@
-//! The cluster's topics, as far as groups need to know them.
+//! The group coordinator's view of the cluster metadata.
 
 use wire::ids::{TopicId, TopicName};
 
@@ -7,7 +7,7 @@ use crate::group::{GroupConfig, ProtocolSettings};
 /// One topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
-    /// Its identity.
+    /// The topic id.
     pub id: TopicId,
     /// Its name.
     pub name: TopicName,
@@ -15,15 +15,15 @@ pub struct Topic {
     pub partitions: i32,
 }
 
-/// The topics that exist at one moment, and what is set for groups.
+/// A source of topic metadata and per-group configs.
 pub trait Topics: std::fmt::Debug + Send + Sync {
     /// Grows whenever anything here changes.
     fn version(&self) -> i64;
     /// The topic of that name.
     fn by_name(&self, name: &str) -> Option<Topic>;
-    /// The topic with that identity.
+    /// The topic with that id.
     fn by_id(&self, id: TopicId) -> Option<Topic>;
-    /// All names.
+    /// All topic names.
     fn names(&self) -> Vec<TopicName>;
 
     /// The group's own settings applied over the `common` ones.

@@ -1,12 +1,13 @@
 //! The runtime that every type of group shares. It writes the group's state and holds back its responses.
 //!
-//! A state machine changes its state at once, so each decision sees the changes that are not committed yet. The
-//! runtime writes the difference between that state and the committed one. A response waits until the state from
-//! which it was made is committed. If a write fails, all waiting responses fail, and the group returns to the
-//! committed state.
+//! A state machine changes its state at once, so each decision sees the changes that are not committed yet.
+//! The runtime writes the difference between that state and the committed one. A response waits until the
+//! state from which it was made is committed. If a write fails, all waiting responses fail, and the group
+//! returns to the committed state.
 //!
-//! A group has at most one write of its state in flight, and later changes share the next one. The log can refuse one
-//! batch and accept the next, so it must never get a change that builds on one whose outcome is unknown.
+//! A group has at most one write of its state in flight, and later changes share the next one. The log can
+//! refuse one batch and accept the next, so it must never get a change that builds on one whose outcome is
+//! unknown.
 
 mod sessions;
 mod stored;
@@ -29,7 +30,7 @@ pub(crate) const RETRY_MS: Millis = 1_000;
 /// The outcome of the write that a response has waited for.
 pub(crate) type Written = Result<(), AppendError>;
 
-/// The response to a request that needs an empty group, once the log has the group's members.
+/// NON_EMPTY_GROUP if the write that added the members was committed, or else that write's error.
 pub(crate) fn non_empty(written: Written) -> Result<(), ResponseError> {
     written?;
     Err(ResponseError::NonEmptyGroup)
@@ -47,7 +48,7 @@ impl fmt::Debug for Response {
     }
 }
 
-/// The state that is on its way to the log.
+/// A write in flight.
 #[derive(Debug)]
 struct Write {
     state: Stored,
@@ -69,9 +70,11 @@ pub(crate) struct Runtime {
     writing: Option<Write>,
     /// The responses that were made from a later state than that of `writing`.
     waiting: Vec<Response>,
-    /// Whether the latest state is that of a new group, and so no change of the state that was written last.
+    /// Whether the group was deleted or changed its type since the last write began, so that the next write
+    /// cannot be a delta.
     is_replaced: bool,
-    /// The classic group that an uncommitted deletion or change of type has replaced. It has more than its record.
+    /// The classic group that an uncommitted deletion or change of type has replaced. It is kept for
+    /// rollback, because its record lacks the rebalance state.
     pub(crate) replaced_classic: Option<Box<ClassicGroup>>,
     pub(crate) sessions: Sessions,
 }
@@ -104,8 +107,8 @@ impl Runtime {
         self.is_replaced = true;
     }
 
-    /// Calls `send` once the state at the end of this step is committed, or has been rolled back. The member of
-    /// `renewal` cannot send a heartbeat while it waits, so its session does not expire until then.
+    /// Calls `send` once the state at the end of this step is committed, or has been rolled back. The member
+    /// of `renewal` cannot send a heartbeat while it waits, so its session does not expire until then.
     pub(crate) fn respond(
         &mut self,
         renewal: Option<Renewal>,
@@ -117,8 +120,8 @@ impl Runtime {
         self.waiting.push(Response { renewal, send: Box::new(send) });
     }
 
-    /// Ends a step. Returns the records to append, if `latest` differs from the log and no write is in flight.
-    /// `tombstones` begin the same batch.
+    /// Ends a step. Returns the records to append, if `latest` differs from the log and no write is in
+    /// flight. `tombstones` begin the same batch.
     pub(crate) fn flush(
         &mut self,
         group_id: &StrBytes,
@@ -147,7 +150,7 @@ impl Runtime {
         Some(tombstones)
     }
 
-    /// Lets the waiting responses follow the write in flight, if that has the `latest` state.
+    /// Attaches the waiting responses to the write in flight, if that holds the `latest` state.
     pub(crate) fn join_write(&mut self, latest: &Stored) {
         debug_assert!(self.is_writing(), "otherwise nothing would send them");
         if let Some(write) =

@@ -1,5 +1,5 @@
-//! The session and rebalance deadlines of the members of a group with server-side assignment. They are kept only in
-//! memory.
+//! The session and rebalance deadlines of the members of a group with server-side assignment. They are kept
+//! only in memory.
 //!
 //! A session outlives its member until it expires, because the member's removal can still be rolled back.
 

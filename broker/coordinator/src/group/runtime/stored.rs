@@ -1,4 +1,4 @@
-//! A snapshot of the part of a group that the log has, and the records between two snapshots.
+//! Snapshots of a group's persistent state, and the records that turn one into another.
 
 use std::sync::Arc;
 
@@ -11,8 +11,8 @@ use crate::group::streams::{self, StreamsState};
 use crate::group::{Topics, classic};
 use crate::journal::Record;
 
-/// State machines change their state with [`Arc::make_mut`]. So a snapshot costs nothing until the next change, and
-/// an unchanged state is recognized by its address.
+/// State machines change their state with [`Arc::make_mut`]. So a snapshot costs nothing until the next
+/// change, and an unchanged state is recognized by its address.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum Stored {
     /// The log has no record of the group. It can have offsets.
@@ -36,8 +36,8 @@ impl Stored {
         }
     }
 
-    /// The records that lead to `next`. A group that replaces another begins with the tombstones of that one. If
-    /// the log had records of both, compaction could bring the former back.
+    /// The records that lead to `next`. A group that replaces another begins with the tombstones of that one.
+    /// If the log had records of both, compaction could bring the former back.
     pub(super) fn changes(
         &self,
         next: &Self,
@@ -59,7 +59,7 @@ impl Stored {
             (Self::Streams(former), Self::Streams(next)) if !is_replacement => {
                 encode(streams::changes(group_id, former, next))
             }
-            // Kafka's loader takes offsets without a group for a classic group.
+            // Kafka's loader creates a classic group for offsets without a group, so delete that first.
             (Self::Nothing, Self::Share(_) | Self::Streams(_)) => {
                 [encode(classic::tombstones(group_id)), next.creation(group_id, topics)].concat()
             }
@@ -77,7 +77,8 @@ impl Stored {
         }
     }
 
-    /// The tombstones of the members, and then those of the group, which is the order that Kafka's loader demands.
+    /// The tombstones of the members, and then those of the group, which is the order that Kafka's loader
+    /// demands.
     fn tombstones(&self, group_id: &StrBytes) -> Vec<Record> {
         let (mut records, own) = match self {
             Self::Nothing => return Vec::new(),

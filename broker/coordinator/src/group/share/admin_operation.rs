@@ -8,44 +8,49 @@ use wire::ids::{Offset, TopicId};
 
 use crate::group::{Context, FIRST_EPOCH};
 
-use super::{Answer, PersisterOperation, ShareGroup, respond};
+use super::{PersisterOperation, ResultReply, ShareGroup, respond};
 
 /// An admin operation on an empty group.
 #[derive(Debug)]
 pub(super) enum AdminOperation {
-    /// It is to be gone.
+    /// DeleteGroups.
     Delete,
-    /// It is to forget what it has read of these topics.
-    Forget(BTreeSet<TopicId>),
-    /// It is to continue from these offsets.
-    Reset(Vec<(TopicId, i32, Offset)>),
+    /// DeleteShareGroupOffsets for these topics.
+    DeleteOffsets(BTreeSet<TopicId>),
+    /// AlterShareGroupOffsets to these start offsets.
+    AlterOffsets(Vec<(TopicId, i32, Offset)>),
 }
 
 impl ShareGroup {
-    pub(crate) fn delete(&mut self, reply: Answer, context: &mut Context<'_>) {
+    pub(crate) fn delete(&mut self, reply: ResultReply, context: &mut Context<'_>) {
         self.admin_operation(AdminOperation::Delete, reply, context);
     }
 
-    pub(crate) fn forget_topics(
+    pub(crate) fn delete_offsets(
         &mut self,
         topics: BTreeSet<TopicId>,
-        reply: Answer,
+        reply: ResultReply,
         context: &mut Context<'_>,
     ) {
-        self.admin_operation(AdminOperation::Forget(topics), reply, context);
+        self.admin_operation(AdminOperation::DeleteOffsets(topics), reply, context);
     }
 
     pub(crate) fn reset(
         &mut self,
         to: Vec<(TopicId, i32, Offset)>,
-        reply: Answer,
+        reply: ResultReply,
         context: &mut Context<'_>,
     ) {
-        self.admin_operation(AdminOperation::Reset(to), reply, context);
+        self.admin_operation(AdminOperation::AlterOffsets(to), reply, context);
     }
 
-    fn admin_operation(&mut self, admin_operation: AdminOperation, reply: Answer, context: &mut Context<'_>) {
-        // A member that waits for the persister has come first.
+    fn admin_operation(
+        &mut self,
+        admin_operation: AdminOperation,
+        reply: ResultReply,
+        context: &mut Context<'_>,
+    ) {
+        // An earlier join is still queued, so the group is about to be non-empty.
         if self.waiting.iter().any(|heartbeat| heartbeat.request.member_epoch == 0) {
             return self.refused_operations.push(reply);
         }
@@ -53,43 +58,43 @@ impl ShareGroup {
         self.advance(context);
     }
 
-    /// Does what an operator wants, or begins to.
-    pub(super) fn carry_out(
+    /// Starts an admin operation, which may then wait for the persister.
+    pub(super) fn execute(
         &mut self,
         admin_operation: AdminOperation,
-        reply: Answer,
+        reply: ResultReply,
         context: &mut Context<'_>,
     ) {
         if !self.state.members.is_empty() {
             return reply.send(Err(ResponseError::NonEmptyGroup));
         }
-        if !matches!(admin_operation, AdminOperation::Reset(_)) {
+        if !matches!(admin_operation, AdminOperation::AlterOffsets(_)) {
             // Partitions that were just initialized have state to delete too.
-            let (epoch, fresh) = std::mem::take(&mut self.fresh);
-            Arc::make_mut(&mut self.state).keep(epoch, &fresh, context.topics);
+            let (epoch, newly_initialized) = std::mem::take(&mut self.newly_initialized);
+            Arc::make_mut(&mut self.state).mark_initialized(epoch, &newly_initialized, context.topics);
         }
         match admin_operation {
-            AdminOperation::Delete | AdminOperation::Forget(_) if !self.state.exists() => {
+            AdminOperation::Delete | AdminOperation::DeleteOffsets(_) if !self.state.exists() => {
                 reply.send(Err(ResponseError::GroupIdNotFound));
             }
             AdminOperation::Delete => {
-                Arc::make_mut(&mut self.state).forget(|_| true);
+                Arc::make_mut(&mut self.state).mark_deleting(|_| true);
                 self.pending_delete = Some(reply);
             }
-            AdminOperation::Forget(topics) => {
-                Arc::make_mut(&mut self.state).forget(|topic| topics.contains(topic));
+            AdminOperation::DeleteOffsets(topics) => {
+                Arc::make_mut(&mut self.state).mark_deleting(|topic| topics.contains(topic));
                 respond(reply, context);
             }
             // A deletion that waits for its retry would delete the new state.
-            AdminOperation::Reset(_) if !self.state.forgetting.is_empty() => {
+            AdminOperation::AlterOffsets(_) if !self.state.deleting.is_empty() => {
                 reply.send(Err(ResponseError::CoordinatorNotAvailable));
             }
-            AdminOperation::Reset(partitions) => {
+            AdminOperation::AlterOffsets(partitions) => {
                 let kind = PersisterOperation::Initialize {
                     state_epoch: self.state.epoch.max(FIRST_EPOCH) + 1,
                     partitions,
                 };
-                self.ask(kind, Some(reply), context);
+                self.send_to_persister(kind, Some(reply), context);
             }
         }
     }

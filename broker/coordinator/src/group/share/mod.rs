@@ -1,7 +1,8 @@
-//! A share group's members (KIP-932): the coordinator says who reads which partitions, and has their
-//! deliveries kept. Which records a member gets is decided where they are ([`crate::share`]).
+//! Share group membership (KIP-932). The group coordinator assigns partitions and initializes their share
+//! state. Partition leaders decide which records a member gets ([`crate::share`]).
 //!
-//! A persister request cannot be rolled back, so it is sent only from a committed state. Other operations queue behind it.
+//! A persister request cannot be rolled back, so it is sent only from a committed state. Other operations
+//! queue behind it.
 
 mod admin_operation;
 mod describe;
@@ -19,7 +20,7 @@ use kafka_protocol::protocol::StrBytes;
 use wire::ids::{Offset, TopicId, TopicPartition};
 
 use crate::group::classic::Client;
-use crate::group::consumer::{ApiError, Partitions, Topics, by_topic};
+use crate::group::consumer::{HeartbeatError, Partitions, Topics, by_topic};
 use crate::group::runtime::{RETRY_MS, Renewal, Revocation, Runtime, Stored, non_empty};
 use crate::group::settings::may_assign;
 use crate::group::{Context, FIRST_EPOCH};
@@ -31,25 +32,24 @@ pub(crate) use state::ShareGroupState;
 
 use admin_operation::AdminOperation;
 
-/// Leaves it to a partition's leader where the group begins (`share.auto.offset.reset`).
-const UNDECIDED: Offset = Offset(-1);
+/// A start offset that the partition's leader resolves by `share.auto.offset.reset`.
+const UNINITIALIZED_OFFSET: Offset = Offset(-1);
 
-type Answer = Reply<Result<(), ResponseError>>;
+type ResultReply = Reply<Result<(), ResponseError>>;
 
-/// A heartbeat, from whom, and where its response goes.
+/// A ShareGroupHeartbeat request, its sender and its response channel.
 #[derive(Debug)]
 pub struct Heartbeat {
     /// The heartbeat request.
     pub request: ShareGroupHeartbeatRequest,
     /// The client that sent it.
     pub client: Client,
-    /// Where it is answered.
+    /// The response channel.
     pub reply: Reply<ShareGroupHeartbeatResponse>,
 }
 
 impl Heartbeat {
-    /// Answers that the member cannot be part of the group.
-    pub(crate) fn refuse(self, refusal: &ApiError) {
+    pub(crate) fn refuse(self, refusal: &HeartbeatError) {
         self.reply.send(refused(refusal));
     }
 }
@@ -59,7 +59,7 @@ impl Heartbeat {
 enum Stage {
     Idle,
     /// With the reply to an admin request, if one waits.
-    AwaitingPersister(Option<Answer>),
+    AwaitingPersister(Option<ResultReply>),
 }
 
 /// A share group.
@@ -68,16 +68,17 @@ pub(crate) struct ShareGroup {
     pub(crate) id: StrBytes,
     state: Arc<ShareGroupState>,
     waiting: Vec<Heartbeat>,
-    admin_operations: VecDeque<(AdminOperation, Answer)>,
+    admin_operations: VecDeque<(AdminOperation, ResultReply)>,
     /// The admin requests that came behind a queued join. They are refused once its member is committed.
-    refused_operations: Vec<Answer>,
+    refused_operations: Vec<ResultReply>,
     /// The group is deleted once the persister has deleted its state.
-    pending_delete: Option<Answer>,
+    pending_delete: Option<ResultReply>,
     stage: Stage,
     /// No persister request is sent before this time.
     retry_at: Millis,
-    /// Partitions whose deliveries are kept since the last change, and the epoch of that.
-    fresh: (i32, Vec<(TopicId, i32)>),
+    /// The state epoch and the partitions that the persister has initialized, but that are not in `state`
+    /// yet.
+    newly_initialized: (i32, Vec<(TopicId, i32)>),
     /// [`Topics::version`] when the subscriptions were last looked up.
     topics_version: i64,
 }
@@ -93,7 +94,7 @@ impl ShareGroup {
             pending_delete: None,
             stage: Stage::Idle,
             retry_at: 0,
-            fresh: (0, Vec::new()),
+            newly_initialized: (0, Vec::new()),
             topics_version: -1,
         }
     }
@@ -121,14 +122,14 @@ impl ShareGroup {
     /// Refuses the operations that are queued.
     pub(crate) fn refuse_waiting(&mut self, error: ResponseError) {
         for heartbeat in self.waiting.drain(..) {
-            heartbeat.refuse(&ApiError(error, "the group's state could not be written"));
+            heartbeat.refuse(&HeartbeatError(error, "the group's state could not be written"));
         }
         let queued =
             self.admin_operations.drain(..).map(|(_, reply)| reply).chain(self.refused_operations.drain(..));
         queued.chain(self.pending_delete.take()).for_each(|reply| reply.send(Err(error)));
     }
 
-    /// The full timeouts of every member.
+    /// A renewal for every member, which restarts its session.
     pub(crate) fn renewals(&self, context: &Context<'_>) -> Vec<Renewal> {
         self.state.members.keys().filter_map(|member_id| self.renewal(member_id, context)).collect()
     }
@@ -154,14 +155,14 @@ impl ShareGroup {
         self.state.members.values().flat_map(|member| &member.topics).map(ToString::to_string).collect()
     }
 
-    /// The partitions whose deliveries are kept, with their topics' identities.
-    pub(crate) fn kept(&self) -> Vec<(TopicId, TopicPartition)> {
-        let topics = self.state.kept.iter();
-        let of_topic = |(id, kept): (&TopicId, &state::Kept)| {
+    /// The initialized partitions, with their topic ids.
+    pub(crate) fn initialized(&self) -> Vec<(TopicId, TopicPartition)> {
+        let topics = self.state.initialized.iter();
+        let of_topic = |(id, initialized): (&TopicId, &state::InitializedTopic)| {
             let id = *id;
-            let name = kept.name.clone();
+            let name = initialized.name.clone();
             let partition = move |partition: &i32| (id, TopicPartition::new(name.as_str(), *partition));
-            kept.partitions.iter().map(partition).collect::<Vec<_>>()
+            initialized.partitions.iter().map(partition).collect::<Vec<_>>()
         };
         topics.flat_map(of_topic).collect()
     }
@@ -173,18 +174,18 @@ impl ShareGroup {
             && request.member_epoch == 0
             && self.state.members.len() + self.waiting.len() >= context.config.share_group_size_max
         {
-            return heartbeat.refuse(&ApiError(
+            return heartbeat.refuse(&HeartbeatError(
                 ResponseError::GroupMaxSizeReached,
                 "the group has reached its maximum size",
             ));
         }
         let is_settled = member
             .is_some_and(|member| member.epoch == request.member_epoch && member.epoch == self.state.epoch);
-        let says_more = request.subscribed_topic_names.is_some() || request.rack_id.is_some();
-        let has_news = self.topics_version != context.topics.version() || self.is_due(context);
-        if is_settled && !says_more && !has_news {
-            let had = member.map(|member| &member.assigned);
-            return self.accept(heartbeat, had, context);
+        let has_updates = request.subscribed_topic_names.is_some() || request.rack_id.is_some();
+        let has_changes = self.topics_version != context.topics.version() || self.is_due(context);
+        if is_settled && !has_updates && !has_changes {
+            let previous = member.map(|member| &member.assigned);
+            return self.accept(heartbeat, previous, context);
         }
 
         if let Some(renewal) = self.renewal(&request.member_id, context) {
@@ -203,17 +204,17 @@ impl ShareGroup {
     pub(crate) fn advance(&mut self, context: &mut Context<'_>) {
         while matches!(self.stage, Stage::Idle) {
             self.remove_expired(context);
-            let may_ask = self.retry_at <= context.now;
+            let may_send = self.retry_at <= context.now;
             let is_committed = context.runtime.is_committed(&self.stored());
-            if may_ask && !self.state.forgetting.is_empty() {
+            if may_send && !self.state.deleting.is_empty() {
                 if is_committed {
-                    let partitions = self.forgotten(context.topics);
-                    self.ask(PersisterOperation::Forget { partitions }, None, context);
+                    let partitions = self.deleting_partitions(context.topics);
+                    self.send_to_persister(PersisterOperation::Forget { partitions }, None, context);
                 }
                 return;
             }
 
-            if let Some(reply) = self.pending_delete.take_if(|_| self.state.forgetting.is_empty()) {
+            if let Some(reply) = self.pending_delete.take_if(|_| self.state.deleting.is_empty()) {
                 self.state = Arc::default();
                 context.runtime.mark_replaced();
                 respond(reply, context);
@@ -227,25 +228,25 @@ impl ShareGroup {
                 return;
             }
             if let Some((admin_operation, reply)) = self.admin_operations.pop_front() {
-                self.carry_out(admin_operation, reply, context);
+                self.execute(admin_operation, reply, context);
                 continue;
             }
 
             let is_settled = self.waiting.is_empty()
-                && self.fresh.1.is_empty()
+                && self.newly_initialized.1.is_empty()
                 && self.topics_version == context.topics.version()
                 && !self.is_due(context);
             if is_settled {
                 return;
             }
             let new = self.new_partitions(context.topics);
-            if !new.is_empty() && may_ask {
+            if !new.is_empty() && may_send {
                 if is_committed {
                     self.initialize(new, context);
                 }
                 return;
             }
-            if new.is_empty() && self.state.forgetting.is_empty() {
+            if new.is_empty() && self.state.deleting.is_empty() {
                 self.retry_at = 0;
             }
             self.apply_waiting(context);
@@ -261,30 +262,32 @@ impl ShareGroup {
     }
 
     fn initialize(&mut self, partitions: Vec<(TopicId, i32)>, context: &mut Context<'_>) {
-        let partitions = partitions.into_iter().map(|(topic, partition)| (topic, partition, UNDECIDED));
+        let partitions =
+            partitions.into_iter().map(|(topic, partition)| (topic, partition, UNINITIALIZED_OFFSET));
         let state_epoch = self.state.epoch.max(FIRST_EPOCH) + 1;
         let kind = PersisterOperation::Initialize { state_epoch, partitions: partitions.collect() };
-        self.ask(kind, None, context);
+        self.send_to_persister(kind, None, context);
     }
 
     /// Applies the queued heartbeats, the newly initialized partitions and the changes of topics.
     fn apply_waiting(&mut self, context: &mut Context<'_>) {
         self.topics_version = context.topics.version();
         let state = Arc::make_mut(&mut self.state);
-        let former_epoch = state.epoch;
+        let previous_epoch = state.epoch;
         let mut accepted = Vec::new();
         for heartbeat in std::mem::take(&mut self.waiting) {
-            let had = state.members.get(&heartbeat.request.member_id).map(|member| member.assigned.clone());
+            let previous =
+                state.members.get(&heartbeat.request.member_id).map(|member| member.assigned.clone());
             match state.apply_heartbeat(&heartbeat.request, &heartbeat.client) {
-                Ok(()) => accepted.push((heartbeat, had)),
+                Ok(()) => accepted.push((heartbeat, previous)),
                 Err(refusal) => heartbeat.refuse(&refusal),
             }
         }
 
-        let (epoch, fresh) = std::mem::take(&mut self.fresh);
-        state.keep(epoch, &fresh, context.topics);
+        let (epoch, newly_initialized) = std::mem::take(&mut self.newly_initialized);
+        state.mark_initialized(epoch, &newly_initialized, context.topics);
         // Newly initialized partitions get an epoch of their own, as in Kafka.
-        let epoch = if fresh.is_empty() { former_epoch } else { state.epoch };
+        let epoch = if newly_initialized.is_empty() { previous_epoch } else { state.epoch };
         let spec = state.update_subscriptions(epoch, context.topics);
 
         // A member that joins does not wait for the interval: that would leave it idle for a whole heartbeat.
@@ -296,15 +299,20 @@ impl ShareGroup {
         }
         accepted.iter().for_each(|(heartbeat, _)| state.catch_up(&heartbeat.request.member_id, &spec));
 
-        for (heartbeat, had) in accepted {
-            self.accept(heartbeat, had.as_ref(), context);
+        for (heartbeat, previous) in accepted {
+            self.accept(heartbeat, previous.as_ref(), context);
         }
         for reply in self.refused_operations.drain(..) {
             context.runtime.respond(None, |written| reply.send(non_empty(written)));
         }
     }
 
-    fn ask(&mut self, kind: PersisterOperation, reply: Option<Answer>, context: &mut Context<'_>) {
+    fn send_to_persister(
+        &mut self,
+        kind: PersisterOperation,
+        reply: Option<ResultReply>,
+        context: &mut Context<'_>,
+    ) {
         debug_assert!(matches!(self.stage, Stage::Idle), "a persister request begins in {:?}", self.stage);
         debug_assert!(context.runtime.is_committed(&self.stored()), "a persister request follows a commit");
         self.stage = Stage::AwaitingPersister(reply);
@@ -320,7 +328,8 @@ impl ShareGroup {
     ) {
         let Stage::AwaitingPersister(reply) = std::mem::replace(&mut self.stage, Stage::Idle) else { return };
         match (outcome, kind, reply) {
-            // A request that timed out has left state behind, which the deletion of its group did not know of.
+            // A request that timed out has left state behind, which the deletion of its group did not know
+            // of.
             (
                 Err(ResponseError::FencedStateEpoch),
                 PersisterOperation::Initialize { partitions, .. },
@@ -331,7 +340,7 @@ impl ShareGroup {
                 let partitions = partitions.filter(|(topic, at)| !self.is_initialized(*topic, *at)).collect();
                 // The retry must not come at once, in case the state cannot be deleted.
                 self.retry_at = context.now + RETRY_MS;
-                return self.ask(PersisterOperation::Forget { partitions }, None, context);
+                return self.send_to_persister(PersisterOperation::Forget { partitions }, None, context);
             }
             (Err(error), _, Some(reply)) => reply.send(Err(error)),
             (Err(error), ..) => {
@@ -339,24 +348,25 @@ impl ShareGroup {
                 self.retry_at = context.now + RETRY_MS;
             }
             (Ok(()), PersisterOperation::Forget { .. }, _) => {
-                Arc::make_mut(&mut self.state).forgetting.clear();
+                Arc::make_mut(&mut self.state).deleting.clear();
             }
             (Ok(()), PersisterOperation::Initialize { state_epoch, partitions }, reply) => {
                 let partitions: Vec<_> = partitions.iter().map(|(topic, at, _)| (*topic, *at)).collect();
                 if let Some(reply) = reply {
-                    Arc::make_mut(&mut self.state).keep(state_epoch, &partitions, context.topics);
+                    Arc::make_mut(&mut self.state).mark_initialized(state_epoch, &partitions, context.topics);
                     respond(reply, context);
                 } else {
                     // An earlier request's partitions may still wait for the same change.
-                    self.fresh.0 = state_epoch;
-                    self.fresh.1.extend(partitions);
+                    self.newly_initialized.0 = state_epoch;
+                    self.newly_initialized.1.extend(partitions);
                 }
             }
         }
         self.advance(context);
     }
 
-    /// When [`Self::advance`] has something to do. The end of a write or persister request calls it in any case.
+    /// When [`Self::advance`] has something to do. The end of a write or persister request calls it in any
+    /// case.
     pub(crate) fn deadline(&self, runtime: &Runtime) -> Option<Millis> {
         let retry = (self.retry_at != 0).then_some(self.retry_at);
         let is_idle = matches!(self.stage, Stage::Idle) && !runtime.is_writing();
@@ -364,42 +374,50 @@ impl ShareGroup {
     }
 
     fn is_initialized(&self, topic: TopicId, partition: i32) -> bool {
-        self.state.kept.get(&topic).is_some_and(|kept| kept.partitions.contains(&partition))
-            || self.fresh.1.contains(&(topic, partition))
+        self.state
+            .initialized
+            .get(&topic)
+            .is_some_and(|initialized| initialized.partitions.contains(&partition))
+            || self.newly_initialized.1.contains(&(topic, partition))
     }
 
-    /// The partitions that members read or are about to, and whose deliveries are not kept.
+    /// The uninitialized partitions that current or queued members subscribe to.
     fn new_partitions(&self, topics: &dyn Topics) -> Vec<(TopicId, i32)> {
         let known = self.state.members.values().flat_map(|member| &member.topics);
         let data = self.waiting.iter().filter_map(|waiting| waiting.request.subscribed_topic_names.as_ref());
         let names: BTreeSet<&str> =
             known.map(|name| name.as_str()).chain(data.flatten().map(|name| name.0.as_str())).collect();
-        let fresh: BTreeSet<_> = self.fresh.1.iter().collect();
-        let is_kept = |topic: TopicId, partition: i32| {
-            fresh.contains(&(topic, partition))
-                || self.state.kept.get(&topic).is_some_and(|kept| kept.partitions.contains(&partition))
+        let newly_initialized: BTreeSet<_> = self.newly_initialized.1.iter().collect();
+        let has_state = |topic: TopicId, partition: i32| {
+            newly_initialized.contains(&(topic, partition))
+                || self
+                    .state
+                    .initialized
+                    .get(&topic)
+                    .is_some_and(|initialized| initialized.partitions.contains(&partition))
         };
         let known = names.into_iter().filter_map(|name| topics.by_name(name));
         let partitions =
             known.flat_map(|topic| (0..topic.partitions).map(move |partition| (topic.id, partition)));
-        partitions.filter(|(topic, partition)| !is_kept(*topic, *partition)).collect()
+        partitions.filter(|(topic, partition)| !has_state(*topic, *partition)).collect()
     }
 
-    /// Every partition of the topics that are to be forgotten. Of one that was deleted nothing is kept.
-    fn forgotten(&self, topics: &dyn Topics) -> Vec<(TopicId, i32)> {
-        let known = self.state.forgetting.keys().filter_map(|topic| topics.by_id(*topic));
+    /// The partitions whose share state must be deleted. Deleted topics are skipped, since their state is
+    /// removed with them.
+    fn deleting_partitions(&self, topics: &dyn Topics) -> Vec<(TopicId, i32)> {
+        let known = self.state.deleting.keys().filter_map(|topic| topics.by_id(*topic));
         known.flat_map(|topic| (0..topic.partitions).map(move |partition| (topic.id, partition))).collect()
     }
 
-    /// Responds to a heartbeat. The response includes the assignment only if that differs from what the member `had`.
-    fn accept(&self, heartbeat: Heartbeat, had: Option<&Partitions>, context: &mut Context<'_>) {
+    /// Responds to a heartbeat. The response includes the assignment only if that differs from `previous`.
+    fn accept(&self, heartbeat: Heartbeat, previous: Option<&Partitions>, context: &mut Context<'_>) {
         let Heartbeat { request, reply, .. } = heartbeat;
         let mut response = ShareGroupHeartbeatResponse::default()
             .with_member_id(Some(request.member_id.clone()))
             .with_member_epoch(request.member_epoch);
         if let Some(member) = self.state.members.get(&request.member_id) {
             // A member that joins, or has missed a response, sends its subscription.
-            let has_changed = had != Some(&member.assigned) || request.subscribed_topic_names.is_some();
+            let has_changed = previous != Some(&member.assigned) || request.subscribed_topic_names.is_some();
             response.member_epoch = member.epoch;
             response.heartbeat_interval_ms = context.config.share_heartbeat_interval_ms;
             response.assignment = has_changed.then(|| assignment(&member.assigned));
@@ -408,7 +426,7 @@ impl ShareGroup {
         let renewal = self.renewal(&request.member_id, context);
         context.runtime.respond(renewal, |written| match written {
             Ok(()) => reply.send(response),
-            Err(error) => reply.send(refused(&ApiError::not_written(error))),
+            Err(error) => reply.send(refused(&HeartbeatError::not_written(error))),
         });
     }
 }
@@ -421,11 +439,11 @@ fn assignment(partitions: &Partitions) -> response::Assignment {
 }
 
 /// Responds to an admin request once its change is committed.
-fn respond(reply: Answer, context: &mut Context<'_>) {
+fn respond(reply: ResultReply, context: &mut Context<'_>) {
     context.runtime.respond(None, |written| reply.send(written.map_err(Into::into)));
 }
 
-fn refused(ApiError(error, message): &ApiError) -> ShareGroupHeartbeatResponse {
+fn refused(HeartbeatError(error, message): &HeartbeatError) -> ShareGroupHeartbeatResponse {
     ShareGroupHeartbeatResponse::default()
         .with_error_code(error.code())
         .with_error_message(Some(StrBytes::from_static_str(message)))

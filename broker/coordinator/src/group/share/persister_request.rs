@@ -4,7 +4,7 @@
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::{Offset, TopicId};
 
-/// Something to be done for a share group, which waits for it.
+/// A share state operation that a group is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PersisterRequest {
     /// The group.
@@ -16,15 +16,14 @@ pub struct PersisterRequest {
 /// The operation of a persister request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PersisterOperation {
-    /// Its deliveries of these partitions are to be kept, from these offsets on; -1 leaves it to the
-    /// partition's leader.
+    /// InitializeShareGroupState. A start offset of -1 lets the partition's leader choose.
     Initialize {
         /// State from an earlier epoch is discarded.
         state_epoch: i32,
-        /// The partitions.
+        /// Each topic id, partition and start offset.
         partitions: Vec<(TopicId, i32, Offset)>,
     },
-    /// Its deliveries of these partitions are to be forgotten.
+    /// DeleteShareGroupState.
     Forget {
         /// The partitions.
         partitions: Vec<(TopicId, i32)>,

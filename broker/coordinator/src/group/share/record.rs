@@ -7,13 +7,12 @@ use wire::records::share_group::*;
 use crate::group::classic::Client;
 use crate::group::consumer::{by_topic, differences, from_target};
 
-use super::state::{Kept, Member, ShareGroupState};
+use super::state::{InitializedTopic, Member, ShareGroupState};
 
 /// Share group members are always stable.
 const STABLE: i8 = 0;
 
-/// The records that lead from `former` to `next`. A state without anything is that of a group that does not
-/// exist.
+/// The records that lead from `former` to `next`. The default state means that the group does not exist.
 pub(crate) fn changes(
     group_id: &StrBytes,
     former: &ShareGroupState,
@@ -22,6 +21,7 @@ pub(crate) fn changes(
     let group_id = group_id.clone();
     let exists = next.exists();
     let mut records = Vec::new();
+
     // Kafka's loader demands this order of a removed member's tombstones.
     for member_id in former.members.keys().filter(|id| !next.members.contains_key(*id)) {
         let group_id = || group_id.clone();
@@ -35,6 +35,7 @@ pub(crate) fn changes(
             GroupRecord::ShareGroupMemberMetadata(metadata, None),
         ]);
     }
+
     for (member_id, member) in differences(&former.members, &next.members).filter(|(_, now)| now.is_some()) {
         let before = former.members.get(&member_id);
         let key = ShareGroupMemberMetadataKey { group_id: group_id.clone(), member_id: member_id.clone() };
@@ -48,6 +49,7 @@ pub(crate) fn changes(
             records.push(GroupRecord::ShareGroupCurrentMemberAssignment(key, current));
         }
     }
+
     // A member that has left and joined again has no target until the next assignment.
     let targets = differences(&former.target, &next.target).filter(|(id, _)| next.members.contains_key(id));
     for (member_id, partitions) in targets {
@@ -60,6 +62,7 @@ pub(crate) fn changes(
         });
         records.push(GroupRecord::ShareGroupTargetAssignmentMember(key, value));
     }
+
     if former.target_epoch != next.target_epoch {
         let key = ShareGroupTargetAssignmentMetadataKey { group_id: group_id.clone() };
         let value = ShareGroupTargetAssignmentMetadataValue {
@@ -68,11 +71,13 @@ pub(crate) fn changes(
         };
         records.push(GroupRecord::ShareGroupTargetAssignmentMetadata(key, exists.then_some(value)));
     }
-    if (&former.kept, &former.forgetting) != (&next.kept, &next.forgetting) {
+
+    if (&former.initialized, &former.deleting) != (&next.initialized, &next.deleting) {
         let key = ShareGroupStatePartitionMetadataKey { group_id: group_id.clone() };
         records.push(GroupRecord::ShareGroupStatePartitionMetadata(key, exists.then(|| partitions(next))));
     }
-    // Comes last: what is replayed after its tombstone would bring the group back.
+
+    // This must come last: replaying a record after the group's tombstone would recreate the group.
     if (former.epoch, former.topics_hash) != (next.epoch, next.topics_hash) {
         let value = ShareGroupMetadataValue { epoch: next.epoch, metadata_hash: next.topics_hash };
         records.push(GroupRecord::ShareGroupMetadata(
@@ -84,16 +89,16 @@ pub(crate) fn changes(
 }
 
 fn partitions(state: &ShareGroupState) -> ShareGroupStatePartitionMetadataValue {
-    let kept = state.kept.iter().map(|(topic_id, kept)| SharedTopic {
+    let initialized = state.initialized.iter().map(|(topic_id, initialized)| SharedTopic {
         topic_id: *topic_id,
-        topic_name: kept.name.clone(),
-        partitions: kept.partitions.iter().copied().collect(),
+        topic_name: initialized.name.clone(),
+        partitions: initialized.partitions.iter().copied().collect(),
     });
-    let forgetting = state.forgetting.iter();
+    let deleting = state.deleting.iter();
     ShareGroupStatePartitionMetadataValue {
         initializing_topics: Vec::new(),
-        initialized_topics: kept.collect(),
-        deleting_topics: forgetting
+        initialized_topics: initialized.collect(),
+        deleting_topics: deleting
             .map(|(topic_id, name)| ForgottenTopic { topic_id: *topic_id, topic_name: name.clone() })
             .collect(),
     }
@@ -115,7 +120,7 @@ impl From<&Member> for ShareGroupCurrentMemberAssignmentValue {
         let of_topic = |topic_id, partitions| TargetPartitions { topic_id, partitions };
         Self {
             member_epoch: member.epoch,
-            previous_member_epoch: member.former_epoch,
+            previous_member_epoch: member.previous_epoch,
             state: STABLE,
             assigned_partitions: by_topic(&member.assigned, of_topic),
         }
@@ -123,7 +128,7 @@ impl From<&Member> for ShareGroupCurrentMemberAssignmentValue {
 }
 
 impl ShareGroupState {
-    /// Applies a record of this group. Others are not for it.
+    /// Applies a share group record, and ignores other types.
     pub(crate) fn replay(&mut self, record: GroupRecord) {
         match record {
             GroupRecord::ShareGroupMetadata(_, value) => {
@@ -141,7 +146,7 @@ impl ShareGroupState {
             }
             GroupRecord::ShareGroupCurrentMemberAssignment(key, Some(value)) => {
                 let member = self.members.entry(key.member_id).or_default();
-                (member.epoch, member.former_epoch) = (value.member_epoch, value.previous_member_epoch);
+                (member.epoch, member.previous_epoch) = (value.member_epoch, value.previous_member_epoch);
                 member.assigned = from_target(&value.assigned_partitions);
             }
             GroupRecord::ShareGroupTargetAssignmentMetadata(_, value) => {
@@ -156,13 +161,13 @@ impl ShareGroupState {
             }
             GroupRecord::ShareGroupStatePartitionMetadata(_, value) => {
                 let value = value.unwrap_or_default();
-                let kept = value.initialized_topics.into_iter().map(|topic| {
+                let initialized = value.initialized_topics.into_iter().map(|topic| {
                     let partitions = topic.partitions.into_iter().collect();
-                    (topic.topic_id, Kept { name: topic.topic_name, partitions })
+                    (topic.topic_id, InitializedTopic { name: topic.topic_name, partitions })
                 });
-                self.kept = kept.collect();
-                let forgetting = value.deleting_topics.into_iter();
-                self.forgetting = forgetting.map(|topic| (topic.topic_id, topic.topic_name)).collect();
+                self.initialized = initialized.collect();
+                let deleting = value.deleting_topics.into_iter();
+                self.deleting = deleting.map(|topic| (topic.topic_id, topic.topic_name)).collect();
             }
             _ => {}
         }

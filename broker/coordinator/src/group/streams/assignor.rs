@@ -36,18 +36,21 @@ pub(super) fn assign(
         tasks.sort_by_key(|(_, partition)| *partition);
         tasks
     };
+
     let mut builder = Builder::new(members);
     let active = tasks(false);
     let stateful = tasks(true);
     let standbys = standbys.min(builder.processes.len().saturating_sub(1));
     let total = active.len() + stateful.len() * standbys;
     let history = History::new(members);
+
     let active_count = active.len();
     builder.place(Role::Active, active_count, active, &history);
     debug_assert!(
         members.is_empty() || builder.assigned.iter().map(Tasks::len).sum::<usize>() == active_count,
         "every task is active on exactly one member"
     );
+
     let replicas = std::iter::repeat_n(stateful, standbys).flatten().collect();
     builder.place(Role::Standby, total, replicas, &history);
     builder.assigned
@@ -130,7 +133,7 @@ impl Builder {
     fn place(&mut self, role: Role, total: usize, mut tasks: Vec<TaskId>, history: &History<'_>) {
         let Some(quota) = total.checked_div(self.assigned.len()) else { return };
         let above = self.assigned.iter().filter(|tasks| tasks.len() > quota).count();
-        // So many members can have one task more than the quota.
+        // This many members can have one task more than the quota.
         let mut spare = (total % self.assigned.len()).saturating_sub(above);
         let mut try_give = |builder: &mut Self, member: usize, task: &TaskId| {
             let load = builder.assigned.get(member).map_or(0, Tasks::len);

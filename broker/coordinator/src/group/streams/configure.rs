@@ -15,7 +15,7 @@ const INPUT_PARTITIONS_MAX: i64 = 100_000;
 
 type Counts = BTreeMap<StrBytes, i32>;
 
-/// A topology as it fits the cluster's topics at one moment.
+/// A topology resolved against the cluster's current topics.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct ConfiguredTopology {
     /// The hash of the topology's topics that exist.
@@ -74,6 +74,7 @@ impl ConfiguredTopology {
             let detail = format!("Source topics {} are missing.", summarize(missing));
             return Err(Fault::NotReady(StreamsStatus::MissingSourceTopics.with(detail)));
         }
+
         let mut plan = Plan { existing: &self.counts, decided: Counts::new() };
         plan.count_repartition_topics(subs)?;
         for sub in subs {
@@ -83,18 +84,21 @@ impl ConfiguredTopology {
             let tasks = plan.tasks(sub);
             plan.decided.extend(sub.state_changelog_topics.iter().map(|topic| (topic.name.clone(), tasks)));
         }
+
         let partitions = subs.iter().flat_map(inputs).map(|name| i64::from(plan.count(name)));
         if partitions.sum::<i64>() > INPUT_PARTITIONS_MAX {
             return Err(Fault::Invalid(format!(
                 "The topology reads more than {INPUT_PARTITIONS_MAX} partitions."
             )));
         }
+
         self.missing = plan.missing_topics(subs)?;
         if !self.missing.is_empty() {
             let names = summarize(self.missing.iter().map(|topic| &topic.name));
             let detail = format!("Internal topics are missing: {names}");
             return Err(Fault::NotReady(StreamsStatus::MissingInternalTopics.with(detail)));
         }
+
         let configured = |sub: &Subtopology| ConfiguredSubtopology {
             tasks: plan.tasks(sub),
             is_stateful: !sub.state_changelog_topics.is_empty(),
@@ -134,6 +138,7 @@ impl Plan<'_> {
             }
             ready.extend((!sub.source_topics.is_empty()).then_some(at));
         }
+
         let mut visited = ready.clone();
         while let Some(sub) = ready.pop_first().and_then(|at| subs.get(at)) {
             let internal =
@@ -145,6 +150,7 @@ impl Plan<'_> {
                 ready.extend(readers.remove(sink).into_iter().flatten().filter(|at| visited.insert(*at)));
             }
         }
+
         match readers.keys().find(|name| !self.decided.contains_key(**name)) {
             Some(name) => Err(Fault::Invalid(format!(
                 "Repartition topic {name} has no partition count: no subtopology writes it, or only a loop does."

@@ -75,6 +75,7 @@ fn describe_topology(topology: &GroupTopology, configured: Option<&ConfiguredTop
         state_changelog_topics: internal(&sub.state_changelog_topics),
         repartition_source_topics: internal(&sub.repartition_source_topics),
     };
+
     let subtopologies = Some(topology.subtopologies().iter().map(subtopology).collect());
     DescribedTopology { epoch: topology.epoch(), subtopologies }
 }

@@ -7,7 +7,7 @@ use wire::messages::streams::{Assignment, KeyValue, StreamsGroupHeartbeatRequest
 use super::assignor::{self, MemberSpec};
 use super::configure::ConfiguredTopology;
 use super::member::needs_assignment;
-use super::state::{AWAY, AssignmentInputs, JOINS, LEAVES, Member, StreamsState};
+use super::state::{AssignmentInputs, JOIN_EPOCH, LEAVE_EPOCH, Member, STATIC_LEAVE_EPOCH, StreamsState};
 use super::status::{Outcome, StreamsError};
 use super::tasks::{self, TaskId, Tasks};
 use super::topology::GroupTopology;
@@ -25,9 +25,10 @@ impl StreamsState {
         context: &Context<'_>,
     ) -> Outcome<HeartbeatResult> {
         let request = &heartbeat.request;
-        if matches!(request.member_epoch, LEAVES | AWAY) {
+        if matches!(request.member_epoch, LEAVE_EPOCH | STATIC_LEAVE_EPOCH) {
             return self.leave(request);
         }
+
         let owned = tasks::owned(request);
         let former_id = self.admit(request, owned.as_ref(), settings)?;
         let (topology, configured) = self.configure(request, context.topics)?;
@@ -39,6 +40,7 @@ impl StreamsState {
         if self.members.is_empty() && settings.initial_rebalance_delay_ms > 0 {
             self.delayed_until = Some(context.now + settings.initial_rebalance_delay_ms);
         }
+
         let member_id = owned_text(&request.member_id);
         let former = self.members.remove(&former_id).unwrap_or_default();
         let member = former.updated(heartbeat, former_id != member_id);
@@ -51,6 +53,7 @@ impl StreamsState {
         if let Some(target) = self.target.remove(&former_id) {
             self.target.insert(member_id.clone(), target);
         }
+
         self.assign(settings, context);
         self.reconcile(&member_id, owned.as_ref());
         if request.shutdown_application {
@@ -78,7 +81,7 @@ impl StreamsState {
         let mut result = self.response(heartbeat, member, settings);
         // A client that missed a response sends everything again, but may keep its epoch.
         let is_behind = request.member_epoch != former.current.epoch || request.rebalance_timeout_ms != -1;
-        if request.member_epoch == JOINS || has_changed || is_behind {
+        if request.member_epoch == JOIN_EPOCH || has_changed || is_behind {
             let Assignment { active_tasks, standby_tasks, warmup_tasks } =
                 tasks::assignment(&member.current.assigned);
             result.response.active_tasks = Some(active_tasks);
@@ -88,7 +91,7 @@ impl StreamsState {
         result
     }
 
-    /// The group's topology, which the first member brings, as it fits the topics now.
+    /// Resolves the group's topology against the current topics. The first member supplies the topology.
     fn configure(
         &mut self,
         request: &StreamsGroupHeartbeatRequest,

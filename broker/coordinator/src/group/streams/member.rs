@@ -7,12 +7,12 @@ use wire::messages::streams::TaskOffset;
 use wire::records::streams_group::MemberMetadataValue;
 
 use super::Heartbeat;
-use super::state::{AWAY, JOINS, Member};
+use super::state::{JOIN_EPOCH, Member, STATIC_LEAVE_EPOCH};
 use super::tasks::TaskId;
 use crate::journal::owned_text;
 
 impl Member {
-    /// The member with what the heartbeat changes.
+    /// Applies the fields that the heartbeat sets.
     pub(super) fn updated(&self, Heartbeat { request, client, .. }: &Heartbeat, is_replaced: bool) -> Self {
         let mut member = self.clone();
         let metadata = &mut member.metadata;
@@ -25,15 +25,15 @@ impl Member {
         if request.rebalance_timeout_ms != -1 {
             metadata.rebalance_timeout_ms = request.rebalance_timeout_ms;
         }
-        if request.member_epoch == JOINS || request.user_endpoint.is_some() {
+        if request.member_epoch == JOIN_EPOCH || request.user_endpoint.is_some() {
             metadata.user_endpoint.clone_from(&request.user_endpoint);
         }
         if let Some(tags) = &request.client_tags {
             metadata.client_tags.clone_from(tags);
             metadata.client_tags.sort_by(|one, other| one.key.cmp(&other.key));
         }
-        if is_replaced || member.current.epoch == AWAY {
-            (member.current.epoch, member.current.previous_epoch) = (JOINS, JOINS);
+        if is_replaced || member.current.epoch == STATIC_LEAVE_EPOCH {
+            (member.current.epoch, member.current.previous_epoch) = (JOIN_EPOCH, JOIN_EPOCH);
         }
         member.offsets = request.task_offsets.as_deref().map_or(member.offsets, by_task);
         member.end_offsets = request.task_end_offsets.as_deref().map_or(member.end_offsets, by_task);

@@ -4,7 +4,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use wire::messages::streams::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
-use super::state::{AWAY, JOINS, Member, StreamsState};
+use super::state::{JOIN_EPOCH, Member, STATIC_LEAVE_EPOCH, StreamsState};
 use super::status::{Outcome, StreamsError};
 use super::tasks::{Role, Tasks};
 use super::{HeartbeatResult, StreamsSettings};
@@ -12,16 +12,18 @@ use crate::group::consumer::MemberState;
 use crate::journal::owned_text;
 
 impl StreamsState {
-    /// The id under which the group has known the member so far.
+    /// Validates the member and returns its existing id, which differs from the request's if a static member
+    /// has restarted.
     pub(super) fn admit(
         &self,
         request: &StreamsGroupHeartbeatRequest,
         owned: Option<&Tasks>,
         settings: &StreamsSettings,
     ) -> Outcome<StrBytes> {
-        if request.member_epoch != JOINS {
+        if request.member_epoch != JOIN_EPOCH {
             let current = &self.identify(request)?.current;
-            // A lost response leaves the member one epoch behind, with no more than it had.
+            // After a lost response the member sends its previous epoch. Accept that if it owns only tasks
+            // that are still assigned to it.
             let is_behind = request.member_epoch == current.previous_epoch
                 && request.member_epoch < current.epoch
                 && owned.is_some_and(|owned| owned.is_subset(&current.assigned));
@@ -32,8 +34,10 @@ impl StreamsState {
             }
             return Ok(request.member_id.clone());
         }
-        let namesake = request.instance_id.as_ref().and_then(|instance_id| self.static_member(instance_id));
-        let former_id = namesake.unwrap_or(&request.member_id);
+
+        let same_instance =
+            request.instance_id.as_ref().and_then(|instance_id| self.static_member(instance_id));
+        let former_id = same_instance.unwrap_or(&request.member_id);
         match self.members.get(former_id) {
             None if self.members.len() >= settings.group_size_max => {
                 let message = format!(
@@ -42,10 +46,12 @@ impl StreamsState {
                 );
                 Err(StreamsError::new(ResponseError::GroupMaxSizeReached, message))
             }
-            Some(former) if namesake.is_some() && former.current.epoch != AWAY => Err(StreamsError::new(
-                ResponseError::UnreleasedInstanceId,
-                "A member still has this group.instance.id.",
-            )),
+            Some(former) if same_instance.is_some() && former.current.epoch != STATIC_LEAVE_EPOCH => {
+                Err(StreamsError::new(
+                    ResponseError::UnreleasedInstanceId,
+                    "A member still has this group.instance.id.",
+                ))
+            }
             _ => Ok(former_id.clone()),
         }
     }
@@ -68,9 +74,10 @@ impl StreamsState {
             self.shutdown_by.get_or_insert_with(|| owned_text(&request.member_id));
         }
         match self.members.get_mut(&request.member_id) {
-            // Its tasks wait for it until its session ends.
-            Some(Member { current, .. }) if request.member_epoch == AWAY => {
-                (current.epoch, current.state, current.revoking) = (AWAY, MemberState::Stable, Tasks::new());
+            // A static member keeps its tasks until its session expires.
+            Some(Member { current, .. }) if request.member_epoch == STATIC_LEAVE_EPOCH => {
+                (current.epoch, current.state, current.revoking) =
+                    (STATIC_LEAVE_EPOCH, MemberState::Stable, Tasks::new());
                 let active = current.assigned.iter().filter(|(role, _)| *role == Role::Active);
                 current.assignment_epochs = active.map(|(_, task)| (task.clone(), 0)).collect();
             }

@@ -103,7 +103,7 @@ impl StreamsGroup {
         self.description.attach(described);
     }
 
-    /// The full timeouts of every member.
+    /// A renewal for every member, which restarts its timeouts.
     pub(crate) fn renewals(&self, context: &Context<'_>) -> Vec<Renewal> {
         let settings = self.settings(context);
         self.state.members.keys().filter_map(|id| self.renewal(id, None, &settings)).collect()
@@ -190,7 +190,8 @@ impl StreamsGroup {
             response.member_epoch > 0 && !is_stale && self.description.take_request(now);
     }
 
-    /// Removes the members whose session or rebalance timeout has expired, and ends the initial rebalance delay.
+    /// Removes the members whose session or rebalance timeout has expired, and ends the initial rebalance
+    /// delay.
     pub(crate) fn tick(&mut self, context: &mut Context<'_>) {
         let is_member = |member_id: &StrBytes| self.state.members.contains_key(member_id);
         for member_id in context.runtime.sessions.take_expired(&self.id, context.now, is_member) {

@@ -8,7 +8,8 @@ use super::tasks::{ROLES, Role, TaskId, Tasks};
 use crate::group::consumer::MemberState;
 
 impl StreamsState {
-    /// Takes a member as far towards its target as it can go now. `owned` is what it reports, if it does.
+    /// Moves a member as far towards its target assignment as is possible now. `owned` is what its heartbeat
+    /// reports.
     pub(super) fn reconcile(&mut self, member_id: &StrBytes, owned: Option<&Tasks>) {
         let Some(member) = self.members.get(member_id) else { return };
         let current = &member.current;
@@ -17,11 +18,13 @@ impl StreamsState {
         if self.is_reconciled(member) || still_owns(&current.revoking) {
             return;
         }
+
         let target = self.target.get(member_id).cloned().unwrap_or_default();
         // As in Kafka, a task that the member has just revoked comes back only with its next heartbeat.
         let wanted = &(&target - &current.assigned) - &current.revoking;
         let free = self.released(member_id, &member.metadata.process_id, wanted);
         let as_active = |task: &TaskId| (Role::Active, task.clone());
+
         // A replica that is to become active is not closed: it changes its role in place, and so does an
         // active task that is to become a standby.
         let (promoted, revoking): (Tasks, Tasks) = (&current.assigned - &target)
@@ -29,6 +32,7 @@ impl StreamsState {
             .partition(|(_, task)| target.contains(&as_active(task)));
         let demoted = free.iter().filter(|(_, task)| current.assigned.contains(&as_active(task)));
         let mut assigned: Tasks = current.assigned.intersection(&target).chain(demoted).cloned().collect();
+
         let must_revoke = still_owns(&revoking);
         if !must_revoke {
             assigned.extend(free);
@@ -49,6 +53,7 @@ impl StreamsState {
             current.state = if assigned == target { MemberState::Stable } else { MemberState::Waiting };
             (current.epoch, current.revoking) = (target_epoch, Tasks::new());
         }
+
         let since = |task: &TaskId| {
             let kept =
                 current.assignment_epochs.get(task).filter(|_| current.assigned.contains(&as_active(task)));
@@ -59,8 +64,8 @@ impl StreamsState {
         current.assigned = assigned;
     }
 
-    /// Those of `tasks` that the member can start: a task is active once, and a process has one state
-    /// directory for it.
+    /// The `tasks` that the member can start now. A task can be active on only one member, and a process can
+    /// hold it in only one role, because it has one state directory for it.
     fn released(&self, member_id: &StrBytes, process_id: &StrBytes, mut tasks: Tasks) -> Tasks {
         for (_, other) in self.members.iter().filter(|(id, _)| *id != member_id) {
             let is_same_process = other.metadata.process_id == *process_id;

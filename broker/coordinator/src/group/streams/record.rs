@@ -23,19 +23,23 @@ pub(crate) fn changes(group_id: &StrBytes, former: &StreamsState, next: &Streams
     let group = || GroupKey { group_id: group_id.clone() };
     let key = |member_id: &StrBytes| MemberKey { group_id: group_id.clone(), member_id: member_id.clone() };
     let mut records = Vec::new();
+
     for id in former.members.keys().filter(|id| !next.members.contains_key(*id)) {
         records.push(Record::CurrentAssignment(key(id), None));
         records.push(Record::TargetAssignment(key(id), None));
         records.push(Record::MemberMetadata(key(id), None));
     }
+
     for (id, member) in &next.members {
         if former.members.get(id).is_none_or(|before| before.metadata != member.metadata) {
             records.push(Record::MemberMetadata(key(id), Some(member.metadata.clone())));
         }
     }
+
     if let (None, Some(topology)) = (&former.topology, &next.topology) {
         records.push(Record::Topology(group(), Some(topology.definition.clone())));
     }
+
     if former.epoch != next.epoch {
         let value = MetadataValue {
             epoch: next.epoch,
@@ -46,12 +50,14 @@ pub(crate) fn changes(group_id: &StrBytes, former: &StreamsState, next: &Streams
         };
         records.push(Record::Metadata(group(), Some(value)));
     }
+
     for (id, target) in differences(&former.target, &next.target) {
         // A member that has left and joined again has no target until the next assignment.
         if next.members.contains_key(&id) {
             records.push(Record::TargetAssignment(key(&id), target.map(tasks::assignment)));
         }
     }
+
     if former.target_epoch != next.target_epoch {
         let value = TargetAssignmentMetadataValue {
             assignment_epoch: next.target_epoch,
@@ -59,6 +65,7 @@ pub(crate) fn changes(group_id: &StrBytes, former: &StreamsState, next: &Streams
         };
         records.push(Record::TargetAssignmentMetadata(group(), Some(value)));
     }
+
     for (id, member) in &next.members {
         if former.members.get(id).is_none_or(|before| before.current != member.current) {
             records.push(Record::CurrentAssignment(key(id), Some(member.current.value())));
@@ -67,7 +74,7 @@ pub(crate) fn changes(group_id: &StrBytes, former: &StreamsState, next: &Streams
     records
 }
 
-/// The records that take an empty group out of the log.
+/// The tombstones that delete an empty group.
 pub(crate) fn tombstones(group_id: &StrBytes) -> Vec<Record> {
     let group = || GroupKey { group_id: group_id.clone() };
     vec![

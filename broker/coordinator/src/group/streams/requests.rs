@@ -5,18 +5,18 @@ use std::sync::Arc;
 use kafka_protocol::ResponseError;
 use wire::messages::streams::StreamsGroupTopologyDescriptionUpdateRequest;
 
-use super::state::JOINS;
+use super::state::JOIN_EPOCH;
 use super::{Heartbeat, StreamsError, StreamsGroup};
 use crate::group::Groups;
 use crate::group::kind::Kind;
 use crate::journal::Millis;
 
 impl Groups {
-    /// StreamsGroupHeartbeat, after [`check_streams_heartbeat`](super::check_streams_heartbeat). The response
-    /// comes when the log has what the member has changed.
+    /// StreamsGroupHeartbeat, after [`check_streams_heartbeat`](super::check_streams_heartbeat). Responds
+    /// once the resulting changes are committed.
     pub fn streams_heartbeat(&mut self, heartbeat: Heartbeat, now: Millis) {
         let group_id = heartbeat.request.group_id.clone();
-        let joins = heartbeat.request.member_epoch == JOINS;
+        let joins = heartbeat.request.member_epoch == JOIN_EPOCH;
         if joins {
             self.find_or_create(&group_id, now);
         } else if self.find(&group_id).is_none() {

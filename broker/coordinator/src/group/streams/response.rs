@@ -51,6 +51,7 @@ impl StreamsState {
                 format!("The member's topology epoch {own} is behind the group's topology epoch {group}.");
             status.push(StreamsStatus::StaleTopology.with(detail));
         }
+
         if self.delayed_until.is_some() {
             status.push(
                 StreamsStatus::AssignmentDelayed
@@ -61,6 +62,7 @@ impl StreamsState {
                 StreamsStatus::AssignmentDelayed.with("The assignment waits for the assignment interval."),
             );
         }
+
         status.extend(configured.and_then(|configured| configured.status.clone()));
         if let Some(member_id) = &self.shutdown_by {
             let detail =

@@ -14,9 +14,9 @@ use crate::group::consumer::MemberState;
 use crate::journal::Millis;
 
 /// The member epochs with which a member joins, leaves, and leaves to return as a static member.
-pub(super) const JOINS: i32 = 0;
-pub(super) const LEAVES: i32 = -1;
-pub(super) const AWAY: i32 = -2;
+pub(super) const JOIN_EPOCH: i32 = 0;
+pub(super) const LEAVE_EPOCH: i32 = -1;
+pub(super) const STATIC_LEAVE_EPOCH: i32 = -2;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StreamsState {
@@ -32,7 +32,7 @@ pub(crate) struct StreamsState {
     pub(super) target: BTreeMap<StrBytes, Tasks>,
 
     // The remaining fields are not in the log.
-    /// The topology as it fitted the topics at that [`version`](crate::group::Topics::version).
+    /// The topology as resolved against the topics at that [`version`](crate::group::Topics::version).
     pub(super) configured: Option<(i64, Arc<ConfiguredTopology>)>,
     /// The end of the initial rebalance delay.
     pub(super) delayed_until: Option<Millis>,
@@ -46,7 +46,7 @@ pub(crate) struct StreamsState {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct AssignmentInputs {
     pub(super) topics_hash: i64,
-    /// The topology epoch, if all of the topology's topics are in order.
+    /// The topology epoch, if all of the topology's topics exist with the right partition counts.
     pub(super) validated_topology_epoch: Option<i32>,
     pub(super) configs: Vec<KeyValue>,
 }
@@ -63,7 +63,7 @@ pub(super) struct Member {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct CurrentAssignment {
     pub(super) epoch: i32,
-    /// The epoch before: the response with `epoch` may have been lost.
+    /// The previous member epoch, kept in case the last response was lost.
     pub(super) previous_epoch: i32,
     pub(super) state: MemberState,
     pub(super) assigned: Tasks,

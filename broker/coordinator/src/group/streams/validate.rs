@@ -6,7 +6,7 @@ use kafka_protocol::protocol::StrBytes;
 use wire::ids::TopicName;
 use wire::messages::streams::{StreamsGroupHeartbeatRequest, Subtopology, TaskIds, Topology};
 
-use super::state::{AWAY, JOINS};
+use super::state::{JOIN_EPOCH, STATIC_LEAVE_EPOCH};
 use super::status::{StreamsError, summarize};
 use super::topology::{inputs, internal_topics};
 use crate::group::is_blank;
@@ -32,13 +32,14 @@ pub fn check_streams_heartbeat(request: &StreamsGroupHeartbeatRequest) -> Result
 }
 
 fn fault(request: &StreamsGroupHeartbeatRequest) -> Option<&'static str> {
-    let joins = request.member_epoch == JOINS;
+    let joins = request.member_epoch == JOIN_EPOCH;
     let lists = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
     let is_empty = |list: &&Option<Vec<TaskIds>>| list.as_ref().is_some_and(Vec::is_empty);
     let mut subtopologies = request.topology.iter().flat_map(|topology| &topology.subtopologies);
     let owned = lists.into_iter().flatten().flatten().map(|ids| &ids.subtopology_id);
     let reported = [&request.task_offsets, &request.task_end_offsets].into_iter().flatten().flatten();
     let mut ids = owned.chain(reported.map(|offset| &offset.subtopology_id));
+
     let faults = [
         (
             subtopologies.any(|sub| !sub.source_topic_regex.is_empty()),
@@ -54,8 +55,11 @@ fn fault(request: &StreamsGroupHeartbeatRequest) -> Option<&'static str> {
         ),
         (joins && !lists.iter().all(is_empty), "The lists of tasks must be empty when (re-)joining."),
         (joins && request.topology.is_none(), "Topology must be non-null when (re-)joining."),
-        (request.member_epoch == AWAY && request.instance_id.is_none(), "InstanceId can't be null."),
-        (request.member_epoch < AWAY, "MemberEpoch must be greater than or equal to -2."),
+        (
+            request.member_epoch == STATIC_LEAVE_EPOCH && request.instance_id.is_none(),
+            "InstanceId can't be null.",
+        ),
+        (request.member_epoch < STATIC_LEAVE_EPOCH, "MemberEpoch must be greater than or equal to -2."),
         (
             lists.iter().any(|list| list.is_some() != request.active_tasks.is_some()),
             "If one task-type is non-null, all must be non-null.",

@@ -16,7 +16,7 @@ const LAST_EPOCH: i16 = i16::MAX - 1;
 pub(super) enum End {
     /// The decision is to be written.
     Decide(Transaction),
-    /// It was written before: the response was lost.
+    /// The request is a retry, and the transaction is already complete.
     Already,
 }
 
@@ -38,7 +38,7 @@ impl Transaction {
     }
 
     /// Whether the next epoch needs a new producer id.
-    pub(super) fn is_epoch_spent(&self) -> bool {
+    pub(super) fn is_epoch_exhausted(&self) -> bool {
         self.producer.epoch.0 >= LAST_EPOCH
     }
 
@@ -81,8 +81,8 @@ impl Transaction {
             return Err(ResponseError::ProducerFenced);
         }
         next.former_epoch = expected.map(|expected| expected.epoch);
-        next.former_id = self.is_epoch_spent().then_some(self.producer.id);
-        next.producer = self.successor_if_spent(fresh)?.unwrap_or_else(|| self.bumped());
+        next.former_id = self.is_epoch_exhausted().then_some(self.producer.id);
+        next.producer = self.successor_if_exhausted(fresh)?.unwrap_or_else(|| self.bumped());
         Ok(next)
     }
 
@@ -96,7 +96,8 @@ impl Transaction {
         }
     }
 
-    /// AddPartitionsToTxn, AddOffsetsToTxn, or a first write. `None` where the transaction has them all.
+    /// AddPartitionsToTxn, AddOffsetsToTxn, or a first write. `None` if the open transaction already has all
+    /// these partitions.
     pub(super) fn add(
         &self,
         producer: Producer,
@@ -125,8 +126,8 @@ impl Transaction {
         }
     }
 
-    /// EndTxn. With `new_epoch` the producer continues in an epoch of its own, which the response names
-    /// (KIP-890); `fresh` is for when none is left.
+    /// EndTxn. With `new_epoch`, it bumps the producer epoch (KIP-890), and uses `fresh` if the epochs are
+    /// exhausted.
     pub(super) fn end(
         &self,
         producer: Producer,
@@ -161,11 +162,13 @@ impl Transaction {
             Status::Complete(_) if is_retry && self.producer.epoch.0 <= LAST_EPOCH => {
                 return Ok(End::Already);
             }
-            // A timeout took the fencing epoch. The abort is repeated, to give the producer a new id.
+            // An abort on timeout used the highest epoch, which no producer may have. The abort is repeated,
+            // to give the producer a new id.
             Status::Complete(_) if is_retry => {}
             _ if self.replaced(producer) => return Err(ResponseError::ProducerFenced),
             _ => self.accept(producer)?,
         }
+
         let mut next = self.decide(decision, true, now);
         if self.status != Status::Ongoing {
             // A producer may abort without knowing whether any of its writes arrived.
@@ -174,13 +177,14 @@ impl Transaction {
             }
             next.started_at = Some(now);
         }
-        next.successor = self.successor_if_spent(fresh)?;
+
+        next.successor = self.successor_if_exhausted(fresh)?;
         next.former_epoch = Some(producer.epoch);
         next.producer = self.bumped();
         Ok(End::Decide(next))
     }
 
-    /// Whether `producer` is who the last transaction was, before its end has brought a new epoch.
+    /// Whether `producer` is the id and epoch from before the last transaction's epoch bump.
     fn was_ended_by(&self, producer: Producer) -> bool {
         let is_next_epoch = producer.epoch.0.checked_add(1) == Some(self.producer.epoch.0);
         (producer.id == self.producer.id && is_next_epoch) || self.replaced(producer)
@@ -195,9 +199,9 @@ impl Transaction {
         Producer { epoch: ProducerEpoch(self.producer.epoch.0.saturating_add(1)), ..self.producer }
     }
 
-    fn successor_if_spent(&self, fresh: Option<ProducerId>) -> Result<Option<Producer>, ResponseError> {
+    fn successor_if_exhausted(&self, fresh: Option<ProducerId>) -> Result<Option<Producer>, ResponseError> {
         let first = fresh.map(|id| Producer { id, epoch: ProducerEpoch(0) });
-        self.is_epoch_spent().then_some(first.ok_or(ResponseError::CoordinatorLoadInProgress)).transpose()
+        self.is_epoch_exhausted().then_some(first.ok_or(ResponseError::CoordinatorLoadInProgress)).transpose()
     }
 
     fn decide(&self, decision: Decision, epoch_per_transaction: bool, now: Millis) -> Self {
@@ -205,7 +209,7 @@ impl Transaction {
         Self { status, former_id: None, epoch_per_transaction, updated_at: now, ..self.clone() }
     }
 
-    /// All partitions have the marker.
+    /// The state once all markers are written.
     pub(super) fn complete(&self, decision: Decision, now: Millis) -> Self {
         let mut next = Self { status: Status::Complete(decision), updated_at: now, ..self.clone() };
         next.partitions.clear();

@@ -18,7 +18,7 @@ fn decided(end: Result<End, ResponseError>) -> Transaction {
 }
 
 #[test]
-fn who_missed_the_answer_to_its_end_gets_it_again() {
+fn a_retried_end_txn_gets_the_same_response() {
     let (transaction, producer) = open(3);
     let commit = |known: &Transaction| known.end(producer, Decision::Commit, true, None, 2);
     let prepared = decided(commit(&transaction));
@@ -32,7 +32,7 @@ fn who_missed_the_answer_to_its_end_gets_it_again() {
 }
 
 #[test]
-fn a_producer_without_epochs_left_becomes_another() {
+fn epoch_exhaustion_assigns_a_new_producer_id() {
     let (transaction, producer) = open(i16::MAX - 1);
     let prepared = decided(transaction.end(producer, Decision::Commit, true, Some(FRESH), 2));
     let next = Producer { id: FRESH, epoch: ProducerEpoch(0) };
@@ -45,7 +45,7 @@ fn a_producer_without_epochs_left_becomes_another() {
 }
 
 #[test]
-fn a_restart_fences_whoever_was_before() {
+fn a_restart_fences_the_previous_producer() {
     let (transaction, producer) = open(3);
     let aborting = transaction.init(None, 1_000, Some(FRESH), true, 2).unwrap();
     assert_eq!(aborting.status, Status::Prepare(Decision::Abort));
@@ -75,6 +75,7 @@ fn end_has_kafka_s_result_in_every_state_and_epoch() {
         (Status::Complete(Commit), "AI FF", "ID AI"),
         (Status::Complete(Abort), "IA FF", "ID IA"),
     ];
+
     let (open, producer) = open(3);
     for (status, version_1, version_2) in table {
         let known = Transaction { status, ..open.clone() };

@@ -112,8 +112,8 @@ impl Process {
             .with_group_instance_id(self.instance_id.clone())
             .with_generation_id(self.epoch)
             .with_assignments(assign(&joined.members, cluster));
-        // A static leader that skips the assignment does not know which topics and subscriptions that is for.
-        // Nor does one that assigns a generation again after a lost response: its first assignment holds.
+        // A leader cannot be sure that the assignment is current if it skipped it as a static member, or if
+        // it repeats a SyncGroup after a lost response, since the first assignment wins.
         let is_repeated = self.synced_generation.replace(self.epoch) == Some(self.epoch);
         let is_unsure = joined.skip_assignment || (is_repeated && joined.leader == self.id);
         self.classic = State::Heartbeat(if is_unsure { -1 } else { cluster.version() });

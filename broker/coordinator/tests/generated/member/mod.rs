@@ -86,7 +86,7 @@ impl Member {
         self.process.as_ref().filter(|process| process.pending.is_some()).map(|process| process.sent_at)
     }
 
-    /// The partitions that the group must assign for this member's sake.
+    /// The partitions that the group must assign because this member subscribes to them.
     pub(super) fn wanted(&self, cluster: &dyn Topics) -> Partitions {
         let is_missing = |name| cluster.by_name(name).is_none();
         if self.setup.protocol == Protocol::Streams && topics::names(self.setup.topics).any(is_missing) {
@@ -148,7 +148,7 @@ impl Member {
         self.process = Some(process);
     }
 
-    /// Says that it leaves, and exits without waiting for the response.
+    /// Sends a leave request, and exits without waiting for the response.
     pub(super) fn leave(&mut self, groups: Option<&mut Groups>, now: Millis) {
         let Some((mut process, groups)) = self.process.take().zip(groups) else { return };
         process.sent_at = now;

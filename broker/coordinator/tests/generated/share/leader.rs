@@ -50,7 +50,7 @@ impl Leader {
         }
     }
 
-    /// The check at the start of a share session. Nothing else tells a leader that the group begins again.
+    /// The check at the start of a share session. Nothing else tells a leader that the share state was reset.
     pub(super) fn close_if_state_epoch_changed(&mut self, partition: Partition, states: &ShareStates) {
         let current = states.get(&key(partition)).map(ShareState::write_token);
         if matches!(self.state, State::Open { state_epoch, .. } if Some(state_epoch) != current) {

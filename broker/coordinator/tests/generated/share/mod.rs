@@ -85,7 +85,8 @@ impl Shares {
         self.restarts.push(Restart { offsets, request });
     }
 
-    /// Runs the leaders, and applies the responses that have come to the model. Returns whether a leader worked.
+    /// Runs the leaders, and applies the responses that have come to the model. Returns whether a leader
+    /// worked.
     pub(super) fn run(&mut self, mut states: Option<&mut ShareStates>, now: Millis) -> bool {
         let mut has_worked = false;
         for (partition, leader) in &mut self.leaders {
@@ -131,7 +132,7 @@ impl Shares {
         has_delivered
     }
 
-    /// Has the leaders begin to load the state of these partitions, unless they have it.
+    /// Starts loading the share state of these partitions, unless their leaders have it.
     pub(super) fn open(
         &mut self,
         member_id: &StrBytes,

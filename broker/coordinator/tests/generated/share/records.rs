@@ -38,7 +38,7 @@ pub(in crate::generated) struct Records {
     /// The first and last offset of each batch.
     batches: Vec<(Offset, Offset)>,
     pub(super) log_start: i64,
-    /// Whether an operator has made the group begin again.
+    /// Whether an admin request has reset the group's offsets.
     was_restarted: bool,
     /// Whether the last attempt at that has an unknown outcome. The model then says nothing about progress.
     is_uncertain: bool,
@@ -64,7 +64,7 @@ impl Records {
         self.batches.iter().filter(|(_, last)| *last >= from).take(READ_BATCHES).copied().collect()
     }
 
-    /// The group begins again at `start`, or may have if that is `None`.
+    /// Resets the group to `start`. `None` means that the reset's outcome is unknown.
     pub(super) fn restart(&mut self, start: Option<i64>) {
         self.was_restarted = true;
         self.is_uncertain = start.is_none();
@@ -123,7 +123,7 @@ impl Records {
         }
     }
 
-    /// The consumer was told that this holds.
+    /// The consumer's acknowledgement has succeeded.
     pub(super) fn acknowledged(&mut self, range: Acquired) {
         self.range(range).for_each(|record| record.progress = Progress::Done);
     }

@@ -1,0 +1,43 @@
+//! Released names that have been replaced. Each submodule is re-exported by the module of the same name.
+//!
+//! Enums and traits stay re-exports, although rustc gives no deprecation warning for those: a type alias
+//! would break `use Verdict::*`, and cannot name a trait.
+
+use crate::group::{Groups, PersisterRequest};
+
+impl Groups {
+    /// The former name of [`take_persister_requests`](Self::take_persister_requests).
+    #[deprecated(note = "renamed to `take_persister_requests`")]
+    pub fn take_errands(&mut self) -> Vec<PersisterRequest> {
+        self.take_persister_requests()
+    }
+}
+
+pub(crate) mod group {
+    /// The former name of [`PersisterRequest`](crate::group::PersisterRequest).
+    #[deprecated(note = "renamed to `PersisterRequest`")]
+    pub type Errand = crate::group::PersisterRequest;
+
+    /// The former name of [`PostCommit`](crate::group::PostCommit).
+    #[deprecated(note = "renamed to `PostCommit`")]
+    pub type Then = crate::group::PostCommit;
+
+    #[deprecated(note = "renamed to `PersisterOperation`")]
+    pub use crate::group::PersisterOperation as ErrandKind;
+}
+
+pub(crate) mod journal {
+    #[deprecated(note = "renamed to `CoordinatorShard`")]
+    pub use crate::journal::CoordinatorShard as Machine;
+}
+
+pub(crate) mod share {
+    #[deprecated(note = "renamed to `AcknowledgeType`")]
+    pub use crate::share::AcknowledgeType as Verdict;
+}
+
+pub(crate) mod transaction {
+    /// The former name of [`PostCommit`](crate::transaction::PostCommit).
+    #[deprecated(note = "renamed to `PostCommit`")]
+    pub type Then = crate::transaction::PostCommit;
+}
