@@ -23,23 +23,23 @@ use crate::request::{CodecError, RequestHeader, decode_response, encode};
 use login::Session;
 pub use login::{Login, LoginChannel};
 
-/// No response that a broker sends is longer.
+/// The maximum response size.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
-/// Requests that wait for their response; a further `call` waits for room.
+/// The limit on requests in flight. Further calls wait.
 const IN_FLIGHT_MAX: usize = 256;
 
 /// Why a connection could not be made.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    /// Nobody listens, or the network failed: try again, or another address.
+    /// The connection was refused, or the network failed.
     #[error("cannot connect: {0}")]
     Io(#[from] io::Error),
-    /// The peer did not say which versions it speaks: it is no Kafka.
+    /// The ApiVersions exchange failed, so the peer may not be a Kafka node.
     #[error("the peer's ApiVersions failed: {0}")]
     ApiVersions(#[from] CallError),
 }
 
-/// Why a call brought no response.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
     /// The connection is lost; whether the request was carried out is unknown. Connect again.
@@ -53,14 +53,14 @@ pub enum CallError {
         /// The versions that this client supports.
         ours: VersionRange,
     },
-    /// The request cannot be written, or the response not be read.
+    /// The request cannot be encoded, or the response cannot be decoded.
     #[error(transparent)]
     Codec(#[from] CodecError),
 }
 
 struct Outgoing {
     frame: Bytes,
-    answer: Option<oneshot::Sender<Bytes>>,
+    responder: Option<oneshot::Sender<Bytes>>,
 }
 
 /// One connection to a broker or controller. Dropping it closes the connection.
@@ -73,7 +73,8 @@ pub struct Client {
     connection: JoinHandle<()>,
     /// See [`Client::close_after_timeout`].
     grace: Arc<OnceLock<Duration>>,
-    /// Present if the authentication expires. Locked while a request is queued, so that none interrupts a login.
+    /// Present if the authentication expires. Locked while a request is queued, so that none interrupts a
+    /// login.
     session: Option<Mutex<Session>>,
 }
 
@@ -108,13 +109,14 @@ impl Client {
         let grace = Arc::<OnceLock<Duration>>::default();
         let readers_grace = Arc::clone(&grace);
         let connection = tokio::spawn(async move {
-            let (awaited, answers) = mpsc::channel(IN_FLIGHT_MAX);
-            // Whichever half ends first, the other has no use any more.
+            let (awaited, responders) = mpsc::channel(IN_FLIGHT_MAX);
+            // Close the connection as soon as either direction ends.
             tokio::select! {
                 () = write_requests(writer, requests, awaited) => {}
-                () = read_responses(reader, answers, &readers_grace) => {}
+                () = read_responses(reader, responders, &readers_grace) => {}
             }
         });
+
         let mut client = Self {
             outgoing,
             versions: HashMap::new(),
@@ -124,6 +126,7 @@ impl Client {
             grace,
             session: None,
         };
+
         let request = ApiVersionsRequest::default()
             .with_client_software_name(StrBytes::from_static_str("plimsoll"))
             .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
@@ -174,9 +177,12 @@ impl Client {
         request: R,
         version: i16,
     ) -> Result<oneshot::Receiver<Bytes>, CallError> {
-        let (answer, response) = oneshot::channel();
+        let (responder, response) = oneshot::channel();
         let frame = encode(&self.header(R::KEY, version), &request)?;
-        self.outgoing.send(Outgoing { frame, answer: Some(answer) }).await.map_err(|_| CallError::Closed)?;
+        self.outgoing
+            .send(Outgoing { frame, responder: Some(responder) })
+            .await
+            .map_err(|_| CallError::Closed)?;
         Ok(response)
     }
 
@@ -191,12 +197,12 @@ impl Client {
     pub async fn send<R: Request>(&self, request: R) -> Result<(), CallError> {
         let _session = self.valid_session().await?;
         let frame = encode(&self.header(R::KEY, self.version::<R>()?), &request)?;
-        self.outgoing.send(Outgoing { frame, answer: None }).await.map_err(|_| CallError::Closed)
+        self.outgoing.send(Outgoing { frame, responder: None }).await.map_err(|_| CallError::Closed)
     }
 
-    /// Closes the connection when a call that its caller has dropped, as after a timeout, still has no response
-    /// after `grace`. A connection to a machine that is gone would otherwise stay open for many minutes. Only the
-    /// first call of this method counts.
+    /// Closes the connection when a call that its caller has dropped, as after a timeout, still has no
+    /// response after `grace`. A connection to a machine that is gone would otherwise stay open for many
+    /// minutes. Only the first call of this method counts.
     pub fn close_after_timeout(&self, grace: Duration) {
         self.grace.get_or_init(|| grace);
     }
@@ -218,9 +224,9 @@ async fn write_requests(
     mut requests: mpsc::Receiver<Outgoing>,
     awaited: mpsc::Sender<oneshot::Sender<Bytes>>,
 ) {
-    while let Some(Outgoing { frame, answer }) = requests.recv().await {
-        if let Some(answer) = answer
-            && awaited.send(answer).await.is_err()
+    while let Some(Outgoing { frame, responder }) = requests.recv().await {
+        if let Some(responder) = responder
+            && awaited.send(responder).await.is_err()
         {
             return;
         }
@@ -260,9 +266,9 @@ async fn read_responses(
                 if oldest.is_none() {
                     oldest = awaited.recv().await;
                 }
-                let Some(answer) = oldest else { return };
-                // A caller that waits no longer has dropped its end.
-                drop(answer.send(frame));
+                let Some(responder) = oldest else { return };
+                // The caller may have been cancelled.
+                drop(responder.send(frame));
             }
             Ok(None) => return,
             Err(error) => {
@@ -279,8 +285,8 @@ async fn until_overdue(
     oldest: &mut Option<oneshot::Sender<Bytes>>,
     grace: &OnceLock<Duration>,
 ) {
-    if let Some(answer) = awaited.recv().await {
-        oldest.insert(answer).closed().await;
+    if let Some(responder) = awaited.recv().await {
+        oldest.insert(responder).closed().await;
         if let Some(grace) = grace.get() {
             return tokio::time::sleep(*grace).await;
         }

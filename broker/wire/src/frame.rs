@@ -6,15 +6,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-/// Read at once when it is not yet known how long the next frame is: many small requests then cost one system
-/// call, and of a large one no more than this is ever copied.
+/// The read size while the next frame's length is unknown. Many small requests then cost one system call, and
+/// at most this much of a large one is copied.
 const HEAD_BYTES: usize = 4 * 1024;
 
 /// The maximum size of one read, so that memory accounting can stop a frame in time.
 const READ_BYTES_MAX: usize = 1 << 20;
 
 /// The limit on the bytes allocated for frames that are still arriving, in the whole process. Without it, a
-/// few announced lengths would exhaust `RLIMIT_AS`. Further frames grow with what arrives, which costs copies.
+/// few announced lengths would exhaust `RLIMIT_AS`. Further frames grow with what arrives, which costs
+/// copies.
 const PREALLOCATED_BYTES_MAX: usize = 64 << 20;
 static PREALLOCATED_BYTES: AtomicUsize = AtomicUsize::new(0);
 
@@ -51,8 +52,7 @@ pub enum FrameError {
     Io(#[from] io::Error),
 }
 
-/// Cuts a byte stream into frames. The bytes of a large frame are read into their final place, which the
-/// frame then owns alone.
+/// Splits a byte stream into frames. A large frame is read directly into its own buffer.
 #[derive(Debug)]
 pub struct FrameReader<R> {
     stream: R,
@@ -67,19 +67,18 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Self { stream, buffer: BytesMut::new(), max_bytes, preallocation: None }
     }
 
-    /// The next frame without its length, or `None` where the peer has ended the stream between two frames.
+    /// The next frame without its length prefix; `None` at a clean end of stream.
     ///
-    /// Not to be dropped before it has returned: bytes already taken from the stream stay in the buffer, but
-    /// a frame's announced length would be forgotten.
+    /// This is not cancel-safe: dropping the future can lose a partly read frame.
     ///
     /// # Errors
-    /// See [`FrameError`]; the stream cannot be read on after any of them.
+    /// See [`FrameError`]. The stream is unusable after any error.
     pub async fn next(&mut self) -> Result<Option<Bytes>, FrameError> {
         let Some(length) = self.length().await? else { return Ok(None) };
         self.body(length).await.map(Some)
     }
 
-    /// The length of the next frame: what a server wants to know before it makes room for the frame.
+    /// The length of the next frame, so that a server can reserve memory before it reads the body.
     ///
     /// # Errors
     /// See [`FrameError`].
@@ -126,7 +125,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         frame
     }
 
-    /// Reads some more of a frame that has `length` bytes and not all of them yet.
+    /// Reads more of an incomplete frame of `length` bytes.
     ///
     /// # Errors
     /// When the connection breaks or ends first.

@@ -3,7 +3,7 @@
 //! They allocate as many array elements as the peer claims. [`crate::request`] checks every length with
 //! [`crate::shape`] first, and needs nothing of this module. For other callers:
 //!
-//! - [`Allocator`], in force in every program that links this crate, serves huge requests from address space
+//! - [`Allocator`], in force in every program that links this crate, serves huge blocks from address space
 //!   that is backed only when written. That fails under `RLIMIT_AS` and with `vm.overcommit_memory=2`.
 //! - [`Metered`] ends a message that has more fields than any client sends.
 
@@ -14,26 +14,26 @@ use bytes::{Buf, Bytes};
 use kafka_protocol::protocol::buf::ByteBuf;
 use rustix::mm::{MapFlags, ProtFlags, mmap_anonymous, munmap};
 
-/// Requests from this size on are served from reserved address space. No frame is as long, nor any ordinary
-/// buffer.
+/// Allocations of this size or more use `MAP_NORESERVE`. Frames and ordinary buffers are smaller.
 const HUGE_BYTES: usize = 256 << 20;
 
-/// The system's allocator, and address space without memory for huge requests.
+/// The system allocator, except that huge allocations reserve only address space.
 #[derive(Debug)]
 pub struct Allocator;
 
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;
 
-/// Lets threads share their heaps, one for each processor. glibc gives each thread a heap of its own, up to
-/// eight for each processor, and what one has free the others cannot use: brokers under load then take up to
-/// twice the memory, and are no faster for it. To be called before there are threads.
+/// Limits glibc's malloc arenas to one per CPU. Call this before any thread is spawned.
+///
+/// The default is up to eight per CPU, and arenas do not share free memory. A loaded broker then uses up to
+/// twice the memory and is no faster.
 pub fn share_heaps() {
     #[cfg(target_env = "gnu")]
     {
         let processors = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        // SAFETY: it takes two numbers, and locks what it changes. It fails for numbers only that it does not
-        // know.
+        // SAFETY: `mallopt` takes only integers and does its own locking. It fails only for an unknown
+        // parameter.
         let _ = unsafe { libc::mallopt(libc::M_ARENA_MAX, processors.try_into().unwrap_or(i32::MAX)) };
     }
 }
@@ -43,12 +43,12 @@ fn is_huge(layout: Layout) -> bool {
     layout.size() >= HUGE_BYTES && layout.align() <= 4096
 }
 
-// SAFETY: every call is passed on to `System`, or mapped and unmapped by itself; which of the two is decided
-// by the layout alone, which the caller keeps the same for one allocation.
+// SAFETY: each allocation is handled either by `System` or by `mmap` and `munmap`. The choice depends only on
+// the layout, which the caller keeps the same for one allocation.
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         if !is_huge(layout) {
-            // SAFETY: the caller's promises are `System`'s conditions.
+            // SAFETY: `System` has the same contract as this method.
             return unsafe { System.alloc(layout) };
         }
         let access = ProtFlags::READ | ProtFlags::WRITE;
@@ -60,8 +60,7 @@ unsafe impl GlobalAlloc for Allocator {
 
     unsafe fn dealloc(&self, memory: *mut u8, layout: Layout) {
         if is_huge(layout) {
-            // SAFETY: `alloc` mapped exactly this, and the caller has no use for it any more. It cannot fail
-            // then.
+            // SAFETY: `alloc` mapped exactly this range, and the caller no longer uses it.
             let _ = unsafe { munmap(memory.cast(), layout.size()) };
         } else {
             // SAFETY: `System` allocated it with this layout.
@@ -71,10 +70,10 @@ unsafe impl GlobalAlloc for Allocator {
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         if is_huge(layout) {
-            // SAFETY: the caller's promises are the same; a new mapping is zero.
+            // SAFETY: `alloc` has the same contract, and a new anonymous mapping is zeroed.
             unsafe { self.alloc(layout) }
         } else {
-            // SAFETY: the caller's promises are `System`'s conditions.
+            // SAFETY: `System` has the same contract as this method.
             unsafe { System.alloc_zeroed(layout) }
         }
     }
@@ -83,7 +82,7 @@ unsafe impl GlobalAlloc for Allocator {
         // SAFETY: the caller promises that `size`, rounded up to the alignment, is a valid layout's.
         let wanted = unsafe { Layout::from_size_align_unchecked(size, layout.align()) };
         if !is_huge(layout) && !is_huge(wanted) {
-            // SAFETY: `System` allocated it with this layout; the caller's promises are its conditions.
+            // SAFETY: `System` allocated it with this layout, and has the same contract as this method.
             return unsafe { System.realloc(memory, layout, size) };
         }
         // SAFETY: `wanted` is valid and not empty, as the caller promises.
@@ -98,10 +97,10 @@ unsafe impl GlobalAlloc for Allocator {
     }
 }
 
-/// Fields that one message may have. A fetch of 100,000 partitions has a million.
+/// The maximum number of fields in a message. A fetch of 100,000 partitions has a million.
 const FIELDS_MAX: u32 = 4_000_000;
 
-/// A message's bytes, which seem to end when too many fields have been read.
+/// A buffer that reports end of input once too many fields have been read.
 #[derive(Debug)]
 pub struct Metered {
     bytes: Bytes,
@@ -109,7 +108,7 @@ pub struct Metered {
 }
 
 impl Metered {
-    /// Bytes of a peer that nothing is known of.
+    /// Wraps untrusted bytes.
     #[must_use]
     pub fn new(bytes: Bytes) -> Self {
         Self { bytes, fields_left: FIELDS_MAX }
@@ -147,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn huge_room_costs_nothing_until_it_is_used() {
+    fn a_huge_allocation_needs_no_memory_until_written() {
         let mut many: Vec<[u64; 16]> = Vec::with_capacity(1 << 30);
         many.extend([[7; 16]; 1000]);
         assert_eq!(many[999][15], 7);
@@ -156,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn content_moves_into_huge_room_and_out_of_it() {
+    fn realloc_keeps_content_across_the_huge_threshold() {
         let mut bytes: Vec<u8> = Vec::with_capacity(1000);
         bytes.extend([1, 2, 3]);
         bytes.reserve(HUGE_BYTES);

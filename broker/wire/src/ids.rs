@@ -1,11 +1,12 @@
-//! The identities and positions that every part of the broker speaks of.
+//! Newtypes for ids, epochs and offsets.
 
 use std::fmt;
 use std::sync::Arc;
 
 use uuid::Uuid;
 
-/// The directory of the metadata log, named as in Kafka, whose brokers do not take it for a replica.
+/// The metadata log's directory. It has Kafka's name, so that Kafka's brokers do not mistake it for a
+/// replica.
 pub const QUORUM_DIRECTORY: &str = "__cluster_metadata-0";
 
 macro_rules! number {
@@ -27,7 +28,7 @@ number!(
     Offset(i64)
 );
 number!(
-    /// Counts the leaders of a partition; a record keeps the epoch that it was appended in (KIP-101).
+    /// A partition's leader epoch. Each batch records the epoch in which it was appended (KIP-101).
     LeaderEpoch(i32)
 );
 number!(
@@ -101,7 +102,7 @@ macro_rules! id {
 }
 
 id!(
-    /// A topic's identity: a topic made again under an old name has another (KIP-516).
+    /// A topic id. A recreated topic gets a new one (KIP-516).
     TopicId
 );
 id!(
@@ -147,7 +148,7 @@ impl DirectoryId {
     }
 }
 
-/// A text that is no id in Kafka's form.
+/// A string that is not a UUID in Kafka's base64 format.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not an id: 22 characters of URL-safe base64 are expected")]
 pub struct ParseUuidError(String);
@@ -226,7 +227,7 @@ impl fmt::Display for TopicName {
     }
 }
 
-/// One partition by its topic's name: what directories and most requests use.
+/// A topic name and a partition index.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicPartition {
     /// The topic's name.
@@ -252,7 +253,7 @@ impl fmt::Display for TopicPartition {
 /// One partition by name and by its topic's id.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TopicIdPartition {
-    /// The topic's identity.
+    /// The topic id.
     pub topic_id: TopicId,
     /// The partition by name.
     pub topic_partition: TopicPartition,

@@ -4,8 +4,8 @@ use tokio::sync::{mpsc, oneshot};
 
 /// The reply, or `None` if the task has dropped the request or its end of `queue`.
 ///
-/// `reply` alone could wait forever: a request that is queued while the task ends stays in the channel, with its
-/// reply's sender, for as long as `queue` exists.
+/// `reply` alone could wait forever: a request that is queued while the task ends stays in the channel, with
+/// its reply's sender, for as long as `queue` exists.
 pub async fn receive<T, R>(mut reply: oneshot::Receiver<T>, queue: &mpsc::Sender<R>) -> Option<T> {
     tokio::select! {
         biased;

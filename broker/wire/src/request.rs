@@ -1,4 +1,4 @@
-//! Requests and responses: a header, and a body of kafka-protocol in the version that the header names.
+//! Encodes and decodes requests and responses with their headers.
 
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::{RequestHeader as KafkaRequestHeader, ResponseHeader};
@@ -8,10 +8,10 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, Str
 use crate::shape;
 use crate::splice::Spliced;
 
-/// Why a message cannot be understood or written. On a server's side the connection is closed.
+/// Why a message cannot be decoded or encoded. A server then closes the connection.
 #[derive(Debug, thiserror::Error)]
 pub enum CodecError {
-    /// The bytes are no message of this kind and version.
+    /// The bytes are not a valid message of this type and version.
     #[error("malformed {message} version {version}: {reason}")]
     Malformed {
         /// The message's type.
@@ -29,7 +29,7 @@ pub enum CodecError {
         /// The version asked for.
         version: i16,
     },
-    /// A message that this version cannot carry: a fault of the caller.
+    /// The message cannot be represented in this version, which is a bug in the caller.
     #[error("{message} cannot be written as version {version}: {reason}")]
     Unwritable {
         /// The message's type.
@@ -50,16 +50,16 @@ pub struct RequestHeader {
     pub api_version: i16,
     /// Returned with the response.
     pub correlation_id: i32,
-    /// The client's own name for itself.
+    /// `client.id`
     pub client_id: Option<StrBytes>,
 }
 
 impl RequestHeader {
-    /// Takes the header from a frame's beginning, all but the tagged fields of newer headers, whose presence
-    /// only the API decides: [`decode`] skips them.
+    /// Consumes the header at the start of a frame. Its tagged fields are left for [`decode`] to skip,
+    /// because their presence depends on the API.
     ///
     /// # Errors
-    /// When the frame is too short.
+    /// When the frame is too short, or the client id is not UTF-8.
     pub fn take(frame: &mut Bytes) -> Result<Self, CodecError> {
         let malformed = |reason: &str| CodecError::Malformed {
             message: "request header",
@@ -87,7 +87,7 @@ impl RequestHeader {
 /// Reads the body of a request: what [`RequestHeader::take`] has left of the frame.
 ///
 /// # Errors
-/// When it is no `R` of this version, or exceeds the limits of [`shape`].
+/// When it is not a valid `R` of this version, or exceeds the limits of [`shape`].
 pub fn decode<R: Request>(mut rest: Bytes, version: i16) -> Result<R, CodecError> {
     if R::header_version(version) >= 2 {
         skip_tagged_fields(&mut rest)
@@ -97,7 +97,7 @@ pub fn decode<R: Request>(mut rest: Bytes, version: i16) -> Result<R, CodecError
     R::decode(&mut rest, version).map_err(|error| malformed::<R>(version, error))
 }
 
-/// The number of array elements that [`decode`] will make of `rest`; 0 if it will refuse it.
+/// The number of array elements that [`decode`] will allocate for `rest`; 0 if it will reject it.
 #[must_use]
 pub fn count_elements(header: &RequestHeader, rest: &Bytes) -> usize {
     let mut body = rest.clone();
@@ -138,7 +138,7 @@ pub fn encode_response<R: Request>(
 /// Reads the response to a request `R` of `version` from a frame.
 ///
 /// # Errors
-/// When it is none.
+/// When it is malformed.
 pub fn decode_response<R: Request>(mut frame: Bytes, version: i16) -> Result<R::Response, CodecError> {
     let has_tags = R::Response::header_version(version) >= 1;
     if frame.try_get_i32().is_err() || (has_tags && skip_tagged_fields(&mut frame).is_none()) {
@@ -148,8 +148,8 @@ pub fn decode_response<R: Request>(mut frame: Bytes, version: i16) -> Result<R::
     R::Response::decode(&mut frame, version).map_err(|error| malformed::<R::Response>(version, error))
 }
 
-/// As [`encode_response`], for a response with [`placeholder`](crate::splice::placeholder)s: what precedes
-/// each of them with its length, and what follows the last one.
+/// As [`encode_response`], for a response with [`placeholder`](crate::splice::placeholder)s. Returns the
+/// bytes before each placeholder with the placeholder's length, and the bytes after the last one.
 ///
 /// # Errors
 /// When `version` cannot carry it.
@@ -208,7 +208,7 @@ impl Frame for BytesMut {
 }
 
 impl Frame for Spliced {
-    /// Most of it will be gaps.
+    /// Reserves nothing, because placeholders make up most of the length.
     fn reserve(&mut self, _length: usize) {}
 }
 
@@ -240,7 +240,7 @@ fn malformed<M>(version: i16, reason: impl ToString) -> CodecError {
     CodecError::Malformed { message: name::<M>(), version, reason: reason.to_string() }
 }
 
-/// `FetchRequest` for a type of that name.
+/// The type's name without its module path.
 fn name<M>() -> &'static str {
     let path = std::any::type_name::<M>();
     path.rsplit("::").next().unwrap_or(path)

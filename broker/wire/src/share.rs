@@ -19,7 +19,8 @@ fn convert<T: Decodable>(message: &impl Encodable) -> Result<T> {
     T::decode(&mut Metered::new(bytes.freeze()), 1)
 }
 
-/// Takes each type with its fields of version 2 and the declared message's fields for them.
+/// Implements the message traits for each adapter. `a = b` maps its version 2 field `a` to the declared
+/// message's field `b`.
 macro_rules! adapters {
     ($($name:ident { $($field:ident = $declared:ident),* })*) => {$(
         impl $name {
@@ -81,23 +82,23 @@ impl FromField for i32 {
     }
 }
 
-/// Asks for records of a share group, and says what became of others.
+/// Acquires records for a share group member, and acknowledges others.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ShareFetchRequest {
     /// The fields common to both versions.
     pub body: messages::ShareFetchRequest,
-    /// The limit of records is not to be passed for the sake of whole batches (`share.acquire.mode`).
+    /// Whether the record limit applies even in the middle of a batch (`share.acquire.mode`).
     pub is_limit_strict: bool,
-    /// Some records are only to be held for longer.
+    /// Whether the request renews acquisition locks.
     pub renews: bool,
 }
 
-/// Says what became of records.
+/// Acknowledges records without acquiring more.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ShareAcknowledgeRequest {
     /// The fields common to both versions.
     pub body: messages::ShareAcknowledgeRequest,
-    /// Some records are only to be held for longer.
+    /// Whether the request renews acquisition locks.
     pub renews: bool,
 }
 

@@ -1,7 +1,7 @@
-//! Messages whose record batches are sent from where they lie, and never copied into the message.
+//! Zero-copy responses: record batches are sent separately instead of being copied into the message.
 //!
-//! A [`placeholder`] stands in for them while the message is encoded. It has their length and is never read:
-//! where the encoder would copy it, [`Spliced`] leaves a gap.
+//! A [`placeholder`] of the same length replaces them during encoding. It is never read: where the encoder
+//! would copy it, [`Spliced`] leaves a gap.
 
 use std::sync::LazyLock;
 
@@ -9,15 +9,17 @@ use bytes::buf::UninitSlice;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::buf::ByteBufMut;
 
-/// More than a request may bring, hence than any batch.
+/// Larger than the request size limit, and so than any batch.
 const LENGTH_MAX: usize = 128 << 20;
-/// Takes address space only, since nobody touches it; an array would are in every executable.
-static NOTHING: LazyLock<&[u8]> = LazyLock::new(|| vec![0; LENGTH_MAX].leak());
+/// The memory behind every placeholder. It is never touched, so it takes only address space. A static array
+/// would enlarge every executable.
+static PLACEHOLDER_BYTES: LazyLock<&[u8]> = LazyLock::new(|| vec![0; LENGTH_MAX].leak());
 
-/// Stands in for `length` bytes in a message that is encoded into [`Spliced`]. `None` when they are too many.
+/// Stands in for `length` bytes in a message that is encoded into [`Spliced`]. `None` when `length` is too
+/// large.
 #[must_use]
 pub fn placeholder(length: usize) -> Option<Bytes> {
-    NOTHING.get(..length).map(Bytes::from_static)
+    PLACEHOLDER_BYTES.get(..length).map(Bytes::from_static)
 }
 
 /// A message with gaps.
@@ -37,14 +39,14 @@ impl Spliced {
     }
 }
 
-// SAFETY: all that concerns memory is passed on to `BytesMut`.
+// SAFETY: every operation on the buffer is delegated to `BytesMut`.
 unsafe impl BufMut for Spliced {
     fn remaining_mut(&self) -> usize {
         self.tail.remaining_mut()
     }
 
     unsafe fn advance_mut(&mut self, count: usize) {
-        // SAFETY: the caller's promise is about this chunk.
+        // SAFETY: the caller has initialized `count` bytes of `chunk_mut`, which is `tail`'s chunk.
         unsafe { self.tail.advance_mut(count) }
     }
 
@@ -53,7 +55,7 @@ unsafe impl BufMut for Spliced {
     }
 
     fn put_slice(&mut self, bytes: &[u8]) {
-        if !bytes.is_empty() && std::ptr::eq(bytes.as_ptr(), NOTHING.as_ptr()) {
+        if !bytes.is_empty() && std::ptr::eq(bytes.as_ptr(), PLACEHOLDER_BYTES.as_ptr()) {
             self.parts.push((self.tail.split().freeze(), bytes.len()));
         } else {
             self.tail.put_slice(bytes);

@@ -1,4 +1,4 @@
-//! No bytes that a peer sends make a decoder take memory that they do not pay for, panic or abort.
+//! No input makes a decoder panic, abort, or allocate out of proportion to the input's size.
 
 use bytes::Bytes;
 use kafka_protocol::messages::*;
@@ -43,13 +43,13 @@ macro_rules! read_as_all {
 
 every_request!(read_as_all);
 
-/// Those that are read in more versions than kafka-protocol knows.
+/// Decodes with the adapters that support more versions than kafka-protocol.
 fn read_as_extended(bytes: &Bytes) {
     read_as::<wire::share::ShareFetchRequest>(bytes);
     read_as::<wire::share::ShareAcknowledgeRequest>(bytes);
 }
 
-/// The most memory that this process has ever held.
+/// The process's peak resident set size.
 fn peak_bytes() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
@@ -74,7 +74,7 @@ fn only_a_tag_that_can_be_written_again_is_accepted() {
 }
 
 #[test]
-fn repeated_lengths_take_no_more_than_they_pay_for() {
+fn repeated_lengths_allocate_bounded_memory() {
     for pattern in [
         &[0xff][..],
         &[0x7f],
@@ -90,7 +90,7 @@ fn repeated_lengths_take_no_more_than_they_pay_for() {
     assert!(peak_bytes() < 512 << 20, "{} MiB", peak_bytes() >> 20);
 }
 
-/// Bytes as they stand in messages: lengths small, huge and negative, and text.
+/// Message-like bytes: small, huge and negative lengths, and text.
 fn bytes() -> impl Strategy<Value = Bytes> {
     let part = prop_oneof![
         any::<u8>().prop_map(|byte| vec![byte]),

@@ -1,5 +1,6 @@
-//! Every message is read and written as Apache Kafka's Java client writes it: `kafka_messages/recorded.txt`
-//! is what `system-tests/compat/kafka-messages` has it write, each field with a value of its own.
+//! Messages round-trip to the bytes that Apache Kafka's Java client writes.
+//! `system-tests/compat/kafka-messages` records those in `kafka_messages/recorded.txt`, with a distinct value
+//! in each field.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
@@ -42,7 +43,7 @@ fn recorded() -> impl Iterator<Item = Recorded> {
     })
 }
 
-/// Reads a message and writes it again: the frame without its length.
+/// Decodes and re-encodes a message. Returns the original bytes, and the new frame with its length prefix.
 fn again<R: Request>(message: &Recorded, version: i16) -> Result<(Bytes, Bytes), wire::request::CodecError> {
     let mut bytes = message.bytes.clone();
     if !message.is_request {
@@ -89,8 +90,8 @@ macro_rules! check_all {
 
 every_request!(check_all);
 
-/// Reads a coordinator's record and writes it again. Older versions of a value are written as the lowest that
-/// has all of it, so the bytes are compared only where the version is the same.
+/// Reads a coordinator's record and writes it again. A value is written in the lowest version that can
+/// represent it, so the bytes are compared only where the version is the same.
 macro_rules! rewritten {
     ($record:ty, $key:expr, $value:expr) => {
         <$record>::decode($key, Some($value)).unwrap().map(|record| record.encode())

@@ -46,15 +46,14 @@ impl BatchBuilder {
         Self { header, records: BytesMut::new() }
     }
 
-    /// The same batch with other records, or none: all that `header` says beside them stays, the last offset
-    /// too.
+    /// An empty batch that keeps the other fields of `header`, including its last offset.
     #[must_use]
     pub fn like(header: &BatchHeader) -> Self {
         let header = BatchHeader { record_count: 0, ..*header };
         Self { header, records: BytesMut::new() }
     }
 
-    /// A transaction's end, as its coordinator has it written into each partition.
+    /// A control batch with a transaction's commit or abort marker.
     #[must_use]
     pub fn marker(id: ProducerId, epoch: ProducerEpoch, marker: Marker, timestamp_ms: i64) -> Bytes {
         let mut builder = Self::new(Offset(0)).producer(id, epoch, NO_SEQUENCE).transactional();
@@ -92,7 +91,7 @@ impl BatchBuilder {
         self
     }
 
-    /// Sets the time from which on tombstones and markers may be dropped.
+    /// Sets the time after which tombstones and markers may be dropped.
     #[must_use]
     pub const fn delete_horizon_ms(mut self, horizon_ms: i64) -> Self {
         self.header.attributes = self.header.attributes.with_delete_horizon(true);
@@ -128,7 +127,7 @@ impl BatchBuilder {
             }
         }
         let delta = record.offset.0 - header.base_offset.0;
-        // Clients may send any time. Readers add as this subtracts.
+        // Clients may send any timestamp, so the delta can overflow. Readers undo that with a wrapping add.
         let timestamp_delta_ms = record.timestamp_ms.wrapping_sub(header.base_timestamp_ms);
         record::put(&mut self.records, record, delta, timestamp_delta_ms);
         header.record_count += 1;
@@ -152,8 +151,8 @@ impl BatchBuilder {
     #[must_use]
     pub fn build(mut self) -> Bytes {
         let codec = self.header.attributes.compression().unwrap_or_default();
-        // A codec without memory to work in is no reason to lose records: they go as they are. No records
-        // take no codec.
+        // If the codec cannot allocate memory, write the records uncompressed rather than lose them. An empty
+        // batch is never compressed.
         let compressed = codec.compress(&self.records).ok().filter(|_| self.header.record_count > 0);
         if compressed.is_none() {
             self.header.attributes = self.header.attributes.with_compression(Compression::None);

@@ -1,4 +1,4 @@
-//! The codecs of record batches. Whatever inflates has a limit, for the content comes from strangers.
+//! Compression codecs. Decompression always has a size limit, because the input is untrusted.
 
 use std::io::{self, Read, Write};
 
@@ -9,7 +9,7 @@ use super::snappy::{self, SnappyReader};
 /// The compression codec of a batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Compression {
-    /// Not at all.
+    /// No compression.
     #[default]
     None,
     /// gzip.
@@ -22,7 +22,7 @@ pub enum Compression {
     Zstd,
 }
 
-/// Why content cannot be compressed or inflated.
+/// Why content cannot be compressed or decompressed.
 #[derive(Debug, thiserror::Error)]
 pub enum CompressionError {
     /// The attributes name a codec that does not exist.
@@ -72,7 +72,7 @@ impl Compression {
         }
     }
 
-    /// The codec of that name in `compression.type`; `producer` is none.
+    /// Parses a `compression.type` value. `producer` is not a codec, and gives `None`.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|codec| codec.name() == name)
@@ -93,15 +93,15 @@ impl Compression {
     /// Compresses `content`.
     ///
     /// # Errors
-    /// When the codec finds no memory to work in.
+    /// When the codec cannot allocate memory.
     pub fn compress(self, content: &[u8]) -> Result<Vec<u8>, CompressionError> {
         self.compress_at(content, None)
     }
 
-    /// Compresses `content`, as hard as `level` says. Snappy and LZ4 know one level only.
+    /// Compresses `content` at `level`, which Snappy and LZ4 ignore.
     ///
     /// # Errors
-    /// When the codec finds no memory to work in.
+    /// When the codec cannot allocate memory.
     pub fn compress_at(self, content: &[u8], level: Option<i32>) -> Result<Vec<u8>, CompressionError> {
         let mut compressed = Vec::new();
         self.compress_into(content, level, &mut compressed).map_err(CompressionError::Damaged)?;
@@ -135,10 +135,10 @@ impl Compression {
         }
     }
 
-    /// Inflates `content` to `max_bytes` at most. What is not compressed is handed back as it is.
+    /// Decompresses `content` to at most `max_bytes`. Uncompressed content is returned unchanged.
     ///
     /// # Errors
-    /// When the content is damaged or too large.
+    /// When the content is corrupt or too large.
     pub fn decompress(self, content: Bytes, max_bytes: usize) -> Result<Bytes, CompressionError> {
         match self {
             Self::None => Ok(content),

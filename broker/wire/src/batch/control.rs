@@ -1,4 +1,4 @@
-//! Control records: what brokers and controllers write into a log for themselves.
+//! Control records: transaction markers, and KRaft's own records.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
@@ -7,9 +7,9 @@ use super::Record;
 /// The type in a control record's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ControlType {
-    /// A transaction's records are to be ignored.
+    /// A transaction's abort marker.
     Abort,
-    /// A transaction's records count.
+    /// A transaction's commit marker.
     Commit,
     /// The quorum has a new leader.
     LeaderChange,
@@ -57,7 +57,7 @@ impl ControlType {
 pub struct Marker {
     /// Committed, or aborted.
     pub committed: bool,
-    /// Counts the coordinators of the transaction: an older one is fenced.
+    /// The transaction coordinator's epoch, which fences older coordinators.
     pub coordinator_epoch: i32,
 }
 

@@ -12,7 +12,7 @@ pub const NO_SEQUENCE: i32 = -1;
 /// The timestamp of a record that has none.
 pub const NO_TIMESTAMP: i64 = -1;
 
-/// Where the CRC lies, and from where on it counts.
+/// The positions of the CRC and of the first byte that it covers.
 const CRC_AT: usize = 17;
 const ATTRIBUTES_AT: usize = 21;
 const MAGIC: i8 = 2;
@@ -59,13 +59,13 @@ impl Attributes {
         self.0 & Self::TRANSACTIONAL != 0
     }
 
-    /// Written by a broker or controller for itself: clients skip it.
+    /// Whether this is a control batch, which clients do not pass to applications.
     #[must_use]
     pub const fn is_control(self) -> bool {
         self.0 & Self::CONTROL != 0
     }
 
-    /// The base timestamp is the time from which on tombstones and markers may be dropped (KIP-534).
+    /// The base timestamp is the time after which tombstones and markers may be dropped (KIP-534).
     #[must_use]
     pub const fn has_delete_horizon(self) -> bool {
         self.0 & Self::DELETE_HORIZON != 0
@@ -106,7 +106,7 @@ impl Attributes {
     }
 }
 
-/// A batch header, read.
+/// A parsed batch header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHeader {
     /// The first record's offset; in a produce request 0, until the leader stamps it.
@@ -119,7 +119,7 @@ pub struct BatchHeader {
     pub crc: u32,
     /// The flags.
     pub attributes: Attributes,
-    /// The last record's offset less the first one's; compaction keeps it.
+    /// The last offset minus the base offset. Compaction preserves it.
     pub last_offset_delta: i32,
     /// The base of the records' timestamp deltas, or the delete horizon.
     pub base_timestamp_ms: i64,
@@ -142,7 +142,8 @@ impl BatchHeader {
     /// When the bytes are too few, the length is impossible, or the magic is not 2.
     pub fn parse(bytes: &[u8]) -> Result<Self, BatchError> {
         let incomplete = |needed_bytes| BatchError::Incomplete { needed_bytes, present_bytes: bytes.len() };
-        // Length and magic lie at the same place in every format, so that old ones are told from garbage.
+        // Length and magic have the same position in every format, so a legacy message can be told from
+        // garbage.
         let mut prefix = bytes.get(8..CRC_AT).ok_or_else(|| incomplete(HEADER_BYTES))?;
         let length_bytes = prefix.get_i32();
         prefix.advance(4);
@@ -182,7 +183,7 @@ impl BatchHeader {
         }
     }
 
-    /// The header's bytes, with `crc` as it stands.
+    /// Encodes the header without recomputing `crc`.
     #[must_use]
     pub fn to_bytes(&self) -> [u8; HEADER_BYTES] {
         use bytes::BufMut as _;
@@ -207,11 +208,11 @@ impl BatchHeader {
     /// The whole batch's size: header and records.
     #[must_use]
     pub const fn size_bytes(&self) -> usize {
-        // `parse` holds the length to be positive.
+        // `parse` has checked that the length is positive.
         self.length_bytes as usize + LENGTH_PREFIX_BYTES
     }
 
-    /// The last offset that the batch stands for.
+    /// The batch's last offset, even if compaction has removed that record.
     #[must_use]
     pub const fn last_offset(&self) -> Offset {
         self.base_offset.plus(self.last_offset_delta as i64)
@@ -223,7 +224,7 @@ impl BatchHeader {
         self.last_offset().plus(1)
     }
 
-    /// Whether an idempotent producer wrote the batch. Every negative id stands for none.
+    /// Whether an idempotent producer wrote the batch. Every negative id means no producer.
     #[must_use]
     pub const fn has_producer(&self) -> bool {
         self.producer_id.0 >= 0
@@ -238,13 +239,13 @@ impl BatchHeader {
         (self.base_sequence as i64 + self.last_offset_delta as i64).rem_euclid(1 << 31) as i32
     }
 
-    /// The time from which on the batch's tombstones or markers may be dropped, once compaction has set it.
+    /// The time after which the batch's tombstones or markers may be dropped, once compaction has set it.
     #[must_use]
     pub const fn delete_horizon_ms(&self) -> Option<i64> {
         if self.attributes.has_delete_horizon() { Some(self.base_timestamp_ms) } else { None }
     }
 
-    /// Holds a whole batch's `bytes` against this header's CRC32C.
+    /// Checks a whole batch's `bytes` against this header's CRC32C.
     ///
     /// # Errors
     /// [`BatchError::Crc`] when they differ.
@@ -253,8 +254,8 @@ impl BatchHeader {
         if computed == self.crc { Ok(()) } else { Err(BatchError::Crc { stored: self.crc, computed }) }
     }
 
-    /// Gives a batch, whose records are `records`, its place in the log. The CRC leaves offset and epoch out;
-    /// only with an append time, which every record then has, it is computed again.
+    /// Assigns the base offset, the leader epoch and optionally the log append time. Of these the CRC covers
+    /// only the time, so only that needs a new CRC.
     pub(super) fn stamp(
         &mut self,
         records: &[u8],
@@ -270,8 +271,8 @@ impl BatchHeader {
         }
     }
 
-    /// The batch with this header, once length and CRC are those of `records`, which are compressed as it
-    /// says.
+    /// Sets the length and CRC and builds the batch. `records` must already be compressed with the header's
+    /// codec.
     pub(super) fn seal(mut self, records: &[u8]) -> Batch {
         self.length_bytes = (HEADER_BYTES - LENGTH_PREFIX_BYTES + records.len()) as i32;
         self.crc = self.crc_with(records);

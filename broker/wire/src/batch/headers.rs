@@ -1,4 +1,4 @@
-//! A record's headers: the broker hands them on as they are.
+//! Record headers, which the broker passes through unchanged.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
@@ -8,13 +8,13 @@ use super::varint;
 /// One header of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// UTF-8 by the protocol; not checked, so that what was written is what is read.
+    /// The key. The protocol specifies UTF-8, but it is not validated, so that any bytes round-trip.
     pub key: Bytes,
     /// The content.
     pub value: Option<Bytes>,
 }
 
-/// The headers of a record, as they are in its batch: decoded, the smallest take 30 times as much memory.
+/// A record's headers, kept encoded because decoding can take 30 times the memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Headers(Bytes);
 

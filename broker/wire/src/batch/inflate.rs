@@ -18,7 +18,7 @@ thread_local! {
     static ZSTD_CONTEXT: Cell<Option<DCtx<'static>>> = const { Cell::new(None) };
 }
 
-/// Decompressed bytes, up to a limit. They seem to end at the first error.
+/// A size-limited stream of decompressed bytes. An error looks like the end of the stream.
 pub(super) struct Inflating<'a> {
     decoder: Box<dyn Read + 'a>,
     window: Vec<u8>,

@@ -1,5 +1,5 @@
-//! Messages of magic 0 and 1, which brokers older than Kafka 0.11 have left on disk: turned into batches with
-//! the same records at the same offsets. Clients that still send them are refused, as by Kafka 4.
+//! Up-converts magic 0 and 1 messages, which brokers before Kafka 0.11 left on disk, to record batches with
+//! the same offsets. As in Kafka 4, clients cannot produce these formats.
 
 use bytes::{Buf as _, Bytes};
 
@@ -9,7 +9,7 @@ use super::{
 };
 use crate::ids::Offset;
 
-/// Where the magic lies, in every format.
+/// The position of the magic byte in every format.
 const MAGIC_AT: usize = 16;
 /// Offset, size, CRC, magic, attributes, and the lengths of key and value.
 const MESSAGE_BYTES_MIN: usize = 26;
@@ -20,16 +20,16 @@ const LOG_APPEND_TIME: i8 = 1 << 3;
 /// Why messages cannot be turned into a batch.
 #[derive(Debug, thiserror::Error)]
 pub enum LegacyError {
-    /// The bytes end inside of a message: read on, or cut them off.
+    /// The input ends in the middle of a message. Read more, or truncate.
     #[error("the message needs {needed_bytes} bytes")]
     Incomplete {
-        /// The bytes that the message has by its own word.
+        /// The number of bytes needed to parse the message.
         needed_bytes: usize,
     },
-    /// Lengths or attributes that cannot be.
+    /// A length or attribute is invalid.
     #[error("a message is malformed")]
     Malformed,
-    /// The content is not what was written.
+    /// The CRC does not match.
     #[error("a message fails its CRC check")]
     Crc,
     /// The compressed content is damaged, or too large.
@@ -60,12 +60,11 @@ pub fn is_legacy(bytes: &[u8]) -> bool {
     matches!(bytes.get(MAGIC_AT), Some(0 | 1)) && bytes.len() >= MESSAGE_BYTES_MIN
 }
 
-/// Takes messages off the front and makes a batch of them: one compressed set, or several that are not
-/// compressed.
+/// Converts the leading messages to a batch: one compressed message set, or several uncompressed messages.
 ///
 /// # Errors
-/// When `messages` start with anything but a whole message of magic 0 or 1, or it inflates to more than
-/// `inflated_bytes_max`. They are left as they were.
+/// When `messages` does not start with a complete magic 0 or 1 message, or that decompresses to more than
+/// `inflated_bytes_max`. `messages` is then unchanged.
 pub fn take_batch(messages: &mut Bytes, inflated_bytes_max: usize) -> Result<Bytes, LegacyError> {
     let mut rest = messages.clone();
     let first = take(&mut rest)?;
@@ -90,7 +89,7 @@ pub fn take_batch(messages: &mut Bytes, inflated_bytes_max: usize) -> Result<Byt
     Ok(batch)
 }
 
-/// Makes a batch of the messages in a compressed one.
+/// Converts a compressed wrapper message to a batch.
 fn inflate(outer: Message, inflated_bytes_max: usize) -> Result<Bytes, LegacyError> {
     let content = outer.value.ok_or(LegacyError::Malformed)?;
     let content = outer.compression.decompress(content, inflated_bytes_max)?;
@@ -98,15 +97,17 @@ fn inflate(outer: Message, inflated_bytes_max: usize) -> Result<Bytes, LegacyErr
         let mut rest = content.clone();
         std::iter::from_fn(move || (!rest.is_empty()).then(|| take(&mut rest)))
     };
+
     let mut first = None;
     let mut last = 0;
     for message in inner() {
         last = message?.offset;
         first.get_or_insert(last);
     }
-    // From magic 1 on they count from the set's start, and the outer message has the last one's offset.
+    // In magic 1, inner offsets are relative, and the wrapper has the last message's absolute offset.
     let start = if outer.magic == 0 { 0 } else { outer.offset.wrapping_sub(last) };
     let base_offset = start.wrapping_add(first.ok_or(LegacyError::Malformed)?);
+
     let mut builder = BatchBuilder::new(Offset(base_offset)).compression(outer.compression);
     for message in inner() {
         let mut message = message?;
@@ -197,7 +198,7 @@ mod tests {
     fn messages_of_both_formats_become_a_batch_at_their_offsets() {
         for (magic, timestamp_ms, first) in [(0, NO_TIMESTAMP, 40), (1, 77, 0)] {
             for codec in [Compression::None, Compression::Gzip, Compression::Snappy] {
-                // In a compressed set, magic 1 counts from the set's start.
+                // In magic 1, a compressed set has relative offsets.
                 let first = if codec == Compression::None { 40 } else { first };
                 // Compaction has left a gap.
                 let messages =

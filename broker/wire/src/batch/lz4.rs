@@ -10,7 +10,7 @@ const INDEPENDENT_BLOCKS: u8 = 1 << 5;
 const HAS_CONTENT_SIZE: u8 = 1 << 3;
 /// The descriptor's byte for each maximum block size.
 const BLOCK_SIZES: [(u8, usize); 4] = [(0x40, 64 << 10), (0x50, 256 << 10), (0x60, 1 << 20), (0x70, 4 << 20)];
-/// One byte of a block stands for at most this many.
+/// LZ4's maximum compression ratio.
 const RATIO_MAX: usize = 255;
 
 /// Refuses linked blocks and a missing end mark, as Java's consumer does.
@@ -32,8 +32,8 @@ pub(super) fn decoder(content: &[u8]) -> io::Result<impl Read> {
     Ok(FrameDecoder::new(Cursor::new(header).chain(blocks).chain(MissingEndMark)))
 }
 
-/// The frame's header, with the smallest block size that holds `needed_bytes`. lz4_flex zeroes a buffer of the
-/// stated size, and Go's clients state 4 MiB for the smallest batch.
+/// The frame's header, with the smallest block size that holds `needed_bytes`. lz4_flex zeroes a buffer of
+/// the stated size, and Go's clients state 4 MiB for the smallest batch.
 fn header(descriptor: &[u8], needed_bytes: usize) -> Vec<u8> {
     let mut descriptor = descriptor.to_vec();
     if let Some(stated) = descriptor.get_mut(1)

@@ -33,27 +33,27 @@ use bytes::Bytes;
 
 use crate::ids::{LeaderEpoch, Offset};
 
-/// The bytes before a batch's length counts: base offset and the length itself.
+/// The bytes that a batch's length field does not count: the base offset and the length itself.
 pub const LENGTH_PREFIX_BYTES: usize = 12;
 
-/// Why bytes are no record batch.
+/// Why bytes are not a valid record batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
-    /// The bytes end inside of a batch: read on, or cut them off.
+    /// The input ends in the middle of a batch. Read more, or truncate.
     #[error("the batch needs {needed_bytes} bytes and {present_bytes} are there")]
     Incomplete {
-        /// The bytes that the batch has by its own word.
+        /// The number of bytes needed to parse the batch.
         needed_bytes: usize,
-        /// The bytes that are there.
+        /// The number of bytes available.
         present_bytes: usize,
     },
-    /// A length that no batch has: what follows cannot be read.
+    /// The length is invalid, so the next batch cannot be located.
     #[error("a batch length of {0} is not possible")]
     Length(i32),
     /// Not magic 2: an old format, or garbage.
     #[error("magic {0} is not 2")]
     Magic(i8),
-    /// The content is not what was written.
+    /// The CRC does not match.
     #[error("the CRC32C is {computed:#010x}, the header says {stored:#010x}")]
     Crc {
         /// The CRC in the header.
@@ -66,7 +66,7 @@ pub enum BatchError {
 /// One whole batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// The header, as it was when the batch was cut out of its buffer.
+    /// The parsed header. Changes to it are not written back to `bytes`.
     pub header: BatchHeader,
     /// Header and records.
     pub bytes: Bytes,
@@ -86,7 +86,7 @@ impl Batch {
         Ok(Self { header, bytes: buffer.split_to(needed_bytes) })
     }
 
-    /// Holds the content against the header's CRC32C.
+    /// Checks the content against the header's CRC32C.
     ///
     /// # Errors
     /// [`BatchError::Crc`] when they differ.
@@ -94,8 +94,8 @@ impl Batch {
         self.header.verify_crc(&self.bytes)
     }
 
-    /// Gives the batch its place in the log: `header` changes, and `bytes`, which others may read, stay as
-    /// they are. With an append time, every record has it (`LogAppendTime`).
+    /// Assigns the base offset, the leader epoch and optionally the `LogAppendTime`. Only `header` changes,
+    /// because `bytes` may be shared.
     pub fn stamp(&mut self, base_offset: Offset, leader_epoch: LeaderEpoch, append_time_ms: Option<i64>) {
         let records = self.bytes.get(HEADER_BYTES..).unwrap_or_default();
         self.header.stamp(records, base_offset, leader_epoch, append_time_ms);
@@ -111,7 +111,7 @@ impl Batch {
         }
     }
 
-    /// The batch with the header as it is now, as one piece.
+    /// Encodes the current `header` and the records into one buffer.
     #[must_use]
     pub fn to_stamped_bytes(&self) -> Bytes {
         let records = self.bytes.get(HEADER_BYTES..).unwrap_or_default();
@@ -123,27 +123,27 @@ impl Batch {
         self.bytes.slice(HEADER_BYTES.min(self.bytes.len())..)
     }
 
-    /// Decodes all records; neither their content nor what else they take may have more than `bytes_max`.
+    /// Decodes all records. `bytes_max` limits both the decompressed data and the memory of the [`Record`]
+    /// structs.
     ///
     /// # Errors
-    /// When the content is not what the header says, or is larger than allowed.
+    /// When the records are malformed or exceed the limit.
     pub fn records(&self, bytes_max: usize) -> Result<Vec<Record>, RecordError> {
         Records::new(self, bytes_max)?.collect_all(bytes_max)
     }
 
-    /// Decodes the records one by one, so that any number of them fits into memory; inflates at most
-    /// `inflated_bytes_max`.
+    /// Decompresses up to `inflated_bytes_max`, and decodes the records lazily to save memory.
     ///
     /// # Errors
-    /// When the content cannot be inflated, or is larger than allowed.
+    /// When decompression fails or exceeds the limit.
     pub fn read_records(&self, inflated_bytes_max: usize) -> Result<Records, RecordError> {
         Records::new(self, inflated_bytes_max)
     }
 
-    /// The same batch, compressed in another way; inflates at most `inflated_bytes_max`.
+    /// Recompresses the batch with another codec.
     ///
     /// # Errors
-    /// When the content cannot be inflated, or is larger than allowed.
+    /// When a codec fails, or the records decompress to more than `inflated_bytes_max`.
     pub fn recompress(
         &self,
         compression: Compression,

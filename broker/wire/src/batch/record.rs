@@ -27,25 +27,25 @@ pub enum RecordError {
     /// The compressed content is damaged, or too large.
     #[error(transparent)]
     Compression(#[from] CompressionError),
-    /// The records end early, or have lengths that cannot be.
+    /// A record is truncated or has an invalid length.
     #[error("record {index} of the batch is malformed")]
     Malformed {
-        /// Counted from 0.
+        /// The record's index in the batch.
         index: usize,
     },
-    /// The header counts other records than there are.
+    /// The header's record count is wrong.
     #[error("the header's count of {0} records does not match the batch")]
     Count(i32),
 }
 
-/// A batch's records, inflated, and decoded one after the other: the smallest take 16 times as much memory
-/// once they are.
+/// An iterator over a batch's records. It decodes lazily, because small records take 16 times the memory once
+/// decoded.
 #[derive(Clone, Debug)]
 pub struct Records {
     content: Bytes,
     base_offset: Offset,
     base_timestamp_ms: i64,
-    /// The time of all records, where the leader has set it.
+    /// The timestamp of every record, under `LogAppendTime`.
     append_time_ms: Option<i64>,
     count: i32,
     read: i32,
@@ -69,9 +69,9 @@ impl Records {
         })
     }
 
-    /// All of them, if they take no more than `bytes_max` of memory beside their content.
+    /// Decodes all records, unless the [`Record`] structs alone would exceed `bytes_max`.
     pub(super) fn collect_all(self, bytes_max: usize) -> Result<Vec<Record>, RecordError> {
-        // A record has 7 bytes at least: a hostile count reserves no memory.
+        // A record takes at least 7 bytes, which bounds the allocation for a forged count.
         let count = (self.count as usize).min(self.content.len() / 7 + 1);
         if count.saturating_mul(size_of::<Record>()) > bytes_max {
             return Err(CompressionError::TooLarge { max_bytes: bytes_max }.into());

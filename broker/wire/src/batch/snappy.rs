@@ -7,7 +7,7 @@ use bytes::Buf as _;
 const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
 const XERIAL_HEADER_BYTES: usize = 16;
 const XERIAL_BLOCK_BYTES: u64 = 32 * 1024;
-/// The densest element of the format is a copy of 64 bytes, which takes 3.
+/// Snappy's maximum compression ratio: a 3-byte element can copy 64 bytes.
 const RATIO_MAX: usize = 22;
 
 pub(super) fn compress(mut input: impl Read, mut output: impl Write) -> io::Result<()> {

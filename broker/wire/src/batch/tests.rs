@@ -37,7 +37,7 @@ fn records() -> impl Strategy<Value = Vec<Record>> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
     #[test]
-    fn records_come_back_as_they_were(records in records(), codec in codec()) {
+    fn records_round_trip(records in records(), codec in codec()) {
         let mut builder = BatchBuilder::new(Offset(100)).compression(codec);
         records.iter().for_each(|record| builder.append_record(record));
         let batch = only(builder.build());
@@ -58,7 +58,7 @@ proptest! {
     }
 
     #[test]
-    fn varints_come_back(value in any::<i64>()) {
+    fn varints_round_trip(value in any::<i64>()) {
         let mut buffer = Vec::new();
         varint::put(&mut buffer, value);
         prop_assert_eq!(buffer.len(), varint::size_bytes(value));
@@ -126,7 +126,7 @@ fn snappy_is_read_without_framing_too() {
 }
 
 #[test]
-fn markers_come_back() {
+fn markers_round_trip() {
     for committed in [true, false] {
         let marker = Marker { committed, coordinator_epoch: 9 };
         let batch = only(BatchBuilder::marker(ProducerId(4), ProducerEpoch(2), marker, 77));

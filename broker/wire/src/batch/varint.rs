@@ -1,8 +1,7 @@
-//! Zigzag varints, as records have them.
+//! The zigzag varints of the record format.
 
 use bytes::{Buf, BufMut};
 
-/// Appends `value`.
 pub(super) fn put(buffer: &mut impl BufMut, value: i64) {
     let mut rest = ((value << 1) ^ (value >> 63)) as u64;
     while rest >= 0x80 {
@@ -18,7 +17,7 @@ pub(super) const fn size_bytes(value: i64) -> usize {
     (64 - (zigzag | 1).leading_zeros() as usize).div_ceil(7)
 }
 
-/// Takes a value off the front; `None` when there is none, or one of more than 64 bits.
+/// Consumes a varint; `None` if it is truncated or longer than ten bytes.
 pub(super) fn take(buffer: &mut impl Buf) -> Option<i64> {
     let mut value = 0_u64;
     for shift in (0..64).step_by(7) {

@@ -1,5 +1,5 @@
-//! Lets one thread at a time decode zstd frames with a large window. A frame of a few kilobytes can make its decoder
-//! fill 128 MiB, and every I/O thread has a decoder.
+//! Lets one thread at a time decode zstd frames with a large window. A frame of a few kilobytes can make its
+//! decoder fill 128 MiB, and every I/O thread has a decoder.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -20,7 +20,7 @@ pub(super) fn reserve(codec: Compression, content: &[u8]) -> Option<MutexGuard<'
     is_large.then(|| LARGE_WINDOW.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
-/// Of the frames up to the first damaged one, where a decoder stops too.
+/// The largest window among the frames. Like a decoder, it stops at the first corrupt frame.
 fn largest_window(mut frames: &[u8]) -> u64 {
     let mut largest = 0;
     while !frames.is_empty() {

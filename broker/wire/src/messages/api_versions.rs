@@ -21,7 +21,7 @@ schema! {
 
     /// The response to an [`ApiVersionsRequest`].
     pub struct ApiVersionsResponse(versions 0..=5, flexible 3..) {
-        /// 0, or the reason for the refusal.
+        /// The error code, or 0.
         error_code: i16 [0..],
         /// The served APIs.
         api_keys: Vec<ApiVersion> [0..],

@@ -38,7 +38,7 @@ schema! {
     pub struct AddRaftVoterResponse(versions 0..=1, flexible 0..) {
         /// The throttle time.
         throttle_time_ms: i32 [0..],
-        /// 0, or the reason for the refusal.
+        /// The error code, or 0.
         error_code: i16 [0..],
         /// The reason as text.
         error_message: Option<StrBytes> [0..] = Some(StrBytes::default()),
@@ -54,7 +54,7 @@ schema! {
     pub struct UnregisterControllerResponse(versions 0..=0, flexible 0..) {
         /// The throttle time.
         throttle_time_ms: i32 [0..],
-        /// 0, or the reason for the refusal.
+        /// The error code, or 0.
         error_code: i16 [0..],
         /// The reason as text.
         error_message: Option<StrBytes> [0..] = Some(StrBytes::default()),

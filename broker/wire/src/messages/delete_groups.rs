@@ -26,7 +26,7 @@ schema! {
         group_id: StrBytes [0..],
         /// The error code, or 0.
         error_code: i16 [0..],
-        /// The cause, where the code does not say it all.
+        /// The error message, if any.
         error_message: Option<StrBytes> [3..],
     }
 }

@@ -5,9 +5,9 @@ use crate::ids::{BrokerId, LeaderEpoch, Offset, TopicName};
 use crate::records::schema::schema;
 
 schema! {
-    /// Asks where partitions begin and end, and where times are in them.
+    /// Looks up partition offsets by timestamp, or the earliest or latest offset.
     pub struct ListOffsetsRequest(versions 1..=11, flexible 6..) {
-        /// The asking follower, or -1 for a consumer.
+        /// The follower's broker id, or -1 for a consumer.
         replica_id: BrokerId [0..] = BrokerId::NONE,
         /// 1 to see committed records only.
         isolation_level: i8 [2..],
@@ -27,15 +27,15 @@ schema! {
 
     /// One partition of the request.
     pub struct ListOffsetsPartition {
-        /// Which one.
+        /// The partition index.
         partition_index: i32 [0..],
         /// The leader's epoch as the client knows it.
         current_leader_epoch: LeaderEpoch [4..] = LeaderEpoch::NONE,
-        /// In milliseconds, or a negative number with a meaning of its own.
+        /// The target timestamp in milliseconds, or a sentinel such as -1 (latest) or -2 (earliest).
         timestamp: i64 [0..],
     }
 
-    /// Answers a [`ListOffsetsRequest`].
+    /// The response to a [`ListOffsetsRequest`].
     pub struct ListOffsetsResponse(versions 1..=11, flexible 6..) {
         /// The throttle time.
         throttle_time_ms: i32 [2..],
@@ -53,11 +53,11 @@ schema! {
 
     /// The result for one partition.
     pub struct ListOffsetsPartitionResponse {
-        /// Which one.
+        /// The partition index.
         partition_index: i32 [0..],
-        /// 0, or why there is no response.
+        /// The error code, or 0.
         error_code: i16 [0..],
-        /// Of the record that was found, in milliseconds, or -1.
+        /// The timestamp of the record that was found, or -1.
         timestamp: i64 [1..] = -1,
         /// The offset, or -1.
         offset: Offset [1..] = Offset(-1),

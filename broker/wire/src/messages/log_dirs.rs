@@ -5,25 +5,25 @@ use crate::ids::TopicName;
 use crate::records::schema::schema;
 
 schema! {
-    /// Asks what a broker's log directories hold.
+    /// Describes a broker's log directories.
     pub struct DescribeLogDirsRequest(versions 1..=5, flexible 2..) {
-        /// Of which partitions; null for all.
+        /// The partitions to describe; null for all.
         topics: Option<Vec<DescribableLogDirTopic>> [0..],
     }
 
-    /// Partitions that are asked about.
+    /// The requested partitions of one topic.
     pub struct DescribableLogDirTopic {
         /// Their topic.
         topic: TopicName [0..],
-        /// Which ones.
+        /// The partition indexes.
         partitions: Vec<i32> [0..],
     }
 
-    /// Answers a [`DescribeLogDirsRequest`].
+    /// The response to a [`DescribeLogDirsRequest`].
     pub struct DescribeLogDirsResponse(versions 1..=5, flexible 2..) {
         /// The throttle time.
         throttle_time_ms: i32 [0..],
-        /// 0, or why there is no response.
+        /// The error code, or 0.
         error_code: i16 [3..],
         /// Each directory.
         results: Vec<DescribeLogDirsResult> [0..],
@@ -41,7 +41,7 @@ schema! {
         total_bytes: i64 [4..] = -1,
         /// The free bytes.
         usable_bytes: i64 [4..] = -1,
-        /// Whether no new replica is to come there.
+        /// Whether the directory is cordoned, and so accepts no new replicas.
         is_cordoned: bool [5..],
     }
 
@@ -55,13 +55,13 @@ schema! {
 
     /// A replica in a directory.
     pub struct DescribeLogDirsPartition {
-        /// Of which partition.
+        /// The partition index.
         partition_index: i32 [0..],
         /// The size of its segments in bytes.
         partition_size: i64 [0..],
         /// The lag behind the high watermark or, for a future log, behind the current one.
         offset_lag: i64 [0..],
-        /// Whether it will take the place of a replica in another directory.
+        /// Whether this is a future log, which will replace the replica in another directory.
         is_future_key: bool [0..],
     }
 }

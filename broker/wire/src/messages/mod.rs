@@ -1,5 +1,5 @@
 //! Messages whose newest versions kafka-protocol does not have yet, as [schemas](crate::records::schema) of
-//! our own. They stand in for its types of the same names; `tests/kafka_messages.rs` holds both to the bytes
+//! our own. They replace its types of the same names; `tests/kafka_messages.rs` checks both against the bytes
 //! that Apache Kafka's client writes.
 
 mod api_versions;
@@ -68,8 +68,8 @@ pub use txn_offset_commit::{
 /// times as much.
 const BYTES_MAX: usize = 16 << 20;
 
-/// Gives a schema what kafka-protocol's messages have. Its header is of version `$header`, or of the next one
-/// where the message is flexible.
+/// Implements kafka-protocol's message traits for a schema. The header version is `$header`, or one higher in
+/// flexible versions.
 macro_rules! message {
     ($name:ident, header $header:literal) => {
         $crate::messages::message!($name, header $header, flexible header $header + 1);

@@ -1,4 +1,4 @@
-//! OffsetCommit: version 10 has ids in the place of topics' names (KIP-848).
+//! OffsetCommit: version 10 identifies topics by id (KIP-848).
 
 use kafka_protocol::messages::OffsetCommitResponse;
 use kafka_protocol::protocol::StrBytes;
@@ -8,15 +8,15 @@ use crate::ids::{LeaderEpoch, Offset, TopicId, TopicName};
 use crate::records::schema::schema;
 
 schema! {
-    /// Says how far a group has read.
+    /// Commits a group's offsets.
     pub struct OffsetCommitRequest(versions 2..=10, flexible 8..) {
-        /// Which group.
+        /// The group id.
         group_id: StrBytes [0..],
-        /// Of a classic group the generation, else the member's epoch; -1 for who is no member.
+        /// The generation of a classic group, or else the member epoch; -1 without a member.
         generation_id_or_member_epoch: i32 [1..] = -1,
         /// The member id.
         member_id: StrBytes [1..],
-        /// The name of a static member.
+        /// `group.instance.id`
         group_instance_id: Option<StrBytes> [7..],
         /// The retention time of the offsets; -1 for the broker's default.
         retention_time_ms: i64 [2..=4] = -1,
@@ -36,7 +36,7 @@ schema! {
 
     /// The offset to commit for one partition.
     pub struct OffsetCommitRequestPartition {
-        /// Which one.
+        /// The partition index.
         partition_index: i32 [0..],
         /// The next offset to read.
         committed_offset: Offset [0..],

@@ -1,4 +1,4 @@
-//! OffsetFetch: version 10 has ids in the place of topics' names (KIP-848).
+//! OffsetFetch: version 10 identifies topics by id (KIP-848).
 
 use kafka_protocol::messages::OffsetFetchResponse;
 use kafka_protocol::protocol::StrBytes;
@@ -8,15 +8,15 @@ use crate::ids::{TopicId, TopicName};
 use crate::records::schema::schema;
 
 schema! {
-    /// Asks how far groups have read.
+    /// Fetches the committed offsets of groups.
     pub struct OffsetFetchRequest(versions 1..=10, flexible 6..) {
-        /// The one group of older versions.
+        /// The group id, up to version 7.
         group_id: StrBytes [0..=7],
         /// Its topics; null for all.
         topics: Option<Vec<OffsetFetchRequestTopic>> [0..=7] = Some(Vec::new()),
-        /// The groups of newer versions.
+        /// The groups, since version 8.
         groups: Vec<OffsetFetchRequestGroup> [8..],
-        /// Whether to refuse offsets of which an open transaction may say otherwise.
+        /// Whether to return UNSTABLE_OFFSET_COMMIT for partitions with pending transactional offsets.
         require_stable: bool [7..],
     }
 
@@ -24,15 +24,15 @@ schema! {
     pub struct OffsetFetchRequestTopic {
         /// Its name.
         name: TopicName [0..=7],
-        /// Which ones.
+        /// The partition indexes.
         partition_indexes: Vec<i32> [0..=7],
     }
 
     /// One group of the request.
     pub struct OffsetFetchRequestGroup {
-        /// Which group.
+        /// The group id.
         group_id: StrBytes [8..],
-        /// The member that asks.
+        /// The member id.
         member_id: Option<StrBytes> [9..],
         /// Its epoch, or -1.
         member_epoch: i32 [9..] = -1,
@@ -46,7 +46,7 @@ schema! {
         name: TopicName [8..=9],
         /// Its id.
         topic_id: TopicId [10..],
-        /// Which ones.
+        /// The partition indexes.
         partition_indexes: Vec<i32> [8..],
     }
 }

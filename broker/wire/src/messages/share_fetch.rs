@@ -17,9 +17,9 @@ schema! {
         share_session_epoch: i32 [0..],
         /// The longest wait for records.
         max_wait_ms: i32 [0..],
-        /// The least that is worth a response.
+        /// The minimum number of bytes to wait for.
         min_bytes: i32 [0..],
-        /// The limit of the response's records.
+        /// The maximum number of record bytes to return.
         max_bytes: i32 [0..] = i32::MAX,
         /// The limit of acquired records.
         max_records: i32 [1..],

@@ -1,17 +1,17 @@
-//! WriteTxnMarkers: version 2 tells by which protocol the transaction was made (KIP-890).
+//! WriteTxnMarkers: version 2 adds the transaction version (KIP-890).
 
 use super::{message, request};
 use crate::ids::{LeaderEpoch, ProducerEpoch, ProducerId, TopicName};
 use crate::records::schema::schema;
 
 schema! {
-    /// Has the ends of transactions written into the partitions that a broker leads.
+    /// Writes transaction markers to the partitions that a broker leads.
     pub struct WriteTxnMarkersRequest(versions 1..=2, flexible 1..) {
-        /// The ends.
+        /// The markers to write.
         markers: Vec<WritableTxnMarker> [0..],
     }
 
-    /// The end of a transaction.
+    /// One transaction's commit or abort marker.
     pub struct WritableTxnMarker {
         /// The producer id.
         producer_id: ProducerId [0..],
@@ -21,9 +21,9 @@ schema! {
         transaction_result: bool [0..],
         /// The partitions that it wrote to.
         topics: Vec<WritableTxnMarkerTopic> [0..],
-        /// Of the coordinator, so that an old one is refused.
+        /// The coordinator epoch, which fences older coordinators.
         coordinator_epoch: LeaderEpoch [0..],
-        /// 2 where the producer has got another epoch for its next transaction.
+        /// The `transaction.version`. With 2, the marker has a bumped producer epoch.
         transaction_version: i8 [2..],
     }
 
@@ -31,11 +31,11 @@ schema! {
     pub struct WritableTxnMarkerTopic {
         /// Its name.
         name: TopicName [0..],
-        /// Which ones.
+        /// The partition indexes.
         partition_indexes: Vec<i32> [0..],
     }
 
-    /// Answers a [`WriteTxnMarkersRequest`].
+    /// The response to a [`WriteTxnMarkersRequest`].
     pub struct WriteTxnMarkersResponse(versions 1..=2, flexible 1..) {
         /// The result of each marker.
         markers: Vec<WritableTxnMarkerResult> [0..],
@@ -45,7 +45,7 @@ schema! {
     pub struct WritableTxnMarkerResult {
         /// The producer id.
         producer_id: ProducerId [0..],
-        /// In its topics.
+        /// The results by topic.
         topics: Vec<WritableTxnMarkerTopicResult> [0..],
     }
 
@@ -53,15 +53,15 @@ schema! {
     pub struct WritableTxnMarkerTopicResult {
         /// The topic's name.
         name: TopicName [0..],
-        /// In its partitions.
+        /// The results by partition.
         partitions: Vec<WritableTxnMarkerPartitionResult> [0..],
     }
 
     /// A marker's result in one partition.
     pub struct WritableTxnMarkerPartitionResult {
-        /// Which one.
+        /// The partition index.
         partition_index: i32 [0..],
-        /// 0, or why it is not written.
+        /// The error code, or 0.
         error_code: i16 [0..],
     }
 }

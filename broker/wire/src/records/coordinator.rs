@@ -2,7 +2,7 @@
 
 use super::schema::{Layout, SchemaError, Versioned};
 
-/// A value in the lowest version that says all of it, after that version's number.
+/// Encodes a value in the lowest version that can represent it, prefixed by that version.
 pub(super) fn encode<T: Versioned>(value: &T) -> Vec<u8> {
     let version = value.lowest_version();
     let mut out = version.to_be_bytes().to_vec();
@@ -19,7 +19,7 @@ pub(super) fn decode<T: Versioned>(api_key: i16, mut input: &[u8]) -> Result<T, 
     T::decode(T::layout(version), &mut input)
 }
 
-/// Takes the number that begins a key or a value.
+/// Consumes a key's type or a value's version.
 pub(super) fn split_number(input: &mut &[u8]) -> Result<i16, SchemaError> {
     let (number, rest) = input.split_first_chunk().ok_or(SchemaError::Truncated)?;
     *input = rest;
@@ -80,7 +80,7 @@ macro_rules! coordinator_records {
                 })
             }
 
-            /// Whether the record takes its key out of the log.
+            /// Whether the record has no value.
             #[must_use]
             pub fn is_tombstone(&self) -> bool {
                 match self {

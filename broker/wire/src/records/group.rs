@@ -10,10 +10,9 @@ use super::share_group::*;
 use crate::ids::TopicId;
 
 coordinator_records! {
-    /// A record of `__consumer_offsets`: what it is about, and what is so now, or `None` where nothing is any
-    /// more.
+    /// A key and value of `__consumer_offsets`. A `None` value is a tombstone.
     pub enum GroupRecord {
-        // The first offsets had a type of their own, laid out alike.
+        // Key type 0 is the legacy offset commit key, which has the same layout.
         1 or 0 => OffsetCommit(OffsetCommitKey, OffsetCommitValue),
         2 => GroupMetadata(GroupMetadataKey, GroupMetadataValue),
         3 => ConsumerGroupMetadata(ConsumerGroupMetadataKey, ConsumerGroupMetadataValue),
@@ -46,7 +45,7 @@ coordinator_records! {
 }
 
 impl GroupRecord {
-    /// Whether it is about a group whose members share partitions.
+    /// Whether the record belongs to a share group.
     #[must_use]
     pub fn is_of_share_group(&self) -> bool {
         matches!(
@@ -107,13 +106,13 @@ impl GroupRecord {
 }
 
 schema! {
-    /// Which offset.
+    /// The key of a committed offset.
     pub struct OffsetCommitKey(versions 0..=0) {
         /// The group id.
         group: StrBytes [0..],
-        /// Of which topic.
+        /// The topic name.
         topic: StrBytes [0..],
-        /// Of which of its partitions.
+        /// The partition index.
         partition: i32 [0..],
     }
 
@@ -123,17 +122,17 @@ schema! {
         offset: i64 [0..],
         /// The epoch of the last record read.
         leader_epoch: i32 [3..] = -1,
-        /// A note that the client keeps with it.
+        /// The client's opaque metadata.
         metadata: StrBytes [0..],
         /// When it was committed, in milliseconds since 1970.
         commit_timestamp: i64 [0..],
         /// The expiry time, if the client set one.
         expire_timestamp: i64 [1..=1] = -1,
-        /// The topic's identity.
+        /// The topic id.
         topic_id: TopicId [4.., tag 0],
     }
 
-    /// Which classic group.
+    /// The key of a classic group's metadata.
     pub struct GroupMetadataKey(versions 0..=0) {
         /// Its id.
         group: StrBytes [0..],
@@ -143,13 +142,13 @@ schema! {
     pub struct GroupMetadataValue(versions 0..=4, flexible 4..) {
         /// The protocol type, such as `consumer` or `connect`.
         protocol_type: StrBytes [0..],
-        /// Counts its rebalances.
+        /// The generation id.
         generation: i32 [0..],
         /// The assignor.
         protocol: Option<StrBytes> [0..],
-        /// The member that assigns.
+        /// The group leader's member id.
         leader: Option<StrBytes> [0..],
-        /// Since when it has been so, in milliseconds since 1970.
+        /// The time of the last state change, in milliseconds since 1970.
         current_state_timestamp: i64 [2..] = -1,
         /// Its members.
         members: Vec<MemberMetadata> [0..],
@@ -163,7 +162,7 @@ schema! {
         group_instance_id: Option<StrBytes> [3..],
         /// `client.id`
         client_id: StrBytes [0..],
-        /// Where it is connected from.
+        /// The client's address.
         client_host: StrBytes [0..],
         /// The rebalance timeout in milliseconds.
         rebalance_timeout: i32 [1..] = -1,
@@ -175,24 +174,24 @@ schema! {
         assignment: Bytes [0..],
     }
 
-    /// Which consumer group.
+    /// The key of a consumer group's metadata.
     pub struct ConsumerGroupMetadataKey(versions 0..=0) {
         /// Its id.
         group_id: StrBytes [0..],
     }
 
-    /// A consumer group as a whole.
+    /// A consumer group's metadata.
     pub struct ConsumerGroupMetadataValue(versions 0..=0, flexible 0..) {
-        /// Counts the changes that call for a new assignment.
+        /// The group epoch.
         epoch: i32 [0..],
-        /// Of the topics that it reads (KIP-1101).
+        /// The hash of the subscribed topics' metadata (KIP-1101).
         metadata_hash: i64 [0.., tag 0],
     }
 
     /// The subscribed topics' partition counts, replaced by the metadata hash. The content is not read.
     pub struct ConsumerGroupPartitionMetadataValue(versions 0..=0) {}
 
-    /// Which member of a consumer group.
+    /// The key of a member's metadata.
     pub struct ConsumerGroupMemberMetadataKey(versions 0..=0) {
         /// Its group.
         group_id: StrBytes [0..],
@@ -208,11 +207,11 @@ schema! {
         rack_id: Option<StrBytes> [0..],
         /// `client.id`
         client_id: StrBytes [0..],
-        /// Where it is connected from.
+        /// The client's address.
         client_host: StrBytes [0..],
-        /// The topics that it names.
+        /// The subscribed topic names.
         subscribed_topic_names: Vec<StrBytes> [0..],
-        /// The topics that it describes.
+        /// The subscribed regular expression.
         subscribed_topic_regex: Option<StrBytes> [0..],
         /// The time that the member has to revoke partitions.
         rebalance_timeout_ms: i32 [0..] = -1,
@@ -222,7 +221,7 @@ schema! {
         classic_member_metadata: Option<ClassicMemberMetadata> [0.., tag 0] = Some(ClassicMemberMetadata::default()),
     }
 
-    /// An assignor, and a subscription in its terms.
+    /// An assignor's name and its subscription metadata.
     pub struct ClassicProtocol {
         /// The assignor.
         name: StrBytes [0..],
@@ -230,13 +229,13 @@ schema! {
         metadata: Bytes [0..],
     }
 
-    /// Which consumer group's target.
+    /// The key of a group's target assignment metadata.
     pub struct ConsumerGroupTargetAssignmentMetadataKey(versions 0..=0) {
         /// The group.
         group_id: StrBytes [0..],
     }
 
-    /// Of which epoch the target assignment is.
+    /// The epoch and time of the target assignment.
     pub struct ConsumerGroupTargetAssignmentMetadataValue(versions 0..=0, flexible 0..) {
         /// The group's epoch that it was made for.
         assignment_epoch: i32 [0..],
@@ -254,7 +253,7 @@ schema! {
 
     /// A member's target assignment.
     pub struct ConsumerGroupTargetAssignmentMemberValue(versions 0..=0, flexible 0..) {
-        /// By topic.
+        /// The partitions by topic.
         topic_partitions: Vec<TargetPartitions> [0..],
     }
 
@@ -276,9 +275,9 @@ schema! {
 
     /// A member's current assignment.
     pub struct ConsumerGroupCurrentMemberAssignmentValue(versions 0..=0, flexible 0..) {
-        /// The epoch that it has come to.
+        /// The member epoch.
         member_epoch: i32 [0..],
-        /// The one before.
+        /// The previous member epoch.
         previous_member_epoch: i32 [0..],
         /// 0 when stable, 1 while it revokes partitions, 2 while it waits for other members to revoke.
         state: i8 [0..],
@@ -294,11 +293,11 @@ schema! {
         topic_id: TopicId [0..],
         /// Its partitions.
         partitions: Vec<i32> [0..],
-        /// The epoch in which each was given.
+        /// The epoch in which each partition was assigned.
         assignment_epochs: Option<Vec<i32>> [0.., tag 0],
     }
 
-    /// Which expression of which consumer group.
+    /// The key of a resolved regular expression.
     pub struct ConsumerGroupRegularExpressionKey(versions 0..=0) {
         /// The group.
         group_id: StrBytes [0..],
@@ -310,9 +309,9 @@ schema! {
     pub struct ConsumerGroupRegularExpressionValue(versions 0..=0, flexible 0..) {
         /// The topics.
         topics: Vec<StrBytes> [0..],
-        /// The metadata that they were looked up in.
+        /// The version of the metadata image that it was resolved against.
         version: i64 [0..],
-        /// When, in milliseconds since 1970.
+        /// When it was resolved, in milliseconds since 1970.
         timestamp: i64 [0..],
     }
 }

@@ -24,7 +24,7 @@ use crate::ids::{
     BrokerEpoch, BrokerId, DirectoryId, LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicId, TopicName,
 };
 
-/// Why bytes are not a value of a schema. The log or the peer that they came from is damaged or newer.
+/// Why decoding failed. The input is corrupt or from a newer version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SchemaError {
     /// The bytes end within a value.
@@ -66,7 +66,7 @@ pub trait Field: Sized {
     /// When `input` does not begin with such a value.
     fn decode(layout: Layout, input: &mut &[u8]) -> Result<Self, SchemaError>;
 
-    /// Whether `version` can say all that the value holds.
+    /// Whether `version` can represent the value without loss.
     fn fits(&self, _version: i16) -> bool {
         true
     }
@@ -92,7 +92,7 @@ pub trait Versioned: Field {
     /// The encoding of `version`.
     fn layout(version: i16) -> Layout;
 
-    /// The lowest version that says everything that the record holds, so that older readers can follow.
+    /// The lowest version that can represent the record, so that older readers can decode it.
     fn lowest_version(&self) -> i16;
 }
 
@@ -172,7 +172,7 @@ impl Field for Uuid {
     }
 }
 
-/// Which fixed-width integer holds a length where the layout is not compact.
+/// The width of a length prefix in non-flexible versions.
 #[derive(Clone, Copy)]
 pub(crate) enum Width {
     Short,
@@ -278,7 +278,7 @@ impl<T: Field> Nullable for Vec<T> {
 
     fn decode_nullable(layout: Layout, input: &mut &[u8]) -> Result<Option<Self>, SchemaError> {
         let Some(length) = get_length(Width::Int, layout, input)? else { return Ok(None) };
-        // Every item takes a byte at least: the length that a damaged record claims allocates nothing.
+        // Each item takes at least one byte, so reject a corrupt length before allocating.
         if length > input.len() {
             return Err(SchemaError::Truncated);
         }
@@ -402,7 +402,7 @@ macro_rules! schema {
             }
         }
 
-        // A byte before a struct that can be null says whether it is there.
+        // A nullable struct is prefixed by a presence byte.
         impl $crate::records::schema::Nullable for $name {
             fn encode_nullable(
                 value: Option<&Self>,

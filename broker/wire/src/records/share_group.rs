@@ -7,7 +7,7 @@ use super::schema::schema;
 use crate::ids::TopicId;
 
 schema! {
-    /// Which member of a share group.
+    /// The key of a member's metadata.
     pub struct ShareGroupMemberMetadataKey(versions 0..=0) {
         /// Its group.
         group_id: StrBytes [0..],
@@ -21,33 +21,33 @@ schema! {
         rack_id: Option<StrBytes> [0..],
         /// `client.id`
         client_id: StrBytes [0..],
-        /// Where it is connected from.
+        /// The client's address.
         client_host: StrBytes [0..],
-        /// The topics that it reads.
+        /// The subscribed topic names.
         subscribed_topic_names: Vec<StrBytes> [0..],
     }
 
-    /// Which share group.
+    /// The key of a share group's metadata.
     pub struct ShareGroupMetadataKey(versions 0..=0) {
         /// Its id.
         group_id: StrBytes [0..],
     }
 
-    /// A share group as a whole.
+    /// A share group's metadata.
     pub struct ShareGroupMetadataValue(versions 0..=0, flexible 0..) {
-        /// Counts the changes that call for a new assignment.
+        /// The group epoch.
         epoch: i32 [0..],
-        /// Of the topics that it reads.
+        /// The hash of the subscribed topics' metadata (KIP-1101).
         metadata_hash: i64 [0..],
     }
 
-    /// Which share group's target.
+    /// The key of a group's target assignment metadata.
     pub struct ShareGroupTargetAssignmentMetadataKey(versions 0..=0) {
         /// The group.
         group_id: StrBytes [0..],
     }
 
-    /// Of which epoch the target assignment is.
+    /// The epoch and time of the target assignment.
     pub struct ShareGroupTargetAssignmentMetadataValue(versions 0..=0, flexible 0..) {
         /// The group's epoch that it was made for.
         assignment_epoch: i32 [0..],
@@ -65,7 +65,7 @@ schema! {
 
     /// A member's target assignment.
     pub struct ShareGroupTargetAssignmentMemberValue(versions 0..=0, flexible 0..) {
-        /// By topic.
+        /// The partitions by topic.
         topic_partitions: Vec<TargetPartitions> [0..],
     }
 
@@ -79,29 +79,29 @@ schema! {
 
     /// A member's current assignment.
     pub struct ShareGroupCurrentMemberAssignmentValue(versions 0..=0, flexible 0..) {
-        /// The epoch that it has come to.
+        /// The member epoch.
         member_epoch: i32 [0..],
-        /// The one before.
+        /// The previous member epoch.
         previous_member_epoch: i32 [0..],
-        /// Always 0, stable: nobody waits for partitions that can be shared.
+        /// Always 0 (stable), because share group members never wait for a revocation.
         state: i8 [0..],
         /// The assigned partitions.
         assigned_partitions: Vec<TargetPartitions> [0..],
     }
 
-    /// Which share group's partitions.
+    /// The key of a share group's state partition metadata.
     pub struct ShareGroupStatePartitionMetadataKey(versions 0..=0) {
         /// The group.
         group_id: StrBytes [0..],
     }
 
-    /// The partitions whose deliveries to the group are kept in `__share_group_state`.
+    /// The group's partitions that have state in `__share_group_state`.
     pub struct ShareGroupStatePartitionMetadataValue(versions 0..=0, flexible 0..) {
-        /// Those that are about to be.
+        /// The partitions whose state is being initialized.
         initializing_topics: Vec<SharedTopic> [0..],
-        /// Those that are.
+        /// The partitions whose state is initialized.
         initialized_topics: Vec<SharedTopic> [0..],
-        /// Those that are to be forgotten.
+        /// The topics whose state is being deleted.
         deleting_topics: Vec<ForgottenTopic> [0..],
     }
 
@@ -115,7 +115,7 @@ schema! {
         partitions: Vec<i32> [0..],
     }
 
-    /// A topic that the group reads no more.
+    /// A topic whose share state is being deleted.
     pub struct ForgottenTopic {
         /// The topic.
         topic_id: TopicId [0..],

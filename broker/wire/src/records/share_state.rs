@@ -7,7 +7,7 @@ use super::schema::schema;
 use crate::ids::{LeaderEpoch, Offset, TopicId};
 
 coordinator_records! {
-    /// A record of `__share_group_state`. A snapshot says all; updates say what has changed since.
+    /// A record of `__share_group_state`: a full snapshot, or an update to the last one.
     pub enum ShareStateRecord {
         0 => Snapshot(SharePartitionKey, ShareSnapshotValue),
         1 => Update(SharePartitionKey, ShareUpdateValue),
@@ -15,7 +15,7 @@ coordinator_records! {
 }
 
 schema! {
-    /// Which partition, as which group reads it.
+    /// Identifies a share partition.
     #[derive(Eq, PartialOrd, Ord, Hash)]
     pub struct SharePartitionKey(versions 0..=0) {
         /// The group.
@@ -26,15 +26,15 @@ schema! {
         partition: i32 [0..],
     }
 
-    /// All that is known of a partition's deliveries.
+    /// The full state of a share partition.
     pub struct ShareSnapshotValue(versions 0..=0, flexible 0..) {
-        /// Counts the snapshots.
+        /// Increases with each snapshot.
         snapshot_epoch: i32 [0..],
-        /// Grows whenever the group begins again.
+        /// Increases whenever the share partition is reinitialized.
         state_epoch: i32 [0..],
         /// The epoch of the leader that has written it.
         leader_epoch: LeaderEpoch [0..],
-        /// Everything before is done with.
+        /// The share-partition start offset.
         start_offset: Offset [0..],
         /// The number of completed deliveries from the start offset on.
         delivery_complete_count: i32 [0.., tag 0] = -1,
@@ -52,7 +52,7 @@ schema! {
         snapshot_epoch: i32 [0..],
         /// The epoch of the leader that has written it.
         leader_epoch: LeaderEpoch [0..],
-        /// Everything before is done with; -1 where that is as it was.
+        /// The share-partition start offset; -1 if unchanged.
         start_offset: Offset [0..],
         /// The number of completed deliveries from the start offset on.
         delivery_complete_count: i32 [0.., tag 0] = -1,
@@ -60,14 +60,14 @@ schema! {
         state_batches: Vec<StateBatch> [0..],
     }
 
-    /// Records that share their fate.
+    /// A range of offsets with the same delivery state and count.
     #[derive(Copy, Eq)]
     pub struct StateBatch {
-        /// The first.
+        /// The first offset.
         first_offset: Offset [0..],
-        /// The last.
+        /// The last offset, inclusive.
         last_offset: Offset [0..],
-        /// 0 waits for a member, 2 processed, 4 given up.
+        /// 0 AVAILABLE, 2 ACKNOWLEDGED, 3 ARCHIVING, 4 ARCHIVED.
         delivery_state: i8 [0..],
         /// The delivery count.
         delivery_count: i16 [0..],

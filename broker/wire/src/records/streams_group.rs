@@ -54,7 +54,7 @@ schema! {
         epoch: i32 [0..],
         /// The hash of the topology's topics.
         metadata_hash: i64 [0..],
-        /// The topology epoch if all its topics are in order, or else -1.
+        /// The topology epoch if all its topics exist with the right partition counts, or else -1.
         validated_topology_epoch: i32 [0.., tag 0] = -1,
         /// The assignor's configs.
         last_assignment_configs: Option<Vec<KeyValue>> [0.., tag 1] = Some(Vec::new()),
@@ -90,7 +90,7 @@ schema! {
     pub struct TargetAssignmentMetadataValue(versions 0..=0, flexible 0..) {
         /// The group epoch that it was computed for.
         assignment_epoch: i32 [0..],
-        /// The time of that, in milliseconds since 1970.
+        /// When it was computed, in milliseconds since 1970.
         assignment_timestamp: i64 [0.., tag 0],
     }
 
@@ -98,7 +98,7 @@ schema! {
     pub struct CurrentAssignmentValue(versions 0..=0, flexible 0..) {
         /// The member epoch.
         member_epoch: i32 [0..],
-        /// The one before.
+        /// The previous member epoch.
         previous_member_epoch: i32 [0..],
         /// 1 when stable, 2 while it revokes tasks, 3 while it waits for other members to revoke.
         state: i8 [0..],

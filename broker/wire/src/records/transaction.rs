@@ -7,15 +7,14 @@ use super::schema::schema;
 use crate::ids::{ProducerEpoch, ProducerId};
 
 coordinator_records! {
-    /// A record of `__transaction_state`: a transactional id, and how it is now, or `None` where it is
-    /// forgotten.
+    /// A key and value of `__transaction_state`. A `None` value is a tombstone.
     pub enum TransactionRecord {
         0 => Transaction(TransactionLogKey, TransactionLogValue),
     }
 }
 
 schema! {
-    /// Which transactional id.
+    /// The key of a transaction record.
     pub struct TransactionLogKey(versions 0..=0) {
         /// `transactional.id`
         transactional_id: StrBytes [0..],
@@ -25,9 +24,9 @@ schema! {
     pub struct TransactionLogValue(versions 0..=1, flexible 1..) {
         /// The producer.
         producer_id: ProducerId [0..],
-        /// The producer before, whose epochs were used up.
+        /// The previous producer id, whose epochs were exhausted.
         previous_producer_id: ProducerId [1.., tag 0] = ProducerId::NONE,
-        /// The producer to come, as the epochs are used up.
+        /// The next producer id, if this one's epochs are exhausted.
         next_producer_id: ProducerId [1.., tag 1] = ProducerId::NONE,
         /// The producer epoch.
         producer_epoch: ProducerEpoch [0..],
@@ -35,9 +34,9 @@ schema! {
         next_producer_epoch: ProducerEpoch [1.., tag 3] = ProducerEpoch(-1),
         /// The transaction timeout.
         transaction_timeout_ms: i32 [0..],
-        /// 0 empty, 1 ongoing, 2 and 3 about to commit and abort, 4 and 5 committed and aborted.
+        /// 0 Empty, 1 Ongoing, 2 PrepareCommit, 3 PrepareAbort, 4 CompleteCommit, 5 CompleteAbort.
         transaction_status: i8 [0..],
-        /// Where it has written; null while there is no transaction.
+        /// The transaction's partitions; null if there is no transaction.
         transaction_partitions: Option<Vec<TransactionPartitions>> [0..],
         /// When any of this last changed, in milliseconds since 1970.
         transaction_last_update_timestamp_ms: i64 [0..],

@@ -83,7 +83,7 @@ schema! {
 
     /// A condition of the group that is not an error.
     pub struct Status {
-        /// Kafka's number for it.
+        /// The status code.
         status_code: i8 [0..],
         /// The explanation.
         status_detail: StrBytes [0..],

@@ -24,7 +24,7 @@ use crate::records::schema::schema;
 schema! {
     /// The structure of an application, as far as the coordinator needs it. It is also a record's value.
     pub struct Topology(versions 0..=0, flexible 0..) {
-        /// The application's version of it.
+        /// The topology epoch.
         epoch: i32 [0..],
         /// Its parts.
         subtopologies: Vec<Subtopology> [0..],

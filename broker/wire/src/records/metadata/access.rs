@@ -6,29 +6,29 @@ use uuid::Uuid;
 use crate::records::schema::schema;
 
 schema! {
-    /// An access rule has been added. Its numbers are those of the ACL requests.
+    /// Adds an ACL. The codes are the same as in the ACL requests.
     pub struct AccessControlEntryRecord(versions 0..=0, flexible 0..) {
-        /// The rule's identity.
+        /// The ACL's id.
         id: Uuid [0..],
         /// The resource type.
         resource_type: i8 [0..],
-        /// Which one.
+        /// The resource name.
         resource_name: String [0..],
         /// Whether the name is exact or a prefix.
         pattern_type: i8 [0..],
         /// The principal, as `User:name`.
         principal: String [0..],
-        /// From which host; `*` for any.
+        /// The client host; `*` for any.
         host: String [0..],
-        /// Doing what.
+        /// The operation code.
         operation: i8 [0..],
         /// Allowed or denied.
         permission_type: i8 [0..],
     }
 
-    /// An access rule has been removed.
+    /// Removes an ACL.
     pub struct RemoveAccessControlEntryRecord(versions 0..=0, flexible 0..) {
-        /// Which rule.
+        /// The ACL's id.
         id: Uuid [0..],
     }
 
@@ -40,9 +40,9 @@ schema! {
         mechanism: i8 [0..],
         /// The salt.
         salt: Bytes [0..],
-        /// Proves the user to the broker (RFC 5802).
+        /// SCRAM's `StoredKey`, which verifies the client's proof (RFC 5802).
         stored_key: Bytes [0..],
-        /// Proves the broker to the user.
+        /// SCRAM's `ServerKey`, which authenticates the broker to the client.
         server_key: Bytes [0..],
         /// The hash iteration count.
         iterations: i32 [0..],
@@ -52,7 +52,7 @@ schema! {
     pub struct RemoveUserScramCredentialRecord(versions 0..=0, flexible 0..) {
         /// The user name.
         name: String [0..],
-        /// For which mechanism.
+        /// The SCRAM mechanism.
         mechanism: i8 [0..],
     }
 
@@ -64,19 +64,19 @@ schema! {
         requester: String [0..],
         /// The principals that may renew it.
         renewers: Vec<String> [0..],
-        /// Since when.
+        /// The issue time.
         issue_timestamp: i64 [0..],
-        /// Until when it can be renewed.
+        /// The time beyond which it cannot be renewed.
         max_timestamp: i64 [0..],
-        /// Until when it holds unless it is renewed.
+        /// The expiry time, unless it is renewed.
         expiration_timestamp: i64 [0..],
-        /// The token's identity.
+        /// The token id.
         token_id: String [0..],
     }
 
     /// A delegation token has been revoked, or has expired.
     pub struct RemoveDelegationTokenRecord(versions 0..=0, flexible 0..) {
-        /// Which token.
+        /// The token id.
         token_id: String [0..],
     }
 
@@ -92,11 +92,11 @@ schema! {
         remove: bool [0..],
     }
 
-    /// One part of what a quota applies to.
+    /// One component of a quota entity.
     pub struct QuotaEntity {
         /// `user`, `client-id` or `ip`.
         entity_type: String [0..],
-        /// Which one, or null for the default.
+        /// The entity name, or null for the default.
         entity_name: Option<String> [0..],
     }
 }

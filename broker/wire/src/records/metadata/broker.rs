@@ -1,4 +1,4 @@
-//! Brokers and controllers: who is in the cluster, and in what state.
+//! Broker and controller registration records.
 
 use uuid::Uuid;
 
@@ -8,79 +8,79 @@ use crate::records::schema::schema;
 schema! {
     /// A broker's process has registered, or a live one has amended its registration.
     pub struct RegisterBrokerRecord(versions 0..=4, flexible 0..) {
-        /// Which broker.
+        /// The broker id.
         broker_id: BrokerId [0..],
         /// Left from the migration off ZooKeeper; always false now.
         is_migrating_zk_broker: bool [2..],
         /// Recreated at each start of the process.
         incarnation_id: Uuid [0..],
-        /// Names this registration from now on.
+        /// The broker epoch.
         broker_epoch: BrokerEpoch [0..],
-        /// Where clients and other brokers reach it.
+        /// Its advertised listeners.
         end_points: Vec<Endpoint> [0..],
         /// The feature levels that it can run with.
         features: Vec<SupportedFeature> [0..],
-        /// Its failure domain, by which replicas are spread.
+        /// Its `broker.rack`.
         rack: Option<String> [0..],
-        /// Not ready to lead or to be in sync.
+        /// A fenced broker cannot lead or join an ISR.
         fenced: bool [0..] = true,
-        /// On its way out: it leads nothing any more.
+        /// Whether it has started a controlled shutdown.
         in_controlled_shutdown: bool [1..],
-        /// The log directories that work (KIP-858).
+        /// The online log directories (KIP-858).
         log_dirs: Vec<DirectoryId> [3.., tag 0],
-        /// The directories that take no new replicas (KIP-1066); null until the broker has told.
+        /// The directories that take no new replicas (KIP-1066); null until the broker has reported them.
         cordoned_log_dirs: Option<Vec<DirectoryId>> [4.., tag 1],
     }
 
     /// Part of a broker's registration has changed.
     pub struct BrokerRegistrationChangeRecord(versions 0..=3, flexible 0..) {
-        /// Which broker.
+        /// The broker id.
         broker_id: BrokerId [0..],
-        /// Of which registration.
+        /// The broker epoch.
         broker_epoch: BrokerEpoch [0..],
-        /// 1 when fenced, -1 when unfenced, 0 when as before.
+        /// 1 when fenced, -1 when unfenced, 0 if unchanged.
         fenced: i8 [0.., tag 0],
-        /// 1 when a controlled shutdown began, 0 when as before.
+        /// 1 when a controlled shutdown began, 0 if unchanged.
         in_controlled_shutdown: i8 [1.., tag 1],
-        /// The directories that work; empty when as before.
+        /// The online log directories; empty if unchanged.
         log_dirs: Vec<DirectoryId> [2.., tag 2],
-        /// The cordoned directories; null when as before.
+        /// The cordoned directories; null if unchanged.
         cordoned_log_dirs: Option<Vec<DirectoryId>> [3.., tag 3],
     }
 
     /// A broker has lost its session. Newer controllers write [`BrokerRegistrationChangeRecord`].
     pub struct FenceBrokerRecord(versions 0..=0, flexible 0..) {
-        /// Which broker.
+        /// The broker id.
         id: BrokerId [0..],
-        /// Of which registration.
+        /// The broker epoch.
         epoch: BrokerEpoch [0..],
     }
 
     /// A broker has caught up. Newer controllers write [`BrokerRegistrationChangeRecord`].
     pub struct UnfenceBrokerRecord(versions 0..=0, flexible 0..) {
-        /// Which broker.
+        /// The broker id.
         id: BrokerId [0..],
-        /// Of which registration.
+        /// The broker epoch.
         epoch: BrokerEpoch [0..],
     }
 
     /// A broker has left permanently.
     pub struct UnregisterBrokerRecord(versions 0..=0, flexible 0..) {
-        /// Which broker.
+        /// The broker id.
         broker_id: BrokerId [0..],
-        /// Its last registration.
+        /// The broker epoch.
         broker_epoch: BrokerEpoch [0..],
     }
 
     /// A controller's process has started (KIP-919).
     pub struct RegisterControllerRecord(versions 0..=0, flexible 0..) {
-        /// Which controller.
+        /// The controller id.
         controller_id: BrokerId [0..],
         /// Recreated at each start of the process.
         incarnation_id: Uuid [0..],
         /// Left from the migration off ZooKeeper.
         zk_migration_ready: bool [0..],
-        /// Where it is reached.
+        /// Its advertised listeners.
         end_points: Vec<Endpoint> [0..],
         /// The feature levels that it can run with.
         features: Vec<SupportedFeature> [0..],
@@ -92,7 +92,7 @@ schema! {
         controller_id: BrokerId [0..],
     }
 
-    /// A listener as others reach it.
+    /// An advertised listener.
     pub struct Endpoint {
         /// The listener's name.
         name: String [0..],

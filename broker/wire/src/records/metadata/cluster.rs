@@ -16,7 +16,7 @@ schema! {
         value: Option<String> [0..],
     }
 
-    /// The cluster runs with another level of a feature (KIP-584).
+    /// Sets a feature's finalized level (KIP-584).
     pub struct FeatureLevelRecord(versions 0..=0, flexible 0..) {
         /// For example `metadata.version`.
         name: String [0..],
@@ -26,29 +26,29 @@ schema! {
 
     /// A broker has been given a block of producer ids.
     pub struct ProducerIdsRecord(versions 0..=0, flexible 0..) {
-        /// To whom.
+        /// The broker id.
         broker_id: BrokerId [0..],
-        /// In which registration.
+        /// The broker epoch.
         broker_epoch: BrokerEpoch [0..] = BrokerEpoch(-1),
         /// The first id that is still free.
         next_producer_id: ProducerId [0..],
     }
 
-    /// Says only that the controller is alive: offsets continue, so that lag can be measured.
+    /// Advances the log while the cluster is idle, so that metadata lag can be measured.
     pub struct NoOpRecord(versions 0..=0, flexible 0..) {}
 
-    /// Records from here on count only together (KIP-868).
+    /// Starts a metadata transaction, whose records apply atomically (KIP-868).
     pub struct BeginTransactionRecord(versions 0..=0, flexible 0..) {
-        /// For people who read the log.
+        /// A human-readable name.
         name: Option<String> [0.., tag 0],
     }
 
-    /// The records since [`BeginTransactionRecord`] count.
+    /// Commits the records since [`BeginTransactionRecord`].
     pub struct EndTransactionRecord(versions 0..=0, flexible 0..) {}
 
-    /// The records since [`BeginTransactionRecord`] are void.
+    /// Discards the records since [`BeginTransactionRecord`].
     pub struct AbortTransactionRecord(versions 0..=0, flexible 0..) {
-        /// For people who read the log.
+        /// A human-readable reason.
         reason: Option<String> [0.., tag 0],
     }
 

@@ -14,7 +14,7 @@ pub use topic::*;
 
 use super::schema::{Field, SchemaError, Versioned, get_uvarint, put_uvarint};
 
-/// The first number of each record's value: how the type and version after it are written.
+/// The version of the framing, which precedes each record's type and version.
 const FRAME_VERSION: u32 = 1;
 
 macro_rules! metadata_records {
@@ -35,7 +35,7 @@ macro_rules! metadata_records {
         )*
 
         impl MetadataRecord {
-            /// The value of the log's record, in the lowest version that says everything.
+            /// Encodes the record in the lowest version that can represent it.
             #[must_use]
             pub fn encode(&self) -> Vec<u8> {
                 match self {
@@ -43,10 +43,10 @@ macro_rules! metadata_records {
                 }
             }
 
-            /// Reads a value of the log's records.
+            /// Decodes a record value.
             ///
             /// # Errors
-            /// When the value is damaged, or of a type or version that a newer Kafka brought.
+            /// When the value is corrupt, or its type or version is unknown.
             pub fn decode(mut value: &[u8]) -> Result<Self, SchemaError> {
                 let input = &mut value;
                 let frame_version = get_uvarint(input)?;
@@ -112,7 +112,7 @@ mod tests {
     use crate::ids::{BrokerId, DirectoryId, TopicId};
 
     #[test]
-    fn a_record_is_written_in_the_lowest_version_that_says_everything() {
+    fn a_record_is_written_in_the_lowest_lossless_version() {
         let mut record = PartitionChangeRecord { topic_id: TopicId::random(), ..Default::default() };
         assert_eq!(record.lowest_version(), 0);
         record.directories = Some(vec![DirectoryId::LOST]);

@@ -5,15 +5,15 @@ use crate::ids::{BrokerId, DirectoryId};
 use crate::records::schema::{Field as _, Versioned as _, schema};
 
 schema! {
-    /// The version of the quorum's own records: with 1, voters can change.
+    /// Sets `kraft.version`. Level 1 allows voter changes.
     pub struct KRaftVersionRecord(versions 0..=0, flexible 0..) {
         /// The record's version.
         version: i16 [0..],
-        /// The quorum's version.
+        /// The level of `kraft.version`.
         k_raft_version: i16 [0..],
     }
 
-    /// All voters, from here on.
+    /// Replaces the voter set.
     pub struct VotersRecord(versions 0..=0, flexible 0..) {
         /// The record's version.
         version: i16 [0..],
@@ -27,9 +27,9 @@ schema! {
         voter_id: BrokerId [0..],
         /// The directory of its log.
         voter_directory_id: DirectoryId [0..],
-        /// Where it is reached.
+        /// Its advertised listeners.
         endpoints: Vec<VoterEndpoint> [0..],
-        /// The versions of the quorum that it knows.
+        /// The levels of `kraft.version` that it supports.
         k_raft_version_feature: KRaftVersions [0..],
     }
 
@@ -43,7 +43,7 @@ schema! {
         port: u16 [0..],
     }
 
-    /// A range of the quorum's versions.
+    /// A range of `kraft.version` levels.
     pub struct KRaftVersions {
         /// The lowest.
         min_supported_version: i16 [0..],
@@ -53,7 +53,7 @@ schema! {
 }
 
 impl VotersRecord {
-    /// The voters that a batch of the metadata log or of a snapshot names, if it does.
+    /// The last voters record in a batch, if any.
     #[must_use]
     pub fn in_batch(batch: &Batch) -> Option<Self> {
         const INFLATED_BYTES_MAX: usize = 1 << 20;

@@ -8,13 +8,13 @@ schema! {
     pub struct TopicRecord(versions 0..=0, flexible 0..) {
         /// Its name.
         name: TopicName [0..],
-        /// Its identity.
+        /// The topic id.
         topic_id: TopicId [0..],
     }
 
     /// A topic has been deleted, with all its partitions.
     pub struct RemoveTopicRecord(versions 0..=0, flexible 0..) {
-        /// Which topic.
+        /// The topic id.
         topic_id: TopicId [0..],
     }
 
@@ -24,13 +24,13 @@ schema! {
         partition_id: i32 [0..] = -1,
         /// Its topic.
         topic_id: TopicId [0..],
-        /// The brokers that keep it, the preferred leader first.
+        /// The assigned replicas, the preferred leader first.
         replicas: Vec<BrokerId> [0..],
-        /// Those that have every acknowledged record.
+        /// The in-sync replicas.
         isr: Vec<BrokerId> [0..],
-        /// Those that leave at the end of a reassignment.
+        /// The replicas that a reassignment is removing.
         removing_replicas: Vec<BrokerId> [0..],
-        /// Those that a reassignment brings in.
+        /// The replicas that a reassignment is adding.
         adding_replicas: Vec<BrokerId> [0..],
         /// The leader, or -1.
         leader: BrokerId [0..] = BrokerId(-1),
@@ -42,13 +42,13 @@ schema! {
         partition_epoch: i32 [0..] = -1,
         /// The log directory of each replica, in the order of `replicas` (KIP-858).
         directories: Vec<DirectoryId> [1..],
-        /// Out of sync, yet with every record below the high watermark (KIP-966).
+        /// The ELR: replicas outside the ISR that have every record below the high watermark (KIP-966).
         eligible_leader_replicas: Option<Vec<BrokerId>> [2.., tag 1],
         /// The last known eligible leader replicas (KIP-966).
         last_known_elr: Option<Vec<BrokerId>> [2.., tag 2],
     }
 
-    /// Part of a partition's state has changed; what is null is as before.
+    /// Changes part of a partition's state. Null fields are unchanged.
     pub struct PartitionChangeRecord(versions 0..=2, flexible 0..) {
         /// Its index in the topic.
         partition_id: i32 [0..] = -1,
@@ -56,17 +56,17 @@ schema! {
         topic_id: TopicId [0..],
         /// The replicas in sync.
         isr: Option<Vec<BrokerId>> [0.., tag 0],
-        /// The new leader, -1 for none, -2 when as before.
+        /// The new leader, -1 for none, -2 if unchanged.
         leader: BrokerId [0.., tag 1] = PartitionChangeRecord::SAME_LEADER,
-        /// The brokers that keep it.
+        /// The assigned replicas, the preferred leader first.
         replicas: Option<Vec<BrokerId>> [0.., tag 2],
-        /// Those that leave at the end of a reassignment.
+        /// The replicas that a reassignment is removing.
         removing_replicas: Option<Vec<BrokerId>> [0.., tag 3],
-        /// Those that a reassignment brings in.
+        /// The replicas that a reassignment is adding.
         adding_replicas: Option<Vec<BrokerId>> [0.., tag 4],
-        /// As in [`PartitionRecord`]; -1 when as before.
+        /// As in [`PartitionRecord`]; -1 if unchanged.
         leader_recovery_state: i8 [0.., tag 5] = -1,
-        /// Out of sync, yet with every record below the high watermark.
+        /// The ELR: replicas outside the ISR that have every record below the high watermark (KIP-966).
         eligible_leader_replicas: Option<Vec<BrokerId>> [2.., tag 6],
         /// The last known eligible leader replicas.
         last_known_elr: Option<Vec<BrokerId>> [2.., tag 7],
@@ -74,9 +74,9 @@ schema! {
         directories: Option<Vec<DirectoryId>> [1.., tag 8],
     }
 
-    /// The eligible leader replicas of a topic are void: `min.insync.replicas` has changed (KIP-966).
+    /// Clears a topic's eligible leader replicas, after `min.insync.replicas` has changed (KIP-966).
     pub struct ClearElrRecord(versions 0..=0, flexible 0..) {
-        /// Which topic; every one when empty.
+        /// The topic name; empty for all topics.
         topic_name: TopicName [0..],
     }
 }
