@@ -43,7 +43,7 @@ fn a_directory_is_full_at_its_own_limit_and_at_those_above() {
 }
 
 #[test]
-fn names_cross_the_border_of_a_limited_directory_only_by_a_copy() {
+fn renames_and_links_across_a_directory_quota_fail_with_exdev() {
     let disk = disk();
     let path = |name: &str| disk.path().join(name);
     std::fs::write(path("a/file"), "data").unwrap();
@@ -76,7 +76,7 @@ fn a_hard_link_from_outside_prevents_a_directory_quota() {
 }
 
 #[test]
-fn the_limits_of_directories_are_there_again_after_a_restart() {
+fn directory_limits_survive_a_restart() {
     let disk = disk();
     let edquot = Limits { bytes: Some(8 * KIB), when_full: WhenFull::Edquot, ..Limits::default() };
     disk.set_directory_limits("a", Some(edquot)).unwrap();

@@ -134,7 +134,7 @@ fn stale_data_is_the_content_from_when_the_rule_was_added() {
 }
 
 #[test]
-fn a_copy_within_the_disk_meets_the_faults_of_reads_and_writes() {
+fn read_and_write_faults_apply_to_copy_file_range() {
     let disk = disk();
     let (from, to) = (file(&disk, "from", &[1; 6000]), disk.path().join("to"));
     let copied = || std::fs::copy(&from, &to).map(|_| std::fs::read(&to).unwrap());
@@ -150,7 +150,7 @@ fn a_copy_within_the_disk_meets_the_faults_of_reads_and_writes() {
 }
 
 #[test]
-fn a_hang_ends_when_its_rule_is_taken_back_and_holds_up_nobody_else() {
+fn a_hang_blocks_no_other_call_and_ends_when_its_rule_is_removed() {
     let disk = disk();
     let stuck = file(&disk, "stuck", b"data");
     disk.faults().add(Rule::new("hang", Effect::Hang).on([Operation::Write]).at("stuck")).unwrap();

@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use quotafs::{KIB, QuotaDir};
 
 #[test]
-fn what_a_write_did_not_write_is_not_read() {
+fn refused_data_is_not_readable_from_the_page_cache() {
     let disk = QuotaDir::builder().quota(16 * KIB).build().unwrap();
     let path = disk.path().join("sparse");
     let file = File::create_new(&path).unwrap();

@@ -11,7 +11,7 @@ use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 #[test]
-fn what_cannot_be_made_without_a_descriptor_is_neither_there_nor_charged() {
+fn a_create_that_runs_out_of_descriptors_leaves_no_entry_or_charge() {
     let backing = tempfile::tempdir().unwrap();
     let volume = Volume::open(backing.path(), Limits::default(), &mut |_| ()).unwrap();
     setrlimit(Resource::Nofile, Rlimit { current: Some(64), ..getrlimit(Resource::Nofile) }).unwrap();

@@ -87,7 +87,7 @@ pub enum RuleError {
     },
     /// The effect requires durability tracking, which is off.
     #[error(
-        "rule `{0}`: nobody knows what is durable: mount with --power-loss, or build with `.power_loss()`"
+        "rule `{0}`: durability tracking is off: mount with --power-loss, or build with `.power_loss()`"
     )]
     NoRecord(String),
     /// Two rules have the same name.

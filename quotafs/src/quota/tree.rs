@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_reserved_is_free_but_only_root_gets_it() {
+    fn reserved_blocks_are_free_but_available_only_to_root() {
         let tree = Tree::new(Limits { reserved_bytes: 4 * BLOCK_BYTES, ..blocks(10) });
         assert_eq!(tree.charge_blocks(Tree::ROOT, 10, false), Grant::Part(6, Errno::NOSPC));
         let space = tree.space(Tree::ROOT);
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quota_can_answer_edquot_and_write_all_or_nothing() {
+    fn a_quota_can_return_edquot_and_refuse_partial_writes() {
         let limits = Limits { when_full: WhenFull::Edquot, at_the_edge: AtTheEdge::Whole, ..blocks(2) };
         let tree = Tree::new(limits);
         assert_eq!(tree.charge_blocks(Tree::ROOT, 3, true), Grant::Refused(Errno::DQUOT));

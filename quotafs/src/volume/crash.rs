@@ -14,7 +14,7 @@ use crate::quota::Extents;
 #[derive(Debug, thiserror::Error)]
 pub enum CrashError {
     /// Durability tracking is off.
-    #[error("nobody knows what is durable: mount with --power-loss, or build with `.power_loss()`")]
+    #[error("durability tracking is off: mount with --power-loss, or build with `.power_loss()`")]
     NoRecord,
     /// The backing filesystem failed while the durable state was put back.
     #[error("cannot restore the durable state: {0}")]

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use super::daemon::{Fixture, quotafs};
 
 #[test]
-fn a_quota_holds_when_its_command_has_answered() {
+fn a_quota_applies_as_soon_as_its_command_returns() {
     let fixture = Fixture::new();
     fixture.mount(&["--quota", "64KiB"]);
     let path = fixture.mountpoint().join("file");
@@ -91,7 +91,7 @@ fn sigterm_unmounts_a_mount_in_the_foreground() {
 }
 
 #[test]
-fn status_tells_what_is_used_and_what_was_refused() {
+fn status_reports_usage_and_refusals() {
     let fixture = Fixture::new();
     fixture.mount(&["--quota", "1MiB", "--inodes", "4", "--reserve", "256KiB"]);
     let kept = fixture.mountpoint().join("kept");

@@ -8,7 +8,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 use super::daemon::Fixture;
 
 #[test]
-fn what_was_synced_is_kept_and_the_account_rebuilt_is_exact() {
+fn synced_data_and_exact_accounting_survive_a_kill() {
     let fixture = Fixture::new();
     let mut serving = fixture.serve(&["--quota", "16MiB"]);
     let write = |name: &str, bytes: usize| {

@@ -39,7 +39,7 @@ fn a_mount_that_stays_off_refuses_everyone_until_the_rule_is_removed() {
 }
 
 #[test]
-fn the_record_outlasts_the_descriptor_limit() {
+fn durability_tracking_works_beyond_the_descriptor_limit() {
     let fixture = Fixture::new();
     for number in 0..400 {
         std::fs::create_dir(fixture.backing().join(format!("old-{number}"))).unwrap();

@@ -290,14 +290,14 @@ fn deleted_temporary_files_are_no_longer_tracked() {
 fn a_power_loss_requires_durability_tracking() {
     let disk = QuotaDir::builder().build().unwrap();
     std::fs::write(disk.path().join("file"), "data").unwrap();
-    assert!(disk.crash(Survives::Nothing).unwrap_err().to_string().contains("nobody knows what is durable"));
+    assert!(disk.crash(Survives::Nothing).unwrap_err().to_string().contains("durability tracking is off"));
     let refused = disk.faults().add(Rule::new("power", Effect::PowerLoss(Survives::Nothing))).unwrap_err();
-    assert!(refused.to_string().contains("nobody knows what is durable"));
+    assert!(refused.to_string().contains("durability tracking is off"));
     assert_eq!(std::fs::read(disk.path().join("file")).unwrap(), b"data");
 }
 
 #[test]
-fn a_failed_sync_has_each_of_the_aftermaths_that_filesystems_have() {
+fn a_failed_sync_leaves_data_dirty_clean_or_dropped() {
     // The content after the failure, and after a later successful sync and a power loss.
     for (aftermath, read, kept) in
         [(Aftermath::Dirty, 2, 2), (Aftermath::Clean, 2, 1), (Aftermath::Dropped, 1, 1)]
