@@ -240,6 +240,40 @@ fn a_failed_first_write_of_a_share_group_leaves_its_id_to_others() {
 }
 
 #[test]
+fn a_share_group_is_joined_after_the_persister_has_failed_its_deletion() {
+    let mut harness = Harness::new(&[("t", 1)]);
+    let heartbeat = |harness: &mut Harness, epoch| {
+        let request = ShareGroupHeartbeatRequest::default()
+            .with_group_id(StrBytes::from(GROUP).into())
+            .with_member_id("a".into())
+            .with_member_epoch(epoch)
+            .with_subscribed_topic_names(Some(vec![StrBytes::from("t").into()]));
+        let (reply, response) = Reply::channel();
+        harness
+            .groups
+            .share_heartbeat(ShareHeartbeat { request, client: Client::default(), reply }, harness.now);
+        response
+    };
+    let persist = |harness: &mut Harness, outcome| {
+        harness.wait(0);
+        let request = harness.groups.take_persister_requests().remove(0);
+        harness.groups.returned(request, outcome, harness.now);
+    };
+    let joined = heartbeat(&mut harness, 0);
+    persist(&mut harness, Ok(()));
+    harness.finish(joined);
+    let left = heartbeat(&mut harness, -1);
+    harness.finish(left);
+
+    let (reply, deleted) = Reply::channel();
+    harness.groups.delete(&GROUP.into(), reply, harness.now);
+    let joined = heartbeat(&mut harness, 0);
+    persist(&mut harness, Err(CoordinatorNotAvailable));
+    assert_eq!(harness.finish(deleted), Err(CoordinatorNotAvailable));
+    assert_eq!(harness.finish(joined).error_code, 0);
+}
+
+#[test]
 fn a_deletion_shares_the_outcome_of_the_last_members_departure() {
     for succeeds in [true, false] {
         let mut harness = Harness::new(&[("t", 1)]);

@@ -344,6 +344,8 @@ impl ShareGroup {
             }
             (Err(error), _, Some(reply)) => reply.send(Err(error)),
             (Err(error), ..) => {
+                // Every heartbeat would wait behind a deletion that stayed pending.
+                self.pending_delete.take().into_iter().for_each(|reply| reply.send(Err(error)));
                 tracing::debug!(group = %self.id, %error, "the share coordinator is not available");
                 self.retry_at = context.now + RETRY_MS;
             }
