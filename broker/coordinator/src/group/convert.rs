@@ -87,7 +87,7 @@ impl ClassicGroup {
         }
         let mut state =
             GroupState { epoch: self.generation, target_epoch: self.generation, ..GroupState::default() };
-        for (member_id, member) in &self.members {
+        for (member_id, member) in self.members.iter() {
             let upgraded = self.upgraded(member, context.topics)?;
             state.target.insert(member_id.clone(), Arc::new(upgraded.assigned.clone()));
             state.members.insert(member_id.clone(), upgraded);

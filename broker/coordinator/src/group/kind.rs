@@ -150,7 +150,7 @@ impl Kind {
         tracing::warn!(group = %self.id(), %error, "cannot write the group's state; rolling back");
         if let Some(mut group) = context.runtime.replaced_classic.take() {
             self.refuse_waiting(error.into());
-            group.members.values_mut().for_each(|member| member.renew_session(context.now));
+            group.members.update_all(|_, member| member.renew_session(context.now));
             *self = Self::Classic(*group);
             is_replaced = false;
         }

@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::group::Context;
 use crate::journal::{Millis, Reply, owned_text};
 
-use super::{ClassicGroup, Client, FirstRebalance, Member, Phase, State, common_protocols};
+use super::{ClassicGroup, Client, FirstRebalance, Member, Phase, State};
 
 /// A JoinGroup request, and the client capabilities that its version implies.
 #[derive(Clone, Debug)]
@@ -53,6 +53,7 @@ impl ClassicGroup {
                 let member_id = new_member_id(&join.client.id);
                 let timeout_ms = Millis::from(join.request.session_timeout_ms);
                 self.pending_members.insert(member_id.clone(), context.now + timeout_ms);
+                self.members.wake_by(Some(context.now + timeout_ms));
                 reply.send(refusal(member_id, ResponseError::MemberIdRequired));
             }
             Ok(Admission::Enter) => self.add_member(join, reply, context),
@@ -61,7 +62,7 @@ impl ClassicGroup {
             Ok(Admission::ResendGeneration) => {
                 let member_id = &join.request.member_id;
                 reply.send(self.generation_for(member_id));
-                self.members.entry(member_id.clone()).and_modify(|member| member.renew_session(context.now));
+                self.members.renew_session(member_id, context.now);
             }
         }
     }
@@ -106,11 +107,7 @@ impl ClassicGroup {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
         self.protocol_type.as_ref() == Some(protocol_type)
-            && !common_protocols(self.offers().chain([protocols])).is_empty()
-    }
-
-    fn offers(&self) -> impl Iterator<Item = &[JoinGroupRequestProtocol]> {
-        self.members.values().map(|member| member.protocols.as_slice())
+            && protocols.iter().any(|protocol| self.members.all_support(&protocol.name))
     }
 
     fn add_member(&mut self, join: Join, reply: Reply<JoinGroupResponse>, context: &mut Context<'_>) {
@@ -149,12 +146,12 @@ impl ClassicGroup {
     }
 
     fn rejoin(&mut self, join: Join, reply: Reply<JoinGroupResponse>, context: &mut Context<'_>) {
-        if let Some(member) = self.members.get_mut(&join.request.member_id) {
+        self.members.update(&join.request.member_id, |member| {
             member.update_from(&join.request);
             member.renew_session(context.now);
             member.await_join(reply, context.now);
-            self.rebalance(context);
-        }
+        });
+        self.rebalance(context);
     }
 
     fn replace(
@@ -180,7 +177,7 @@ impl ClassicGroup {
         self.members.insert(member_id.clone(), member);
 
         if self.state != State::Stable || self.choose_protocol() != self.protocol {
-            self.members.entry(member_id).and_modify(|member| member.await_join(reply, context.now));
+            self.members.update(&member_id, |member| member.await_join(reply, context.now));
             return self.rebalance(context);
         }
 
@@ -220,7 +217,7 @@ impl ClassicGroup {
             }
             State::CompletingRebalance | State::Stable => {
                 if self.state == State::CompletingRebalance {
-                    self.members.values_mut().for_each(|member| member.assignment.clear());
+                    self.members.update_all(|_, member| member.assignment.clear());
                 }
                 self.end_sync(Err(ResponseError::RebalanceInProgress), context.now);
                 let ends_at = context.now + self.rebalance_timeout_ms();
@@ -234,7 +231,7 @@ impl ClassicGroup {
     /// waits out its delay.
     pub(crate) fn begin_generation_if_ready(&mut self, context: &mut Context<'_>) {
         let State::PreparingRebalance { ends_at, first } = self.state else { return };
-        let all_joined = self.pending_members.is_empty() && self.members.values().all(Member::is_joining);
+        let all_joined = self.pending_members.is_empty() && self.members.are_all_joining();
         if ends_at > context.now && (first.is_some() || !all_joined) {
             return;
         }
@@ -252,7 +249,7 @@ impl ClassicGroup {
 
     fn begin_generation(&mut self, context: &mut Context<'_>) {
         // A static member that has not rejoined stays until its session expires.
-        self.members.retain(|_, member| member.is_joining() || member.instance_id.is_some());
+        self.members.retain(|member| member.is_joining() || member.instance_id.is_some());
         if self.members.is_empty() {
             return self.become_empty(context);
         }
@@ -276,13 +273,13 @@ impl ClassicGroup {
 
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
             let response = self.generation_for(&member_id);
-            if let Some(member) = self.members.get_mut(&member_id)
-                && let Phase::Joining(reply) = std::mem::replace(&mut member.phase, Phase::Joined)
-            {
-                member.is_new = false;
-                member.renew_session(context.now);
-                reply.send(response);
-            }
+            self.members.update(&member_id, |member| {
+                if let Phase::Joining(reply) = std::mem::replace(&mut member.phase, Phase::Joined) {
+                    member.is_new = false;
+                    member.renew_session(context.now);
+                    reply.send(response);
+                }
+            });
         }
     }
 
@@ -298,8 +295,7 @@ impl ClassicGroup {
 
     /// Every member votes for the first of its assignors that all of them know.
     pub(crate) fn choose_protocol(&self) -> Option<StrBytes> {
-        let common = common_protocols(self.offers());
-        let known_to_all = |name: &&StrBytes| common.contains(name);
+        let known_to_all = |name: &&StrBytes| self.members.all_support(name);
         let mut votes = BTreeMap::<&StrBytes, usize>::new();
         for member in self.members.values() {
             let vote = member.protocols.iter().map(|protocol| &protocol.name).find(known_to_all);

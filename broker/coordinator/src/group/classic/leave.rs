@@ -56,6 +56,6 @@ impl ClassicGroup {
 
     pub(super) fn awaits_sync(&self) -> bool {
         let current = matches!(self.state, State::CompletingRebalance | State::Stable);
-        current && self.members.values().any(|member| matches!(member.phase, Phase::Joined))
+        current && self.members.has_unsynced()
     }
 }

@@ -77,10 +77,7 @@ impl Member {
     /// Updates the timeouts and protocols from a JoinGroup request.
     pub(crate) fn update_from(&mut self, request: &JoinGroupRequest) {
         self.session_timeout_ms = request.session_timeout_ms;
-        // Version 0 has no timeout of its own for rebalances.
-        let has_own = request.rebalance_timeout_ms >= 0;
-        self.rebalance_timeout_ms =
-            if has_own { request.rebalance_timeout_ms } else { request.session_timeout_ms };
+        self.rebalance_timeout_ms = rebalance_timeout_ms(request);
         self.protocols = owned_protocols(&request.protocols);
     }
 
@@ -131,4 +128,9 @@ pub(crate) fn owned_protocols(protocols: &[JoinGroupRequestProtocol]) -> Vec<Joi
 
 pub(crate) fn protocol(name: StrBytes, metadata: Bytes) -> JoinGroupRequestProtocol {
     JoinGroupRequestProtocol::default().with_name(name).with_metadata(metadata)
+}
+
+/// JoinGroup v0 has no rebalance timeout, so its session timeout applies.
+pub(crate) const fn rebalance_timeout_ms(request: &JoinGroupRequest) -> i32 {
+    if request.rebalance_timeout_ms >= 0 { request.rebalance_timeout_ms } else { request.session_timeout_ms }
 }

@@ -5,6 +5,7 @@ mod describe;
 mod join;
 mod leave;
 mod member;
+mod members;
 mod record;
 mod sync;
 
@@ -18,7 +19,8 @@ use wire::records::group::GroupMetadataValue;
 pub(crate) use join::new_member_id;
 pub use join::{Join, refusal};
 pub use member::Client;
-pub(crate) use member::{Member, Phase, common_protocols, owned_protocols, protocol};
+pub(crate) use member::{Member, Phase, common_protocols, owned_protocols, protocol, rebalance_timeout_ms};
+use members::Members;
 pub(crate) use record::{record, tombstones};
 
 use crate::journal::Millis;
@@ -89,7 +91,7 @@ pub(crate) struct ClassicGroup {
     pub(crate) leader: Option<StrBytes>,
     /// Members that have sent no SyncGroup by this time are removed.
     sync_by: Millis,
-    pub(crate) members: BTreeMap<StrBytes, Member>,
+    pub(crate) members: Members,
     /// Pending members, which were given an id but have not rejoined with it, and their expiry times.
     pub(crate) pending_members: BTreeMap<StrBytes, Millis>,
     /// The latest record for the log. As in Kafka, a rebalance is not in it until the leader has assigned.
@@ -107,7 +109,7 @@ impl ClassicGroup {
             protocol: None,
             leader: None,
             sync_by: 0,
-            members: BTreeMap::new(),
+            members: Members::default(),
             pending_members: BTreeMap::new(),
             stored: None,
         }
@@ -125,10 +127,7 @@ impl ClassicGroup {
 
     /// The current member id of a `group.instance.id`.
     pub(crate) fn static_member(&self, instance_id: &StrBytes) -> Option<&StrBytes> {
-        self.members
-            .iter()
-            .find(|(_, member)| member.instance_id.as_ref() == Some(instance_id))
-            .map(|(id, _)| id)
+        self.members.static_member(instance_id)
     }
 
     pub(crate) fn is_leader(&self, member_id: &StrBytes) -> bool {
@@ -137,7 +136,7 @@ impl ClassicGroup {
 
     pub(crate) fn may_commit(&mut self, commit: &Commit, now: Millis) -> Result<(), ResponseError> {
         self.member_of_generation(&commit.member_id, commit.instance_id.as_ref(), commit.generation)?;
-        self.members.entry(commit.member_id.clone()).and_modify(|member| member.renew_session(now));
+        self.members.renew_session(&commit.member_id, now);
         // The member does not know yet which partitions are its own. A transaction has no way to retry.
         if self.state == State::CompletingRebalance && commit.producer.is_none() {
             Err(ResponseError::RebalanceInProgress)
@@ -148,9 +147,8 @@ impl ClassicGroup {
 
     /// Refuses the JoinGroup and SyncGroup requests that wait for other members.
     pub(crate) fn refuse_waiting(&mut self, error: ResponseError) {
-        for (member_id, member) in &mut self.members {
-            std::mem::take(&mut member.phase).refuse(member_id, error);
-        }
+        self.members
+            .update_all(|member_id, member| std::mem::take(&mut member.phase).refuse(member_id, error));
     }
 
     /// When [`Self::tick`] next has something to do.
@@ -159,8 +157,7 @@ impl ClassicGroup {
             State::PreparingRebalance { ends_at, .. } => Some(ends_at),
             _ => self.awaits_sync().then_some(self.sync_by),
         };
-        let members = self.members.values().filter_map(Member::deadline);
-        members.chain(self.pending_members.values().copied()).chain(state).min()
+        self.members.deadline().into_iter().chain(state).min()
     }
 
     /// Removes members whose sessions have expired, and completes phases that are due.
@@ -176,5 +173,8 @@ impl ClassicGroup {
             self.remove_unsynced(context);
         }
         self.begin_generation_if_ready(context);
+
+        self.members.recompute_deadline();
+        self.members.wake_by(self.pending_members.values().copied().min());
     }
 }

@@ -47,15 +47,16 @@ impl ClassicGroup {
             return reply.send(SyncGroupResponse::default().with_error_code(error.code()));
         }
         let response = self.assignment_for(&request.member_id);
-        let Some(member) = self.members.get_mut(&request.member_id) else { return };
-        member.renew_session(context.now);
+        self.members.renew_session(&request.member_id, context.now);
         if self.state == State::Stable {
-            member.phase = Phase::Idle;
+            self.members.update(&request.member_id, |member| member.phase = Phase::Idle);
             return reply.send(response);
         }
-        debug_assert!(!member.is_joining(), "every JoinGroup is answered before a generation syncs");
-        let repeated = std::mem::replace(&mut member.phase, Phase::Syncing(reply));
-        repeated.refuse(&request.member_id, ResponseError::RebalanceInProgress);
+        self.members.update(&request.member_id, |member| {
+            debug_assert!(!member.is_joining(), "every JoinGroup is answered before a generation syncs");
+            let repeated = std::mem::replace(&mut member.phase, Phase::Syncing(reply));
+            repeated.refuse(&request.member_id, ResponseError::RebalanceInProgress);
+        });
         // As in Kafka, the first assignment of a generation wins.
         if self.is_leader(&request.member_id) && self.stored_generation().is_none() {
             let given = request.assignments.into_iter();
@@ -96,9 +97,8 @@ impl ClassicGroup {
         }
 
         for recorded in &value.members {
-            if let Some(member) = self.members.get_mut(&recorded.member_id) {
-                member.assignment = recorded.assignment.clone();
-            }
+            self.members
+                .update(&recorded.member_id, |member| member.assignment = recorded.assignment.clone());
         }
         self.enter(State::Stable, context.wall);
         self.end_sync(Ok(()), context.now);
@@ -111,8 +111,7 @@ impl ClassicGroup {
                 Ok(()) => self.assignment_for(&member_id),
                 Err(error) => SyncGroupResponse::default().with_error_code(error.code()),
             };
-            let Some(member) = self.members.get_mut(&member_id) else { continue };
-            match std::mem::take(&mut member.phase) {
+            self.members.update(&member_id, |member| match std::mem::take(&mut member.phase) {
                 Phase::Syncing(reply) => {
                     member.renew_session(now);
                     reply.send(response);
@@ -121,7 +120,7 @@ impl ClassicGroup {
                 Phase::Joined if outcome.is_ok() => member.phase = Phase::Joined,
                 Phase::Joining(reply) => member.phase = Phase::Joining(reply),
                 Phase::Joined | Phase::Idle => {}
-            }
+            });
         }
     }
 
@@ -136,7 +135,7 @@ impl ClassicGroup {
     pub(crate) fn heartbeat(&mut self, request: &HeartbeatRequest, now: Millis) -> Result<(), ResponseError> {
         let instance_id = request.group_instance_id.as_ref();
         self.member_of_generation(&request.member_id, instance_id, request.generation_id)?;
-        self.members.entry(request.member_id.clone()).and_modify(|member| member.renew_session(now));
+        self.members.renew_session(&request.member_id, now);
         match self.state {
             State::Empty => Err(ResponseError::UnknownMemberId),
             State::PreparingRebalance { .. } => Err(ResponseError::RebalanceInProgress),

@@ -15,7 +15,9 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::state::{Member, MemberState};
 use super::{Accepted, ConsumerGroup, Topics, renewal};
-use crate::group::classic::{Join, common_protocols, new_member_id, owned_protocols, refusal};
+use crate::group::classic::{
+    Join, common_protocols, new_member_id, owned_protocols, rebalance_timeout_ms, refusal,
+};
 use crate::group::runtime::Renewal;
 use crate::group::subscription::{CONSUMER, Subscription, write_assignment};
 use crate::group::{Context, MigrationPolicy};
@@ -76,7 +78,7 @@ impl ConsumerGroup {
             .with_member_id(member_id)
             .with_member_epoch(known.map_or(0, |member| member.epoch))
             .with_instance_id(request.group_instance_id.clone())
-            .with_rebalance_timeout_ms(request.rebalance_timeout_ms.max(0))
+            .with_rebalance_timeout_ms(rebalance_timeout_ms(request))
             .with_subscribed_topic_names(Some(names.collect()))
             .with_subscribed_topic_regex(Some(StrBytes::default()))
             .with_topic_partitions(Some(owned.collect()));
