@@ -234,7 +234,7 @@ impl Shared {
         let mut rate = self.rate.lock();
         let now = Instant::now();
         let seconds = now.duration_since(rate.0).as_secs_f64().max(0.001);
-        status.operations_per_second = (status.operations - rate.1) as f64 / seconds;
+        status.operations_per_second = status.operations.saturating_sub(rate.1) as f64 / seconds;
         *rate = (now, status.operations);
         Ok(status)
     }

@@ -86,9 +86,7 @@ pub enum RuleError {
         reason: String,
     },
     /// The effect requires durability tracking, which is off.
-    #[error(
-        "rule `{0}`: durability tracking is off: mount with --power-loss, or build with `.power_loss()`"
-    )]
+    #[error("rule `{0}`: durability tracking is off: mount with --power-loss, or build with `.power_loss()`")]
     NoRecord(String),
     /// Two rules have the same name.
     #[error("rule `{0}`: there is another of this name in the file")]

@@ -94,6 +94,7 @@ pub(super) fn time_to_first_response(broker: SocketAddr) -> anyhow::Result<Durat
         match Connection::open(&broker.into()).and_then(|mut connection| connection.call(&request, 12)) {
             Ok(response) if !response.brokers.is_empty() => return Ok(started.elapsed()),
             Err(error) if started.elapsed() > TIMEOUT => return Err(error),
+            Ok(_) if started.elapsed() > TIMEOUT => anyhow::bail!("Metadata lists no broker"),
             _ => std::thread::sleep(Duration::from_millis(1)),
         }
     }
