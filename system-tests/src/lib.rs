@@ -11,6 +11,7 @@ pub mod bench;
 pub mod chaos;
 pub mod check;
 pub mod cli;
+mod client_faults;
 pub mod cluster;
 mod conformance;
 pub mod operator;

@@ -78,7 +78,10 @@ impl<'a> Injector<'a> {
     }
 
     pub(crate) fn apply(&mut self, action: &Action) -> anyhow::Result<()> {
-        let ids = action.nodes().map(|nodes| self.resolve(nodes)).transpose()?.unwrap_or_default();
+        let ids = match action.nodes() {
+            Some(nodes) => self.resolve(nodes)?,
+            None => self.cluster.nodes().iter().map(|node| node.id).collect(),
+        };
         self.observe_rules();
         let result = match action {
             Action::Disk(action, _, disks) => {
@@ -87,6 +90,11 @@ impl<'a> Injector<'a> {
             Action::Node(action, _) => self.on_nodes(*action, &ids),
             Action::Topic(action, topic) => self.on_topic(action, topic, &ids),
             Action::Rejoin => self.cluster.split(&[]).and_then(|()| self.cluster.close_controller_ports(&[])),
+            Action::Client(fault, _) => self.cluster.add_client_fault(fault, &ids),
+            Action::RepairClients(_) => {
+                self.cluster.remove_client_faults(&ids);
+                Ok(())
+            }
             Action::Store(action) => self.on_store(*action),
             Action::FollowAdvice(_, risk) => ids.iter().try_for_each(|id| self.follow_advice(*id, risk)),
             Action::ElectLeaders => self.retry(|operator| operator.elect_preferred_leaders()),
@@ -209,6 +217,7 @@ impl<'a> Injector<'a> {
             let mut faults: Vec<_> = process.into_iter().chain(isolated).map(String::from).collect();
             let ahead_s = state.map_or(0, |state| state.clock_ahead_s);
             faults.extend((ahead_s != 0).then(|| format!("clock {ahead_s:+} s")));
+            faults.extend(self.cluster.client_faults(node.id).into_iter().map(String::from));
             add(format!("node {}", node.id), faults);
             for disk in node.disks() {
                 let marks =

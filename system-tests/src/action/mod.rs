@@ -16,6 +16,7 @@ use std::fmt;
 use quotafs::Size;
 use quotafs::fault::Rule;
 
+use crate::client_faults::ClientFault;
 pub(crate) use advice::RISKS;
 pub(crate) use injector::Injector;
 
@@ -66,6 +67,10 @@ pub(crate) enum Action {
     Store(StoreAction),
     /// Takes the first option of `log-dirs --advise` that has at least this one of [`RISKS`].
     FollowAdvice(Nodes, &'static str),
+    /// Adds a fault between clients and the selected nodes, or all nodes.
+    Client(ClientFault, Option<Nodes>),
+    /// Removes the client faults of the selected nodes, or of all nodes.
+    RepairClients(Option<Nodes>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -163,6 +168,8 @@ impl Action {
             Self::ConfigureBrokers(_) => "configure-brokers",
             Self::Store(action) => action.name(),
             Self::FollowAdvice(..) => "follow-advice",
+            Self::Client(fault, _) => fault.name(),
+            Self::RepairClients(_) => "repair-clients",
         }
     }
 
@@ -176,6 +183,7 @@ impl Action {
             | Self::Topic(TopicAction::Evacuate(nodes) | TopicAction::MoveReplicas(nodes, _), _) => {
                 Some(nodes)
             }
+            Self::Client(_, nodes) | Self::RepairClients(nodes) => nodes.as_ref(),
             _ => None,
         }
     }
@@ -288,13 +296,18 @@ impl fmt::Display for Action {
         let list = |settings: &Settings| {
             settings.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(", ")
         };
-        f.write_str(self.name())?;
+        match self {
+            Self::Client(fault, _) => fault.fmt(f)?,
+            _ => f.write_str(self.name())?,
+        }
         match self {
             Self::Disk(_, nodes, disks) => write!(f, " {disks} of {nodes}")?,
             Self::Node(_, nodes) => write!(f, " {nodes}")?,
             Self::Topic(_, topic) => write!(f, " {topic}")?,
             Self::Rejoin | Self::ElectLeaders | Self::ConfigureBrokers(_) | Self::Store(_) => {}
             Self::FollowAdvice(nodes, risk) => write!(f, " of {nodes}, from the risk {risk}")?,
+            Self::Client(_, Some(nodes)) | Self::RepairClients(Some(nodes)) => write!(f, " on {nodes}")?,
+            Self::Client(_, None) | Self::RepairClients(None) => {}
         }
         match self {
             Self::Disk(DiskAction::Resize(bytes), ..) => write!(f, " to {}", Size(*bytes)),

@@ -34,6 +34,7 @@ impl Injector<'_> {
             NodeAction::PowerLoss => ids.iter().try_for_each(|id| self.kill(*id, "power lost"))?,
             // Restoring files needs a quorum.
             NodeAction::Heal => {
+                self.cluster.remove_client_faults(ids);
                 if ids.len() == self.cluster.nodes().len() {
                     self.cluster.store_mut().map_or(Ok(()), MountedStore::repair)?;
                 }

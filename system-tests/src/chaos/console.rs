@@ -3,21 +3,27 @@
 use std::fmt;
 use std::time::{Duration, Instant};
 
+use kafka_protocol::ResponseError;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 use crate::action::{Action, DiskAction, Disks, NodeAction, Nodes, SLOW_BYTES_PER_SECOND};
+use crate::client_faults::{ClientFault, Effect};
 use crate::cluster::MIB;
 use crate::report::Latest;
 use crate::step::Step;
 
 /// Growing a disk stops at the largest size of a scenario file.
 const DISK_BYTES_MAX: u64 = 1 << 40;
+const CLIENT_LATENCY: Duration = Duration::from_millis(500);
+/// The number of requests for which one key press resets the connection or loses the response.
+const CLIENT_FAULT_COUNT: u32 = 10;
 
 /// The keys, in lines of at most 80 columns.
-pub(super) const KEYS: [&str; 5] = [
+pub(super) const KEYS: [&str; 6] = [
     "space  f fill  e free  s shrink  z squeeze  g grow  n no inodes  D delete files",
     "disk   w slow  h hang  b break  L lose writes  a corrupt  W wipe  m repair",
     "node   k kill  x stop  r start  u upgrade  p pause  c resume  o power loss",
+    "proxy  T latency  B reset  N lose responses  E refuse writes  M repair",
     "all    i partition network  j rejoin  R restore files  l elect leaders  H heal",
     "flood  d recreate  y delete records  t retention  v move away  ↑↓ select  q quit",
 ];
@@ -137,6 +143,10 @@ impl Console {
 fn action(key: char, row: &Row<'_>) -> Option<Action> {
     let disk = |action| Action::Disk(action, row.node.id.into(), row.disk);
     let node = |action| Action::Node(action, row.node.id.into());
+    let client = |effect, apis: &[&'static str], count| {
+        let fault = ClientFault { apis: apis.to_vec(), count, ..ClientFault::new(effect) };
+        Action::Client(fault, Some(row.node.id.into()))
+    };
     Some(match key {
         'f' => disk(DiskAction::Fill),
         'e' => disk(DiskAction::Free),
@@ -163,6 +173,11 @@ fn action(key: char, row: &Row<'_>) -> Option<Action> {
         'o' => node(NodeAction::PowerLoss),
         'i' => node(NodeAction::Isolate),
         'R' => node(NodeAction::RestoreFiles),
+        'T' => client(Effect::Delay(CLIENT_LATENCY), &[], None),
+        'B' => client(Effect::Reset, &[], Some(CLIENT_FAULT_COUNT)),
+        'N' => client(Effect::LoseResponse, &["Produce"], Some(CLIENT_FAULT_COUNT)),
+        'E' => client(Effect::Fail(ResponseError::NotEnoughReplicas.into()), &["Produce"], None),
+        'M' => Action::RepairClients(Some(row.node.id.into())),
         'j' => Action::Rejoin,
         'l' => Action::ElectLeaders,
         'H' => Action::Node(NodeAction::Heal, Nodes::All),
@@ -199,6 +214,8 @@ pub(super) mod tests {
         assert_eq!(press('f'), disk(DiskAction::Fill));
         assert_eq!(press('g'), disk(DiskAction::Resize(20 * MIB)));
         assert_eq!(press('k'), Some(Command::Do(Action::Node(NodeAction::Kill, 2.into()))));
+        let Some(Command::Do(fault)) = press('N') else { panic!("N has no action") };
+        assert_eq!(fault.to_string(), "lose-responses (Produce, count 10) on node 2");
         assert_eq!(press('q'), Some(Command::Quit));
     }
 

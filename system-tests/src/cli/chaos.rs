@@ -63,7 +63,12 @@ impl Arguments {
         );
         let passed = suite.run_as(&plan.name, &plan.description, |context| {
             let layout = Layout { links: plan.cluster.nodes > 1, power_loss: true, ..plan.layout() };
-            let features = Features { link_proxies: true, control_sockets: true, ..Features::default() };
+            let features = Features {
+                link_proxies: true,
+                client_proxies: true,
+                control_sockets: true,
+                ..Features::default()
+            };
             let mut cluster = context.cluster_with(&layout, false, features)?;
             chaos::session(context, &mut cluster, &plan, &mut recording)
         })?;

@@ -1,6 +1,7 @@
 //! Clusters of broker processes, every directory of theirs a filesystem with a quota.
 
 mod addresses;
+mod client_proxies;
 mod copies;
 mod delay;
 mod disk;
@@ -44,6 +45,7 @@ use crate::operator::{Journal, Operator};
 use crate::report::{Recorder, Subject};
 use crate::target::{ClusterSpec, Target};
 use crate::wait::{self, Probe, TIMEOUT};
+use client_proxies::{ClientProxies, FORWARDER_PORT};
 use events::EventSource;
 use link_proxy::LinkProxies;
 use properties::{Addresses, CONTROLLER_ID, Role};
@@ -69,6 +71,8 @@ pub(crate) struct Features {
     pub(crate) secure: bool,
     /// On a backend that cannot cut links, proxies do it instead of network namespaces.
     pub(crate) link_proxies: bool,
+    /// Clients connect through proxies that can inject faults.
+    pub(crate) client_proxies: bool,
     /// The disks answer the `quotafs` command.
     pub(crate) control_sockets: bool,
     /// A node's log directories are on one filesystem, which has the size of the first.
@@ -98,6 +102,7 @@ pub struct Cluster {
     /// The addresses that nodes have left, which drop all packets.
     former_addresses: Vec<IpAddr>,
     link_proxies: Option<LinkProxies>,
+    client_proxies: Option<ClientProxies>,
     journal: Arc<Journal>,
     // After the nodes, so that it ends after them.
     store: Option<MountedStore>,
@@ -129,7 +134,9 @@ impl Cluster {
         let backend =
             if layout.links && !has_proxies { cast.backend_with_links() } else { Arc::clone(&cast.backend) };
         let hosts = backend.hosts(folder, &ids).context("finding hosts for the nodes")?;
-        if (has_proxies || features.secure) && !hosts.iter().all(|host| host.address().is_loopback()) {
+        if (has_proxies || features.secure || features.client_proxies)
+            && !hosts.iter().all(|host| host.address().is_loopback())
+        {
             return Err(Skip("the runner's proxies need the loopback backend").into());
         }
         let is_kafka = players.iter().any(|(_, _, target)| target.name() == "apache-kafka");
@@ -155,7 +162,11 @@ impl Cluster {
             names::assign(&mut nodes)?;
         }
         let link_proxies = has_proxies.then(|| LinkProxies::start(&mut nodes)).transpose()?;
-        let security = features.secure.then(|| Security::configure(&mut nodes)).transpose()?;
+        let client_proxies =
+            features.client_proxies.then(|| ClientProxies::start(&mut nodes, features.secure)).transpose()?;
+        let forwarder_port = if features.client_proxies { FORWARDER_PORT } else { properties::CLIENT_PORT };
+        let security =
+            features.secure.then(|| Security::configure(&mut nodes, forwarder_port)).transpose()?;
         // The controller is there before those who look for it.
         for node in nodes.iter_mut().rev() {
             node.format()?;
@@ -171,6 +182,7 @@ impl Cluster {
             firewalled: Vec::new(),
             former_addresses: Vec::new(),
             link_proxies,
+            client_proxies,
             journal: Arc::default(),
             store,
             _security: None,

@@ -43,6 +43,8 @@ pub(crate) enum Condition {
     Output(String, String),
     Finished(String),
     Command(CommandLine),
+    /// The latest client fault has affected this many requests.
+    Injected(u32),
 }
 
 impl Condition {
@@ -67,6 +69,7 @@ impl Condition {
             Self::Output(..) => "output",
             Self::Finished(_) => "finished",
             Self::Command(_) => "command",
+            Self::Injected(_) => "injected",
         }
     }
 
@@ -112,6 +115,7 @@ impl fmt::Display for Condition {
             Self::Output(application, text) => write!(f, "{application} has printed {text:?}"),
             Self::Finished(application) => write!(f, "{application} has finished"),
             Self::Command(command) => write!(f, "{command} succeeds"),
+            Self::Injected(requests) => write!(f, "the client fault has affected {requests} request(s)"),
         }
     }
 }

@@ -188,6 +188,7 @@ impl Plan {
             names: false,
             secure: self.cluster.secure,
             link_proxies: true,
+            client_proxies: self.uses(|action| matches!(action, Action::Client(..))),
             control_sockets: false,
             shared_filesystem: self.cluster.shared_filesystem,
             remote_storage: self.cluster.remote_storage,

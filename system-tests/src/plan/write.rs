@@ -8,6 +8,7 @@ use toml::Value;
 
 use super::{CommandLine, Condition, Plan, PlanStep, Start, Task, VERSION};
 use crate::action::{Action, DiskAction, Disks, NodeAction, Nodes, Settings, TopicAction};
+use crate::client_faults::{ClientFault, Effect};
 
 /// The lines of a TOML table, in the order in which they are set.
 #[derive(Default)]
@@ -142,6 +143,7 @@ fn write_action<'a>(table: &'a mut Table, action: &Action) -> anyhow::Result<&'a
         Action::Topic(TopicAction::Configure(settings), _) | Action::ConfigureBrokers(settings) => {
             table.set("config", settings.clone())
         }
+        Action::Client(fault, _) => write_client_fault(table, fault),
         Action::FollowAdvice(_, risk) => table.set("risk", *risk),
         Action::Topic(TopicAction::Segment { offloaded: true, .. }, _) => table.set("offloaded", true),
         Action::Topic(TopicAction::AddPartitions(count), _) => table.set("count", *count),
@@ -149,6 +151,20 @@ fn write_action<'a>(table: &'a mut Table, action: &Action) -> anyhow::Result<&'a
         Action::Topic(TopicAction::MoveReplicas(_, index), _) => table.set("directory", number(*index)),
         _ => table,
     })
+}
+
+fn write_client_fault<'a>(table: &'a mut Table, fault: &ClientFault) -> &'a mut Table {
+    match fault.effect {
+        Effect::Delay(latency) => table.set("latency", duration(latency)),
+        Effect::Fail(error) => table.set("error", error.to_string()),
+        Effect::Reset | Effect::LoseResponse => table,
+    };
+    table
+        .set_some("api", (!fault.apis.is_empty()).then(|| fault.apis.clone()))
+        .set_some("topic", fault.topic.as_deref())
+        .set_some("client_id", fault.client_id.as_deref())
+        .set_some("every", (fault.every > 1).then_some(fault.every))
+        .set_some("count", fault.count)
 }
 
 fn write_condition<'a>(table: &'a mut Table, condition: &Condition) -> &'a mut Table {
@@ -173,6 +189,7 @@ fn write_condition<'a>(table: &'a mut Table, condition: &Condition) -> &'a mut T
             table.set("application", name.as_str()).set("contains", text.as_str())
         }
         Condition::Finished(name) => table.set("application", name.as_str()),
+        Condition::Injected(requests) => table.set("requests", *requests),
         Condition::Command(command) => table.set("command", command),
         Condition::QuorumInSync | Condition::Running(_) | Condition::Exited(_) => table,
     }

@@ -157,6 +157,11 @@ impl Session<'_> {
             Condition::Finished(name) => {
                 Ok(Probe::holds(self.application(name)?.status()?.is_some(), || "it is still running".into()))
             }
+            Condition::Injected(requests) => {
+                let (fault, hits) =
+                    self.injector.cluster.client_fault_hits().pop().context("there is no client fault")?;
+                Ok(Probe::holds(hits >= u64::from(*requests), || format!("{fault} has affected {hits}")))
+            }
             Condition::Command(command) => Ok(match self.launcher.run(command, timeout) {
                 Ok(Ok(())) => Probe::Ready(()),
                 Ok(Err(failure)) => Probe::NotYet(format!("{failure:#}")),

@@ -26,6 +26,7 @@ impl Session<'_> {
                 .into_iter()
                 .for_each(|load| self.context.give_up(load));
         }
+        self.end_client_faults()?;
         if plan.heal {
             self.heal()?;
         }
@@ -46,6 +47,20 @@ impl Session<'_> {
         self.check_processes()?;
         if plan.heal {
             self.context.recovers(self.injector.cluster)?;
+        }
+        Ok(())
+    }
+
+    /// Reports what each client fault did. They end even with `heal = false`, because the checks use clients too.
+    fn end_client_faults(&mut self) -> anyhow::Result<()> {
+        self.injector.apply(&Action::RepairClients(None))?;
+        let recorder = self.context.recorder();
+        for (fault, hits) in self.injector.cluster.client_fault_hits() {
+            // Like an unused disk rule, this is shown and recorded but does not fail the scenario.
+            let _ = recorder.attempt(&format!("{fault} affected {hits} request(s)"), || {
+                ensure!(hits > 0, "it never fired");
+                Ok(())
+            });
         }
         Ok(())
     }

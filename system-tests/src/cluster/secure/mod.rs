@@ -41,8 +41,8 @@ impl fmt::Debug for Security {
 }
 
 impl Security {
-    /// Configures nodes that have not started, and puts a forwarder at each client address.
-    pub(super) fn configure(nodes: &mut [Node]) -> anyhow::Result<Self> {
+    /// Configures nodes that have not started, and puts a forwarder before each client listener.
+    pub(super) fn configure(nodes: &mut [Node], forwarder_port: u16) -> anyhow::Result<Self> {
         let mut params = named("system-tests CA", Vec::new())?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let authority = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
@@ -60,8 +60,9 @@ impl Security {
             add_internal_listener(&mut node.settings, address.ip());
             secure_listeners(&mut node.settings, &key_store, &trust_store, &password);
             if let Some(back) = move_behind_proxy(&mut node.settings, address) {
-                let listener = runtime.block_on(TcpListener::bind(address));
-                let listener = listener.with_context(|| format!("listening at {address}"))?;
+                let front = SocketAddr::new(address.ip(), forwarder_port);
+                let listener = runtime.block_on(TcpListener::bind(front));
+                let listener = listener.with_context(|| format!("listening at {front}"))?;
                 runtime.spawn(forwarder::serve(listener, back, Arc::clone(&connector)));
                 let client = to_text(&operator_properties(&trust_store, &password));
                 node.command_config = Some((back, node.host.write("operator.properties", &client)?));

@@ -1,5 +1,6 @@
 //! Reads and validates a scenario file. Every error names its line.
 
+mod client_faults;
 mod fields;
 mod properties;
 mod steps;

@@ -7,7 +7,7 @@ use quotafs::fault::{Faults, Rule};
 use super::fields::{Field, Fields, Result};
 use super::properties::{broker_problem, topic_problem};
 use super::workloads::{PARTITIONS_MAX, command};
-use super::{DISK_BYTES_MAX, defined, node_id, node_ids, topic_name};
+use super::{DISK_BYTES_MAX, client_faults, defined, node_id, node_ids, topic_name};
 use crate::action::{
     Action, DiskAction, Disks, NodeAction, Nodes, RISKS, SLOW_BYTES_PER_SECOND, SegmentAction, StoreAction,
     TopicAction,
@@ -20,10 +20,11 @@ const ACTIONS: &str = "fill, free, shrink, squeeze, resize, limit-files, slow, h
     add-partitions, reassign, evacuate, move-replicas, elect-leaders, configure-brokers, sleep, run, \
     start-application, stop-application, copy, restore-copy, start-copy, change-address, close-controller-port, \
     unmount-store, fill-store, break-store, repair-store, corrupt-segment, delete-segment, follow-advice, \
-    drop-damaged, confirm-removal, accept-loss";
+    drop-damaged, confirm-removal, accept-loss, delay-responses, reset-connections, lose-responses, fail-requests, \
+    repair-clients";
 const CONDITIONS: &str = "in-sync, has-leader, no-leader, leads-nothing, out-of-sync, quorum-in-sync, online, \
     saturated, stalled, detached, offline, used-below, progress, caught-up, running, exited, log, output, finished, \
-    command, commits, no-offsets";
+    command, commits, no-offsets, injected";
 
 pub(super) fn step(table: &Fields<'_>, plan: &Plan) -> Result<PlanStep> {
     let reader = Reader { table, plan };
@@ -111,6 +112,9 @@ impl Reader<'_, '_> {
             let topic = self.topic_for(&action)?;
             return Ok(Task::Do(Action::Topic(action, topic)));
         }
+        if let Some(fault) = client_faults::fault(name, self.table, self.plan)? {
+            return Ok(Task::Do(Action::Client(fault, self.optional_nodes()?)));
+        }
         let on_store = [StoreAction::Unmount, StoreAction::Fill, StoreAction::Break, StoreAction::Repair];
         if let Some(action) = on_store.into_iter().find(|action| action.name() == name) {
             self.check_store(field)?;
@@ -118,6 +122,7 @@ impl Reader<'_, '_> {
         }
         Ok(match name {
             "follow-advice" => Task::Do(Action::FollowAdvice(self.nodes()?, self.risk()?)),
+            "repair-clients" => Task::Do(Action::RepairClients(self.optional_nodes()?)),
             "rejoin" => Task::Do(Action::Rejoin),
             "elect-leaders" => Task::Do(Action::ElectLeaders),
             "configure-brokers" => {
@@ -295,6 +300,7 @@ impl Reader<'_, '_> {
                 group: super::name(table.required("group")?)?.into(),
                 topic: topic_name(table.required("topic")?, plan)?,
             },
+            "injected" => client_faults::injected(table, plan)?,
             "running" => Condition::Running(self.nodes()?),
             "exited" => Condition::Exited(self.nodes()?),
             "log" => Condition::Log(self.nodes()?, contains()?),
@@ -343,6 +349,10 @@ impl Reader<'_, '_> {
             true => Err(field.invalid(format!("{group} has a [[consumer]]; name another group"))),
             false => Ok(group.into()),
         }
+    }
+
+    fn optional_nodes(&self) -> Result<Option<Nodes>> {
+        self.table.optional("node", |_| self.nodes())
     }
 
     fn nodes(&self) -> Result<Nodes> {

@@ -1,0 +1,19 @@
+//! Faults between clients and brokers. A proxy before each client listener applies them to single requests.
+
+mod fault;
+mod message;
+mod proxy;
+mod refusal;
+mod request;
+mod rules;
+#[allow(dead_code, clippy::duplicate_mod, reason = "the conformance codec does not export its schema")]
+#[path = "../conformance/protocol/schema.rs"]
+mod schema;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use fault::{ClientFault, Effect, ErrorCode};
+pub(crate) use proxy::serve;
+pub(crate) use refusal::refusable_apis;
+pub(crate) use request::{api_name, names_topics};
+pub(crate) use rules::Rules;

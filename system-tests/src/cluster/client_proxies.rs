@@ -1,0 +1,89 @@
+//! Puts a proxy for [client faults](crate::client_faults) before each broker's client listener.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use parking_lot::Mutex;
+use tokio::net::TcpListener;
+use tokio::runtime::Runtime;
+
+use super::events::EventSource;
+use super::properties::{add_internal_listener, move_behind_proxy};
+use super::{Cluster, Node, proxy_runtime};
+use crate::client_faults::{self, ClientFault, Rules};
+
+/// The port of a secure cluster's TLS forwarders when they are behind these proxies, which need plaintext.
+pub(super) const FORWARDER_PORT: u16 = 29_292;
+
+/// The proxies of one cluster. They stop when this is dropped.
+#[derive(Debug)]
+pub(super) struct ClientProxies {
+    rules: Arc<Mutex<Rules>>,
+    events: Vec<(i32, EventSource)>,
+    _runtime: Runtime,
+}
+
+impl ClientProxies {
+    /// Takes over the client addresses of nodes that have not started.
+    pub(super) fn start(nodes: &mut [Node], is_secure: bool) -> anyhow::Result<Self> {
+        let runtime = proxy_runtime()?;
+        let rules = Arc::default();
+        let events: Vec<_> = nodes.iter().map(|node| (node.id, node.events.clone())).collect();
+        for node in nodes {
+            // Replication must not go through the proxy.
+            add_internal_listener(&mut node.settings, node.peer_ip);
+            let front = node.address;
+            if let Some(back) = move_behind_proxy(&mut node.settings, front) {
+                let back = if is_secure { SocketAddr::new(front.ip(), FORWARDER_PORT) } else { back };
+                let listener = runtime
+                    .block_on(TcpListener::bind(front))
+                    .with_context(|| format!("listening at {front}"))?;
+                let events = events.clone();
+                let on_end = move |rules: &Rules| record(&events, rules);
+                runtime.spawn(client_faults::serve(listener, node.id, back, Arc::clone(&rules), on_end));
+            }
+            node.write_properties()?;
+        }
+        Ok(Self { rules, events, _runtime: runtime })
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Rules)) {
+        let mut rules = self.rules.lock();
+        change(&mut rules);
+        record(&self.events, &rules);
+    }
+}
+
+/// Updates the faults in the report.
+fn record(events: &[(i32, EventSource)], rules: &Rules) {
+    for (node, events) in events {
+        events.replace("clients: ", rules.in_effect(*node).map(ClientFault::to_string));
+    }
+}
+
+impl Cluster {
+    pub(crate) fn add_client_fault(&self, fault: &ClientFault, nodes: &[i32]) -> anyhow::Result<()> {
+        let proxies =
+            self.client_proxies.as_ref().context("the cluster was started without client proxies")?;
+        proxies.update(|rules| rules.add(fault.clone(), nodes));
+        Ok(())
+    }
+
+    pub(crate) fn remove_client_faults(&self, nodes: &[i32]) {
+        if let Some(proxies) = &self.client_proxies {
+            proxies.update(|rules| rules.remove(nodes));
+        }
+    }
+
+    /// The names of the client faults in effect on a node.
+    pub(crate) fn client_faults(&self, node: i32) -> Vec<&'static str> {
+        let Some(proxies) = &self.client_proxies else { return Vec::new() };
+        proxies.rules.lock().in_effect(node).map(ClientFault::name).collect()
+    }
+
+    /// Every client fault so far, with the number of requests that it has affected.
+    pub(crate) fn client_fault_hits(&self) -> Vec<(ClientFault, u64)> {
+        self.client_proxies.as_ref().map(|proxies| proxies.rules.lock().hits()).unwrap_or_default()
+    }
+}
