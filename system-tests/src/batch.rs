@@ -33,6 +33,19 @@ pub(crate) struct Record<'a> {
     pub(crate) offset: i64,
     pub(crate) key: Option<&'a [u8]>,
     pub(crate) value: Option<&'a [u8]>,
+    /// The encoded headers, with their count.
+    headers: &'a [u8],
+}
+
+impl Record<'_> {
+    pub(crate) fn headers(&self) -> anyhow::Result<Vec<(String, Option<Vec<u8>>)>> {
+        let mut reader = Reader(self.headers);
+        let headers = (0..reader.zigzag()?).map(|_| {
+            let name = String::from_utf8_lossy(nullable_bytes(&mut reader)?.unwrap_or_default());
+            Ok((name.into_owned(), nullable_bytes(&mut reader)?.map(Vec::from)))
+        });
+        headers.collect()
+    }
 }
 
 /// The whole batches in `bytes`. Like a consumer, this ignores a partial batch at the end.
@@ -87,7 +100,7 @@ impl<'a> Batch<'a> {
         let offset = self.base_offset.saturating_add(reader.zigzag()?);
         let key = nullable_bytes(&mut reader)?;
         let value = nullable_bytes(&mut reader)?;
-        Ok(Record { bytes, offset, key, value })
+        Ok(Record { bytes, offset, key, value, headers: reader.0 })
     }
 }
 

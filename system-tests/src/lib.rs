@@ -5,6 +5,7 @@
 extern crate anstream;
 
 mod action;
+mod audit;
 pub mod backend;
 mod batch;
 pub mod bench;
@@ -24,6 +25,7 @@ mod session;
 pub mod soak;
 pub mod step;
 pub mod target;
+pub mod testbed;
 pub mod view;
 pub mod wait;
 pub mod workload;

@@ -42,6 +42,9 @@ impl Arguments {
                     }
                 }
             }
+            for expectation in &plan.expectations {
+                println!("  at the end: {expectation}");
+            }
         }
         Ok(true)
     }

@@ -3,6 +3,7 @@
 mod bench;
 mod chaos;
 mod conformance;
+mod example_application;
 mod files;
 mod jobs;
 mod progress;
@@ -68,6 +69,9 @@ enum Command {
     /// Run as the runner's agent on a host (see `run --hosts`).
     #[command(hide = true)]
     Agent,
+    /// Run as the application of the scenarios in examples/applications.
+    #[command(hide = true)]
+    ExampleApplication(example_application::Arguments),
     /// Run as a faulty broker (see `run --sabotage`).
     #[command(hide = true)]
     Sabotage {
@@ -136,6 +140,7 @@ pub fn main() -> ExitCode {
         Command::Chaos(arguments) => arguments.run(),
         Command::Conformance(arguments) => arguments.run(),
         Command::Report { folder } => report::write(&folder, &report::read(&folder)?).map(|()| true),
+        Command::ExampleApplication(arguments) => arguments.run(),
         Command::Agent => agent().map(|()| true),
         Command::Sabotage { sabotage, properties, command } => {
             sabotage::run_with_bug(sabotage, &properties, &command)

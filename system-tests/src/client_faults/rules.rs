@@ -94,8 +94,12 @@ impl Rules {
         self.rules.iter_mut().for_each(|rule| rule.nodes.retain(|node| !nodes.contains(node)));
     }
 
-    pub(crate) fn in_effect(&self, node: i32) -> impl Iterator<Item = &ClientFault> {
-        self.rules.iter().filter(move |rule| rule.nodes.contains(&node)).map(|rule| &rule.fault)
+    /// The faults that have not ended, each with its nodes.
+    pub(crate) fn in_effect(&self) -> impl Iterator<Item = (&ClientFault, &[i32])> {
+        self.rules
+            .iter()
+            .filter(|rule| !rule.nodes.is_empty())
+            .map(|rule| (&rule.fault, rule.nodes.as_slice()))
     }
 
     /// Every fault that was ever added, with the number of requests that it has affected.

@@ -124,7 +124,7 @@ fn a_fault_affects_every_nth_request_until_its_count() {
 
     assert_eq!(resets, [false, true, false, true, false, false]);
     assert_eq!(rules.hits()[0].1, 2);
-    assert_eq!(rules.in_effect(1).count(), 0);
+    assert_eq!(rules.in_effect().count(), 0);
 }
 
 #[test]

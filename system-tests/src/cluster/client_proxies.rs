@@ -20,7 +20,7 @@ pub(super) const FORWARDER_PORT: u16 = 29_292;
 #[derive(Debug)]
 pub(super) struct ClientProxies {
     rules: Arc<Mutex<Rules>>,
-    events: Vec<(i32, EventSource)>,
+    pub(super) events: EventSource,
     _runtime: Runtime,
 }
 
@@ -29,7 +29,7 @@ impl ClientProxies {
     pub(super) fn start(nodes: &mut [Node], is_secure: bool) -> anyhow::Result<Self> {
         let runtime = proxy_runtime()?;
         let rules = Arc::default();
-        let events: Vec<_> = nodes.iter().map(|node| (node.id, node.events.clone())).collect();
+        let events = EventSource::default();
         for node in nodes {
             // Replication must not go through the proxy.
             add_internal_listener(&mut node.settings, node.peer_ip);
@@ -56,10 +56,12 @@ impl ClientProxies {
 }
 
 /// Updates the faults in the report.
-fn record(events: &[(i32, EventSource)], rules: &Rules) {
-    for (node, events) in events {
-        events.replace("clients: ", rules.in_effect(*node).map(ClientFault::to_string));
-    }
+fn record(events: &EventSource, rules: &Rules) {
+    let names = rules.in_effect().map(|(fault, nodes)| match nodes {
+        [node] => format!("{fault} on node {node}"),
+        _ => format!("{fault} on nodes {nodes:?}"),
+    });
+    events.replace("", names);
 }
 
 impl Cluster {
@@ -79,7 +81,8 @@ impl Cluster {
     /// The names of the client faults in effect on a node.
     pub(crate) fn client_faults(&self, node: i32) -> Vec<&'static str> {
         let Some(proxies) = &self.client_proxies else { return Vec::new() };
-        proxies.rules.lock().in_effect(node).map(ClientFault::name).collect()
+        let rules = proxies.rules.lock();
+        rules.in_effect().filter(|(_, nodes)| nodes.contains(&node)).map(|(fault, _)| fault.name()).collect()
     }
 
     /// Every client fault so far, with the number of requests that it has affected.

@@ -212,6 +212,9 @@ impl Cluster {
             store.log_rules_in(&rule_log);
             store.events.attach(recorder, Subject::Disk("remote store".into()));
         }
+        if let Some(proxies) = &self.client_proxies {
+            proxies.events.attach(recorder, Subject::Clients);
+        }
         self.watch = Some(Watch::start(&self.nodes, self.operator(), recorder));
     }
 

@@ -45,6 +45,10 @@ pub(crate) enum Condition {
     Command(CommandLine),
     /// The latest client fault has affected this many requests.
     Injected(u32),
+    /// This many records of the input for the topic are acknowledged.
+    Written(String, u32),
+    /// The applications have processed what was in this input topic when the step began.
+    Processed(String),
 }
 
 impl Condition {
@@ -70,6 +74,8 @@ impl Condition {
             Self::Finished(_) => "finished",
             Self::Command(_) => "command",
             Self::Injected(_) => "injected",
+            Self::Written(..) => "written",
+            Self::Processed(_) => "processed",
         }
     }
 
@@ -115,6 +121,8 @@ impl fmt::Display for Condition {
             Self::Output(application, text) => write!(f, "{application} has printed {text:?}"),
             Self::Finished(application) => write!(f, "{application} has finished"),
             Self::Command(command) => write!(f, "{command} succeeds"),
+            Self::Written(topic, records) => write!(f, "{records} record(s) are written to {topic}"),
+            Self::Processed(topic) => write!(f, "the records of {topic} are processed"),
             Self::Injected(requests) => write!(f, "the client fault has affected {requests} request(s)"),
         }
     }

@@ -12,9 +12,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub(crate) use condition::{Condition, DIRECTORY_STATES};
-pub(crate) use read::{parse, parse_strictly, read_text};
+pub(crate) use read::{parse, parse_step, parse_strictly, read_text};
 
 use crate::action::{Action, DiskAction, NodeAction, Settings};
+use crate::audit::{Expectation, Input};
 use crate::cluster::{Features, Layout, MIB};
 use crate::operator::NewTopic;
 use crate::workload::{GroupType, Load};
@@ -37,6 +38,8 @@ pub(crate) struct Plan {
     pub(crate) producers: Vec<Producer>,
     pub(crate) consumers: Vec<Consumer>,
     pub(crate) applications: Vec<Application>,
+    pub(crate) inputs: Vec<Input>,
+    pub(crate) expectations: Vec<Expectation>,
     pub(crate) steps: Vec<PlanStep>,
     /// The working directory of commands.
     pub(crate) directory: PathBuf,
@@ -140,6 +143,7 @@ pub(crate) enum Task {
     Run(CommandLine),
     StartApplication(String),
     StopApplication(String),
+    KillApplication(String),
     /// The records sent to this topic so far may be missing at the end.
     AcceptLoss(String),
     Wait(Condition),
@@ -173,6 +177,8 @@ impl Plan {
             producers: Vec::new(),
             consumers: Vec::new(),
             applications: Vec::new(),
+            inputs: Vec::new(),
+            expectations: Vec::new(),
             steps: Vec::new(),
             directory: ".".into(),
         }
@@ -238,6 +244,7 @@ impl fmt::Display for Task {
             Self::Run(command) => write!(f, "run {command}"),
             Self::StartApplication(name) => write!(f, "start application {name}"),
             Self::StopApplication(name) => write!(f, "stop application {name} with SIGTERM"),
+            Self::KillApplication(name) => write!(f, "kill application {name}"),
             Self::AcceptLoss(topic) => write!(f, "accept the loss of what was sent to {topic}"),
             Self::Wait(condition) => write!(f, "wait until {condition}"),
             Self::Expect(condition, duration) if duration.is_zero() => write!(f, "expect that {condition}"),

@@ -66,6 +66,48 @@ fn an_error_names_its_line_and_cause() {
 }
 
 #[test]
+fn an_error_in_a_client_fault_or_an_expectation_names_its_line_and_cause() {
+    let head = "topic = [{ name = 'in' }, { name = 'out' }]\n[[input]]\ntopic = 'in'\n";
+    let fail = "[[step]]\ndo = 'fail-requests'\n";
+    let lose = "[[step]]\ndo = 'lose-responses'\n";
+    let expect = "[[expectation]]\ninput = 'in'\noutput = 'out'\n";
+    let cases = [
+        (fail, "error = 19", 1, "needs `api`"),
+        (fail, "api = 'Produce'\nerror = 'DISK_FULL'", 4, "the name or the code of a Kafka error"),
+        (fail, "api = 'Metadata'\nerror = 19", 3, "only for Produce, Fetch"),
+        (lose, "api = ['Fetch',\n'Prodce']", 4, "the name of a Kafka API"),
+        (lose, "api = 'EndTxn'\ntopic = 'in'", 3, "EndTxn requests name no topic"),
+        (lose, "every = 0", 3, "from 1 to"),
+        (lose, "client_id = 'system-tests'", 3, "get no faults"),
+        (lose, "count = 2\n[[step]]\nwait = 'injected'\nrequests = 3", 6, "from 1 to 2"),
+        ("[[step]]\n", "wait = 'injected'", 1, "needs an earlier step with a client fault"),
+        ("[[step]]\n", "wait = 'written'\ntopic = 'in'", 1, "needs `records`"),
+        ("[[step]]\n", "wait = 'processed'\ntopic = 'in'", 3, "no [[expectation]] with the input"),
+        ("", "value = '{number}'", 1, "unknown placeholder {number}"),
+        ("[[input]]\n", "topic = 'in'", 2, "already writes to in"),
+        ("[[expectation]]\n", "input = 'in'\noutput = 'in'", 3, "must differ"),
+        (expect, "match = 'id'", 4, "\"json:FIELD\""),
+        (expect, "match = 'json:order'", 4, "its value has no field order"),
+        (expect, "match = 'key'", 4, "share this id"),
+        (expect, "match = 'value'\ndelivery = 'once'", 5, "\"exactly-once\""),
+        (expect, "match = 'value'\n[[step]]\ndo = 'delete-topic'\ntopic = 'out'", 7, "needs the records"),
+    ];
+    for (table, keys, line, cause) in cases {
+        let error = read(&format!("{head}{table}{keys}")).unwrap_err().to_string();
+        let place = format!("line {}: ", head.lines().count() + line);
+        assert!(error.contains(&place) && error.contains(cause), "{keys}\n{error}");
+    }
+}
+
+#[test]
+fn a_single_step_is_checked_like_one_in_a_file() {
+    let plan = read(HEAD).unwrap();
+    assert_eq!(parse_step("do = 'kill', node = 1", &plan).unwrap().task.to_string(), "kill node 1");
+    let error = parse_step("do = 'rejoin', node = 1", &plan).unwrap_err().to_string();
+    assert!(error.starts_with("invalid step `do = 'rejoin', node = 1`: unknown key `node`"), "{error}");
+}
+
+#[test]
 fn check_refuses_an_invalid_value_in_a_step_unless_it_may_fail() {
     let text = "[[step]]\ndo = \"configure-brokers\"\nconfig.min.insync.replicas = \"two\"\n";
     let error = parse_strictly(text, Path::new("a.toml")).unwrap_err().to_string();

@@ -63,8 +63,33 @@ impl Plan {
             file.set(&Value::from(key.as_str()).to_string(), value.as_str());
         }
         self.write_workloads(&mut file);
+        self.write_audits(&mut file);
         self.steps.iter().try_for_each(|step| write_step(file.header("[[step]]"), step))?;
         Ok(file.0)
+    }
+
+    fn write_audits(&self, file: &mut Table) {
+        for input in &self.inputs {
+            file.header("[[input]]")
+                .set("topic", input.topic.as_str())
+                .set_some("records", input.records)
+                .set("rate", input.records_per_second)
+                .set("keys", input.keys)
+                .set("key", input.key.as_str())
+                .set("value", input.value.as_str())
+                .settings("headers", &input.headers);
+        }
+        for expectation in &self.expectations {
+            file.header("[[expectation]]")
+                .set("input", expectation.input.as_str())
+                .set("output", expectation.output.as_str())
+                .set_some("group", expectation.group.as_deref())
+                .set("match", expectation.input_id.to_string())
+                .set("output_match", expectation.output_id.to_string())
+                .set("delivery", expectation.delivery.name())
+                .set("ordered", expectation.ordered)
+                .set("allow_unmatched", expectation.allow_unmatched);
+        }
     }
 
     fn write_workloads(&self, file: &mut Table) {
@@ -118,6 +143,7 @@ fn write_step(table: &mut Table, step: &PlanStep) -> anyhow::Result<()> {
             table.set("do", "start-application").set("application", name.as_str())
         }
         Task::StopApplication(name) => table.set("do", "stop-application").set("application", name.as_str()),
+        Task::KillApplication(name) => table.set("do", "kill-application").set("application", name.as_str()),
         Task::AcceptLoss(topic) => table.set("do", "accept-loss").set("topic", topic.as_str()),
         Task::Wait(condition) => write_condition(table.set("wait", condition.name()), condition),
         Task::Expect(condition, time) => write_condition(table.set("expect", condition.name()), condition)
@@ -189,6 +215,8 @@ fn write_condition<'a>(table: &'a mut Table, condition: &Condition) -> &'a mut T
             table.set("application", name.as_str()).set("contains", text.as_str())
         }
         Condition::Finished(name) => table.set("application", name.as_str()),
+        Condition::Written(topic, records) => table.set("topic", topic.as_str()).set("records", *records),
+        Condition::Processed(topic) => table.set("topic", topic.as_str()),
         Condition::Injected(requests) => table.set("requests", *requests),
         Condition::Command(command) => table.set("command", command),
         Condition::QuorumInSync | Condition::Running(_) | Condition::Exited(_) => table,

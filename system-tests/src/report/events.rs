@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::applications::Applications;
 use super::record::{RunRecord, ScenarioRecord};
 
 /// The version of the format of `events.json`.
@@ -15,6 +16,9 @@ pub(crate) enum Subject {
     /// A name such as `1/data-0`.
     Disk(String),
     Topic(String),
+    Application(String),
+    /// The connections between clients and brokers.
+    Clients,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,33 +89,35 @@ impl EventLog {
 pub(crate) struct RunEvents(Vec<ScenarioEvents>);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct ScenarioEvents {
+pub(super) struct ScenarioEvents {
     name: String,
     target: String,
     /// Tells apart two runs of one scenario on one target.
     duration_s: f64,
-    events: Vec<Event>,
+    pub(super) events: Vec<Event>,
+    #[serde(default, skip_serializing_if = "Applications::is_empty")]
+    pub(super) applications: Applications,
 }
 
 impl RunEvents {
-    pub(crate) fn add(&mut self, scenario: &ScenarioRecord, events: Vec<Event>) {
+    pub(crate) fn add(&mut self, scenario: &ScenarioRecord, events: Vec<Event>, applications: Applications) {
         self.0.push(ScenarioEvents {
             name: scenario.name.clone(),
             target: scenario.target.clone(),
             duration_s: scenario.duration_s,
             events,
+            applications,
         });
     }
 
     /// The events of a scenario, or `None` if they were not recorded.
-    pub(super) fn of(&self, scenario: &ScenarioRecord) -> Option<&[Event]> {
+    pub(super) fn of(&self, scenario: &ScenarioRecord) -> Option<&ScenarioEvents> {
         // Parsing JSON can change the last bit of a number.
-        let found = self.0.iter().find(|found| {
+        self.0.iter().find(|found| {
             found.name == scenario.name
                 && found.target == scenario.target
                 && (found.duration_s - scenario.duration_s).abs() < 1e-9
-        });
-        found.map(|found| found.events.as_slice())
+        })
     }
 }
 

@@ -153,7 +153,7 @@ fn section(index: usize, scenario: &ScenarioRecord, events: &RunEvents) -> Marku
             @if let TestOutcome::Skipped(reason) = &scenario.verdict {
                 p.quiet { "Skipped: " (reason) "." }
             } @else {
-                (timeline(scenario, events.unwrap_or_default()))
+                (timeline(scenario, events))
                 @if events.is_none() { p.quiet { "Outages and faults were not recorded in this run; the steps name them." } }
             }
             @if !scenario.clocks.is_empty() { p.quiet { (clocks(scenario)) } }

@@ -1,5 +1,6 @@
 //! The reports of a run.
 
+mod applications;
 mod events;
 mod excerpt;
 mod folder;
@@ -12,6 +13,7 @@ mod tests;
 mod throughput;
 mod timeline;
 
+pub(crate) use applications::TrafficSample;
 pub(crate) use events::{EventKind, EventLog, RunEvents, Subject};
 pub(crate) use excerpt::terminal_text;
 pub(crate) use folder::write_with_events;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 
+use super::applications::ApplicationLog;
 use super::events::{Event, EventKind, EventLog, Subject};
 use super::excerpt::terminal_text;
 use super::record::{DiskSeries, LoadSeries, ScenarioRecord, Step, TestOutcome, split_partition};
@@ -22,6 +23,7 @@ pub struct Recorder {
     view: View,
     record: Mutex<ScenarioRecord>,
     events: Mutex<EventLog>,
+    applications: Mutex<ApplicationLog>,
     running: Mutex<Running>,
     metrics: Mutex<BTreeMap<i32, String>>,
     /// The latest activity and its time.
@@ -87,6 +89,7 @@ impl Recorder {
             view,
             record: Mutex::new(record),
             events: Mutex::default(),
+            applications: Mutex::default(),
             running: Mutex::default(),
             metrics: Mutex::default(),
             activity: Mutex::default(),
@@ -160,6 +163,12 @@ impl Recorder {
     /// Tells the watchdog that the scenario waits on purpose.
     pub(crate) fn keep_alive(&self) {
         self.activity.lock().1 = self.clock.now();
+    }
+
+    /// Tells the watchdog that the scenario continues after its last step, even if that failed.
+    pub(crate) fn resume(&self) {
+        let last = self.record().steps.last().map(|step| step.name.clone());
+        self.set_activity(last.map_or(Activity::Starting, Activity::Passed));
     }
 
     /// Prints a line between the steps.
@@ -291,6 +300,10 @@ impl Recorder {
     /// Begins or ends outages and faults. `change` is given the current time.
     pub(crate) fn update_events(&self, change: impl FnOnce(&mut EventLog, f64)) {
         change(&mut self.events.lock(), self.now_s());
+    }
+
+    pub(crate) fn applications(&self) -> MutexGuard<'_, ApplicationLog> {
+        self.applications.lock()
     }
 
     /// The outages and faults so far.

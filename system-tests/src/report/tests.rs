@@ -36,7 +36,7 @@ fn event(subject: Subject, kind: EventKind, name: &str) -> Event {
 /// The page of a run in which every scenario has these events.
 fn page(scenarios: Vec<ScenarioRecord>, events: &[Event]) -> String {
     let mut all = RunEvents::default();
-    scenarios.iter().for_each(|scenario| all.add(scenario, events.to_vec()));
+    scenarios.iter().for_each(|scenario| all.add(scenario, events.to_vec(), Default::default()));
     html::page(&RunRecord { started_at_ms: 1, seed: 1, scenarios }, &all)
 }
 
@@ -168,6 +168,29 @@ fn the_record_of_an_earlier_release_still_renders() {
 
     let page = fs::read_to_string(directory.path().join("report.html")).unwrap();
     assert_in_order(&page, &["1 failed", "Topic orders", "saturated", "were not recorded"]);
+}
+
+#[test]
+fn a_saved_report_shows_the_traffic_lag_and_output_of_applications() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name| directory.path().join(name);
+    fs::write(path("events.json"), include_str!("../../tests/fixtures/report/events-applications.json"))
+        .unwrap();
+
+    write(directory.path(), &RunRecord { started_at_ms: 1, seed: 1, scenarios: vec![scenario("shop")] })
+        .unwrap();
+
+    let page = fs::read_to_string(path("report.html")).unwrap();
+    let parts = [
+        "application billing",
+        "lag of group billing",
+        "input, 200 records",
+        "output, 150 records",
+        "50 left without an output",
+        "&lt;done&gt;",
+    ];
+    assert_in_order(&page, &parts);
+    assert!(!page.contains("NaN"));
 }
 
 #[test]

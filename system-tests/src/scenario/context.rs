@@ -42,6 +42,10 @@ impl TestContext {
         &self.recorder
     }
 
+    pub(crate) fn shared_recorder(&self) -> Arc<Recorder> {
+        Arc::clone(&self.recorder)
+    }
+
     /// The directory for the scenario's files.
     pub(crate) fn directory(&self) -> &Path {
         &self.folder

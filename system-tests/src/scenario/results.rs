@@ -44,7 +44,7 @@ impl Results {
     ) -> anyhow::Result<()> {
         let logs = format!("logs/{}-{}", scenario.name, scenario.target.replace(' ', "-"));
         let index = self.positions.partition_point(|other| *other < position);
-        self.events.add(&scenario, context.recorder.events());
+        self.events.add(&scenario, context.recorder.events(), context.recorder.applications().snapshot());
         self.positions.insert(index, position);
         self.record.scenarios.insert(index, scenario);
 

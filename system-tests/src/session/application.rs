@@ -18,6 +18,8 @@ use crate::wait::{self, Probe};
 
 const BOOTSTRAP_VARIABLE: &str = "BOOTSTRAP_SERVERS";
 const BOOTSTRAP_PLACEHOLDER: &str = "{bootstrap}";
+/// Holds the path of the running executable.
+const RUNNER_VARIABLE: &str = "SYSTEM_TESTS";
 const OUTPUT_TAIL_LINES: usize = 12;
 /// The exit code of a shell or JVM after SIGTERM.
 const TERMINATED: i32 = 143;
@@ -61,6 +63,7 @@ impl Launcher {
             .args(arguments)
             .current_dir(working_directory)
             .env(BOOTSTRAP_VARIABLE, &self.bootstrap)
+            .envs(std::env::current_exe().map(|runner| (RUNNER_VARIABLE, runner)))
             .envs(environment.iter().map(|(key, value)| (key, fill(value))))
             .stdin(Stdio::null())
             .stdout(output.try_clone()?)
@@ -69,7 +72,14 @@ impl Launcher {
         // SAFETY: between fork and exec only a system call is made, nothing is allocated or locked.
         unsafe { command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::KILL))?)) };
         let child = command.spawn().with_context(|| format!("running {program}"))?;
-        Ok(Program { group: Some(Pid::from_child(&child)), child, log, output_start, is_stopped: false })
+        Ok(Program {
+            group: Some(Pid::from_child(&child)),
+            child,
+            log,
+            output_start,
+            is_stopped: false,
+            is_killed: false,
+        })
     }
 
     /// Runs a command until it exits. The inner error says how it failed.
@@ -89,6 +99,7 @@ pub(super) struct Program {
     /// The length of the log before this process started.
     output_start: usize,
     is_stopped: bool,
+    is_killed: bool,
 }
 
 impl Program {
@@ -98,6 +109,10 @@ impl Program {
         Ok(status)
     }
 
+    pub(super) fn log(&self) -> &Path {
+        &self.log
+    }
+
     pub(super) fn output(&self) -> anyhow::Result<String> {
         read_from(&self.log, self.output_start)
     }
@@ -105,6 +120,9 @@ impl Program {
     /// Fails if the program has failed.
     pub(super) fn check(&mut self) -> anyhow::Result<()> {
         let Some(status) = self.status()? else { return Ok(()) };
+        if self.is_killed && status.signal() == Some(Signal::KILL.as_raw()) {
+            return Ok(());
+        }
         let is_terminated =
             status.code() == Some(TERMINATED) || status.signal() == Some(Signal::TERM.as_raw());
         ensure!(status.success() || (self.is_stopped && is_terminated), "{status}{}", self.last_lines());
@@ -128,6 +146,15 @@ impl Program {
             self.status().map(|_| Probe::holds(self.group.is_none(), String::new))
         });
         self.signal(Signal::KILL);
+        self.check()
+    }
+
+    /// Sends SIGKILL to the program and its children, as in a crash.
+    pub(super) fn kill(&mut self) -> anyhow::Result<()> {
+        ensure!(self.status()?.is_none(), "it is not running");
+        self.is_killed = true;
+        self.signal(Signal::KILL);
+        self.child.wait()?;
         self.check()
     }
 

@@ -7,6 +7,7 @@ use anyhow::{Context as _, bail};
 
 use super::Session;
 use crate::action::Disks;
+use crate::audit::Offsets;
 use crate::cluster::Cluster;
 use crate::operator::{Operator, PartitionView};
 use crate::plan::Condition;
@@ -21,11 +22,13 @@ struct Baseline {
     nodes: Vec<i32>,
     acknowledged: u64,
     last_offsets: BTreeMap<i32, i64>,
+    /// The input that must be processed, for each expectation of the topic.
+    goals: Vec<Offsets>,
 }
 
 impl Session<'_> {
     pub(super) fn wait_for(&mut self, condition: &Condition, timeout: Duration) -> anyhow::Result<()> {
-        let baseline = self.baseline(condition)?;
+        let baseline = self.baseline(condition, timeout)?;
         self.wait(timeout, |session| session.probe(condition, &baseline, timeout))
     }
 
@@ -35,7 +38,7 @@ impl Session<'_> {
         duration: Duration,
         timeout: Duration,
     ) -> anyhow::Result<()> {
-        let baseline = self.baseline(condition)?;
+        let baseline = self.baseline(condition, timeout)?;
         // A request that gets no response is repeated, but a condition that is false fails at once.
         let check = |session: &mut Self| {
             session.wait(timeout, |session| {
@@ -72,7 +75,7 @@ impl Session<'_> {
         })?
     }
 
-    fn baseline(&mut self, condition: &Condition) -> anyhow::Result<Baseline> {
+    fn baseline(&mut self, condition: &Condition, timeout: Duration) -> anyhow::Result<Baseline> {
         let nodes =
             condition.nodes().map(|nodes| self.injector.resolve(nodes)).transpose()?.unwrap_or_default();
         let mut baseline = Baseline { nodes, ..Baseline::default() };
@@ -87,6 +90,10 @@ impl Session<'_> {
                 baseline.last_offsets = producers.context("its topic has no producer")?.last_offsets();
             }
             Condition::Output(name, _) | Condition::Finished(name) => _ = self.application(name)?,
+            Condition::Processed(topic) => {
+                let goals = self.auditors_of(topic).map(|auditor| auditor.goal(timeout));
+                baseline.goals = goals.collect::<anyhow::Result<_>>()?;
+            }
             Condition::Exited(_) => self.expected_exits.clone_from(&baseline.nodes),
             _ => {}
         }
@@ -157,6 +164,8 @@ impl Session<'_> {
             Condition::Finished(name) => {
                 Ok(Probe::holds(self.application(name)?.status()?.is_some(), || "it is still running".into()))
             }
+            Condition::Written(topic, records) => Ok(self.feeder(topic)?.has_written(*records)),
+            Condition::Processed(topic) => self.has_processed(topic, &baseline.goals),
             Condition::Injected(requests) => {
                 let (fault, hits) =
                     self.injector.cluster.client_fault_hits().pop().context("there is no client fault")?;

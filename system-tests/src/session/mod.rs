@@ -1,6 +1,7 @@
 //! Runs a plan: starts its workloads, performs its steps, and checks the result.
 
 mod application;
+mod audits;
 mod conditions;
 mod verdict;
 
@@ -10,8 +11,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 
 use crate::action::Injector;
+use crate::audit::{Auditor, Feeder};
 use crate::cluster::{Cluster, Node};
 use crate::plan::{Condition, Consumer, Plan, PlanStep, Start, Task};
+use crate::report::{EventKind, Subject};
 use crate::scenario::TestContext;
 use crate::wait::{self, WaitError};
 use crate::workload::{Group, GroupType, LoadOptions, Producers};
@@ -41,6 +44,9 @@ pub(crate) struct Session<'a> {
     groups: BTreeMap<String, Group>,
     /// The latest process of each application that has been started.
     applications: BTreeMap<String, Program>,
+    /// By topic.
+    feeders: BTreeMap<String, Feeder>,
+    auditors: Vec<Auditor>,
     /// The nodes whose exit the current step waits for.
     expected_exits: Vec<i32>,
     /// The time from which `at` counts.
@@ -65,16 +71,18 @@ impl<'a> Session<'a> {
         injector.unchecked_topics = unchecked.map(|producer| producer.load.topic.clone()).collect();
         let committing = plan.consumers.iter().filter(|consumer| consumer.kind != GroupType::Share);
         injector.groups = committing.map(|consumer| consumer.group.clone()).collect();
-        let (producers, groups, applications, expected_exits) = Default::default();
+
         let mut session = Self {
             context,
             plan,
             injector,
             launcher,
-            producers,
-            groups,
-            applications,
-            expected_exits,
+            producers: BTreeMap::new(),
+            groups: BTreeMap::new(),
+            applications: BTreeMap::new(),
+            feeders: BTreeMap::new(),
+            auditors: Vec::new(),
+            expected_exits: Vec::new(),
             origin: Instant::now(),
         };
         session.show_property_warnings();
@@ -115,6 +123,7 @@ impl<'a> Session<'a> {
                 self.wait(self.timeout(), |session| session.has_acknowledged(topic, 1))
             })?;
         }
+        self.start_audits()?;
         let mut automatic = plan.applications.iter().filter(|application| application.autostart);
         automatic.try_for_each(|application| {
             self.run_step(&Task::StartApplication(application.name.clone()).into())
@@ -130,7 +139,12 @@ impl<'a> Session<'a> {
         self.plan.timeout.unwrap_or(self.context.timeout())
     }
 
-    fn run_step(&mut self, step: &PlanStep) -> anyhow::Result<()> {
+    /// Like [`Self::finish`], for the session's plan with the steps that were added while it ran.
+    pub(crate) fn finish_as(self, plan: &'a Plan) -> anyhow::Result<()> {
+        Self { plan, ..self }.finish()
+    }
+
+    pub(crate) fn run_step(&mut self, step: &PlanStep) -> anyhow::Result<()> {
         let context = self.context;
         let name = step.task.to_string();
         self.expected_exits.clear();
@@ -171,6 +185,7 @@ impl<'a> Session<'a> {
             Task::Run(command) => self.launcher.run(command, timeout)?,
             Task::StartApplication(name) => self.start_application(name),
             Task::StopApplication(name) => self.application(name)?.stop(timeout),
+            Task::KillApplication(name) => self.kill_application(name),
             Task::AcceptLoss(topic) => {
                 self.context.may_lose(self.injector.cluster, topic);
                 Ok(())
@@ -191,7 +206,20 @@ impl<'a> Session<'a> {
             &application.command,
             &application.environment,
         )?;
+
+        let recorder = self.context.recorder();
+        recorder.applications().add_output(name, program.log());
+        recorder.update_events(|log, now_s| log.end(&Subject::Application(name.into()), |_| true, now_s));
         self.applications.insert(name.into(), program);
+        Ok(())
+    }
+
+    fn kill_application(&mut self, name: &str) -> anyhow::Result<()> {
+        self.application(name)?.kill()?;
+        let subject = Subject::Application(name.into());
+        self.context
+            .recorder()
+            .update_events(|log, now_s| log.begin(&subject, EventKind::Fault, "killed", now_s));
         Ok(())
     }
 

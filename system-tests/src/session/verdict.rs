@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 
 use super::Session;
 use crate::action::{Action, DiskAction, NodeAction, Nodes};
@@ -30,14 +30,7 @@ impl Session<'_> {
         if plan.heal {
             self.heal()?;
         }
-        for application in &plan.applications {
-            let name = application.name.clone();
-            let task = match application.wait_for_exit {
-                true => Task::Wait(Condition::Finished(name)),
-                false => Task::StopApplication(name),
-            };
-            self.run_step(&task.into())?;
-        }
+        self.finish_applications()?;
         let checked = plan.producers.iter().filter(|producer| producer.check);
         let written: Vec<_> = checked
             .filter_map(|producer| Some((producer, self.producers.remove(&producer.load.topic)?.stop())))
@@ -56,11 +49,12 @@ impl Session<'_> {
         self.injector.apply(&Action::RepairClients(None))?;
         let recorder = self.context.recorder();
         for (fault, hits) in self.injector.cluster.client_fault_hits() {
-            // Like an unused disk rule, this is shown and recorded but does not fail the scenario.
-            let _ = recorder.attempt(&format!("{fault} affected {hits} request(s)"), || {
-                ensure!(hits > 0, "it never fired");
-                Ok(())
-            });
+            if hits > 0 {
+                recorder.say(&format!("  {fault} affected {hits} request(s)"));
+            } else {
+                // Like an unused disk rule, this is shown and recorded but does not fail the scenario.
+                let _ = recorder.attempt(&format!("check {fault}"), || bail!("it affected no request"));
+            }
         }
         Ok(())
     }

@@ -43,7 +43,19 @@ impl Plimsoll {
         Self::prepare_build(Build::Complete, progress)
     }
 
+    /// Like [`Self::prepare`], but never runs cargo.
+    ///
+    /// # Errors
+    /// When there is no binary.
+    pub fn installed() -> anyhow::Result<Self> {
+        Self::find(None, |_| {})
+    }
+
     pub(crate) fn prepare_build(kind: Build, progress: impl Fn(&str)) -> anyhow::Result<Self> {
+        Self::find(Some(kind), progress)
+    }
+
+    fn find(kind: Option<Build>, progress: impl Fn(&str)) -> anyhow::Result<Self> {
         if let Some(program) = std::env::var_os("PLIMSOLL") {
             return Ok(Self { program: program.into() });
         }
@@ -58,7 +70,11 @@ impl Plimsoll {
         let manifest = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../broker/Cargo.toml"));
         // nextest has built the whole workspace before it runs a test, often several at once.
         let is_built = std::env::var_os("NEXTEST").is_some() && program.exists();
-        if !is_built && manifest.exists() && is_cargo_target(folder) {
+        if let Some(kind) = kind
+            && !is_built
+            && manifest.exists()
+            && is_cargo_target(folder)
+        {
             progress("building plimsoll");
             build(kind, manifest, folder)?;
         }
@@ -70,7 +86,7 @@ impl Plimsoll {
             std::env::split_paths(&path).map(|folder| folder.join(PROGRAM)).find(|program| program.is_file());
         let program = installed.with_context(|| {
             format!(
-                "there is no {PROGRAM} beside {} nor in $PATH: build it, or set PLIMSOLL",
+                "there is no {PROGRAM} beside {} nor in $PATH: install it, or set PLIMSOLL",
                 executable.display()
             )
         })?;

@@ -1,6 +1,7 @@
 //! Reads and validates a scenario file. Every error names its line.
 
 mod client_faults;
+mod expectations;
 mod fields;
 mod properties;
 mod steps;
@@ -78,6 +79,20 @@ pub(crate) fn parse_strictly(text: &str, path: &Path) -> anyhow::Result<Plan> {
     parse_with(text, path, steps::step_with_valid_properties)
 }
 
+/// Parses the content of an inline table as the step that follows those of `plan`.
+pub(crate) fn parse_step(keys: &str, plan: &Plan) -> anyhow::Result<PlanStep> {
+    let invalid = |cause: &str| anyhow!("invalid step `{keys}`: {cause}");
+    let text = format!("step = {{ {keys} }}");
+    let document = DeTable::parse(&text).map_err(|error| invalid(error.message()))?;
+
+    let read = || {
+        let table = Fields::new(document.get_ref(), 0, "the text".into()).required("step")?.table()?;
+        let step = steps::step(&table, plan)?;
+        table.finish().map(|()| step)
+    };
+    read().map_err(|error| invalid(&error.message))
+}
+
 type StepReader = fn(&Fields<'_>, &Plan) -> Result<PlanStep>;
 
 fn parse_with(text: &str, path: &Path, step: StepReader) -> anyhow::Result<Plan> {
@@ -123,8 +138,8 @@ fn plan(file: &Fields<'_>, path: &Path, step: StepReader) -> Result<Plan> {
     }
     let cluster = file.get("cluster");
     let broker = file.get("broker");
-    let [topics, producers, consumers, applications, steps] =
-        ["topic", "producer", "consumer", "application", "step"]
+    let [topics, producers, consumers, applications, inputs, expectations, steps] =
+        ["topic", "producer", "consumer", "application", "input", "expectation", "step"]
             .map(|key| file.optional(key, Field::tables).map(Option::unwrap_or_default));
     // A misspelt table would otherwise be reported as a missing topic.
     file.finish()?;
@@ -145,6 +160,8 @@ fn plan(file: &Fields<'_>, path: &Path, step: StepReader) -> Result<Plan> {
     let applications = applications?;
     let autostarts: Vec<_> = applications.iter().map(|table| table.get("autostart")).collect();
     add(&mut plan, applications, workloads::application, |plan| &mut plan.applications)?;
+    add(&mut plan, inputs?, expectations::input, |plan| &mut plan.inputs)?;
+    add(&mut plan, expectations?, expectations::expectation, |plan| &mut plan.expectations)?;
     add(&mut plan, steps?, step, |plan| &mut plan.steps)?;
     for (application, field) in plan.applications.iter().zip(autostarts) {
         let start = Task::StartApplication(application.name.clone());

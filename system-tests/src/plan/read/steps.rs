@@ -7,7 +7,7 @@ use quotafs::fault::{Faults, Rule};
 use super::fields::{Field, Fields, Result};
 use super::properties::{broker_problem, topic_problem};
 use super::workloads::{PARTITIONS_MAX, command};
-use super::{DISK_BYTES_MAX, client_faults, defined, node_id, node_ids, topic_name};
+use super::{DISK_BYTES_MAX, client_faults, defined, expectations, node_id, node_ids, topic_name};
 use crate::action::{
     Action, DiskAction, Disks, NodeAction, Nodes, RISKS, SLOW_BYTES_PER_SECOND, SegmentAction, StoreAction,
     TopicAction,
@@ -21,10 +21,10 @@ const ACTIONS: &str = "fill, free, shrink, squeeze, resize, limit-files, slow, h
     start-application, stop-application, copy, restore-copy, start-copy, change-address, close-controller-port, \
     unmount-store, fill-store, break-store, repair-store, corrupt-segment, delete-segment, follow-advice, \
     drop-damaged, confirm-removal, accept-loss, delay-responses, reset-connections, lose-responses, fail-requests, \
-    repair-clients";
+    repair-clients, kill-application";
 const CONDITIONS: &str = "in-sync, has-leader, no-leader, leads-nothing, out-of-sync, quorum-in-sync, online, \
     saturated, stalled, detached, offline, used-below, progress, caught-up, running, exited, log, output, finished, \
-    command, commits, no-offsets, injected";
+    command, commits, no-offsets, injected, written, processed";
 
 pub(super) fn step(table: &Fields<'_>, plan: &Plan) -> Result<PlanStep> {
     let reader = Reader { table, plan };
@@ -132,6 +132,7 @@ impl Reader<'_, '_> {
             "sleep" => Task::Sleep(self.table.required("for")?.duration()?),
             "run" => Task::Run(command(self.table.required("command")?)?),
             "start-application" => Task::StartApplication(self.application()?),
+            "kill-application" => Task::KillApplication(self.application()?),
             "stop-application" => Task::StopApplication(self.application()?),
             _ => return Err(field.invalid(format!("unknown action {name:?}; the actions are {ACTIONS}"))),
         })
@@ -255,6 +256,14 @@ impl Reader<'_, '_> {
                 "the records of {topic} are checked at the end; give its [[producer]] `check = false`"
             )));
         }
+        let is_audited = self
+            .plan
+            .expectations
+            .iter()
+            .any(|expectation| expectation.input == topic || expectation.output == topic);
+        if is_audited && matches!(action, TopicAction::Delete | TopicAction::Recreate) {
+            return Err(field.invalid(format!("an [[expectation]] needs the records of {topic}")));
+        }
         Ok(topic)
     }
 
@@ -301,6 +310,8 @@ impl Reader<'_, '_> {
                 topic: topic_name(table.required("topic")?, plan)?,
             },
             "injected" => client_faults::injected(table, plan)?,
+            "written" => expectations::written(table, plan)?,
+            "processed" => expectations::processed(table, plan)?,
             "running" => Condition::Running(self.nodes()?),
             "exited" => Condition::Exited(self.nodes()?),
             "log" => Condition::Log(self.nodes()?, contains()?),

@@ -23,6 +23,8 @@ impl Timeline<'_> {
         for event in events() {
             let subject = match &event.subject {
                 Subject::Node(id) => format!("node {id}"),
+                Subject::Application(name) => format!("application {name}"),
+                Subject::Clients => "clients".into(),
                 Subject::Disk(name) | Subject::Topic(name) => name.clone(),
             };
             let bar = self.event_bar(event, style(event.kind).0);

@@ -116,7 +116,7 @@ fn levels(samples: &[Sample], height: impl Fn(&Sample) -> f64) -> Vec<Point> {
         .collect()
 }
 
-fn chart(topic: &str, summary: &str, plot: &Markup) -> Markup {
+pub(super) fn chart(topic: &str, summary: &str, plot: &Markup) -> Markup {
     html! { div.row.chart { div.label { b { (topic) } " " small { (summary) } } div.track { (plot) } } }
 }
 

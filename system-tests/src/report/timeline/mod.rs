@@ -1,5 +1,6 @@
 //! Everything that was recorded of a scenario, in labelled rows on one time axis.
 
+mod applications;
 mod axis;
 mod disks;
 mod faults;
@@ -13,7 +14,7 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 
-use super::events::Event;
+use super::events::{Event, ScenarioEvents};
 use super::record::ScenarioRecord;
 use axis::Axis;
 use shapes::{Key, group};
@@ -25,7 +26,8 @@ struct Timeline<'a> {
 }
 
 /// The rows of a scenario. The topics that failed come directly after the steps and faults.
-pub(super) fn timeline(record: &ScenarioRecord, events: &[Event]) -> Markup {
+pub(super) fn timeline(record: &ScenarioRecord, recorded: Option<&ScenarioEvents>) -> Markup {
+    let events = recorded.map(|recorded| recorded.events.as_slice()).unwrap_or_default();
     let axis = Axis::new(record.duration_s);
     let timeline = Timeline { record, events, axis };
     let failed = topics::failed(record);
@@ -42,6 +44,7 @@ pub(super) fn timeline(record: &ScenarioRecord, events: &[Event]) -> Markup {
             (axis.ruler())
             (timeline.step_lane())
             (timeline.faults())
+            @if let Some(recorded) = recorded { (timeline.applications(&recorded.applications)) }
             @for topic in &failed {
                 @let leaders = timeline.leaders(|other| other == *topic);
                 (combine(&format!("Topic {topic}"), leaders.into_iter().chain(timeline.load(topic))))

@@ -1,0 +1,168 @@
+//! Follows the two topics of an expectation while a scenario runs, so that retention hides no record.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use parking_lot::Mutex;
+
+use super::ledger::{Counts, Ledger};
+use super::{Expectation, Offsets, Tail};
+use crate::cluster::Cluster;
+use crate::operator::{Operator, PartitionOffsets};
+use crate::report::{Recorder, TrafficSample};
+use crate::wait::{self, Probe};
+
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Its thread ends when this is dropped.
+pub(crate) struct Auditor {
+    pub(crate) expectation: Expectation,
+    operator: Operator,
+    state: Arc<Mutex<State>>,
+}
+
+struct State {
+    input: Tail,
+    output: Tail,
+    ledger: Ledger,
+    /// The group's offsets, as last fetched.
+    committed: Offsets,
+    operator: Operator,
+    recorder: Arc<Recorder>,
+    /// The index of the traffic series in the report.
+    series: usize,
+}
+
+impl Auditor {
+    pub(crate) fn start(cluster: &Cluster, expectation: &Expectation, recorder: Arc<Recorder>) -> Self {
+        let Expectation { input, output, group, .. } = expectation;
+        let series = recorder.applications().add_traffic(input, output, group.clone());
+        let state = State {
+            input: Tail::new(cluster, input, Offsets::new()),
+            output: Tail::new(cluster, output, Offsets::new()),
+            ledger: Ledger::new(expectation.clone()),
+            committed: Offsets::new(),
+            operator: cluster.operator(),
+            recorder,
+            series,
+        };
+        state.sample();
+
+        let state = Arc::new(Mutex::new(state));
+        let shared = Arc::downgrade(&state);
+        std::thread::spawn(move || {
+            while let Some(state) = shared.upgrade() {
+                state.lock().poll();
+                drop(state);
+                std::thread::sleep(SAMPLE_INTERVAL);
+            }
+        });
+        Self { expectation: expectation.clone(), operator: cluster.operator(), state }
+    }
+
+    /// Reads all input that is acknowledged now. Returns the offsets up to which it must be processed.
+    pub(crate) fn goal(&self, timeout: Duration) -> anyhow::Result<Offsets> {
+        let ends = self.offsets(&self.expectation.input, |offsets| offsets.high_watermark, timeout)?;
+        Ok(wait::until(timeout, || {
+            let mut state = self.state.lock();
+            state.read_input()?;
+            state.input.check_reached(&ends)?;
+            Ok(Probe::Ready(state.ledger.input_ends.clone()))
+        })?)
+    }
+
+    /// Whether the group has committed the goal or, without a group, every input before it has an output.
+    pub(crate) fn has_processed(&self, goal: &Offsets) -> anyhow::Result<Probe<()>> {
+        let mut state = self.state.lock();
+        if let Some(error) = &state.ledger.error {
+            return Ok(Probe::Hopeless(error.clone()));
+        }
+        let Some(group) = &self.expectation.group else {
+            state.read_output()?;
+            return Ok(state.ledger.missing(goal).map_or(Probe::Ready(()), Probe::NotYet));
+        };
+
+        state.read_commits()?;
+        let lag = lag(goal, &state.committed);
+        Ok(Probe::holds(lag == 0, || {
+            let progress = if state.committed.is_empty() {
+                "has committed nothing".into()
+            } else {
+                format!("lags by {lag}")
+            };
+            format!("group {group} {progress}, and {} inputs have no output", state.ledger.counts.pending)
+        }))
+    }
+
+    /// Reads the output to its end, and fails unless the expectation holds for the input before `goal`.
+    pub(crate) fn verify(&self, goal: &Offsets, timeout: Duration) -> anyhow::Result<Counts> {
+        let ends = self.offsets(&self.expectation.output, |offsets| offsets.end, timeout)?;
+        let state = wait::until(timeout, || {
+            let mut state = self.state.lock();
+            state.read_output()?;
+            state.output.check_reached(&ends)?;
+            // In this order, the input of every known output is known too.
+            state.read_input()?;
+            Ok(Probe::Ready(state))
+        })?;
+        state.sample();
+
+        let findings = state.ledger.findings(goal);
+        ensure!(findings.is_empty(), "{}", findings.join("\n"));
+        Ok(state.ledger.counts)
+    }
+
+    fn offsets(
+        &self,
+        topic: &str,
+        select: fn(&PartitionOffsets) -> i64,
+        timeout: Duration,
+    ) -> anyhow::Result<Offsets> {
+        let all = wait::until(timeout, || self.operator.partition_offsets(topic).map(Probe::Ready));
+        let all = all.with_context(|| format!("listing the offsets of {topic}"))?;
+        Ok(all.iter().map(|(partition, offsets)| (*partition, select(offsets))).collect())
+    }
+}
+
+impl State {
+    /// Errors are expected during faults. The waits and the verdict repeat these requests, and report them.
+    fn poll(&mut self) {
+        let _ = self.read_input();
+        let _ = self.read_output();
+        let _ = self.read_commits();
+        self.sample();
+    }
+
+    fn read_input(&mut self) -> anyhow::Result<()> {
+        self.input.read(|record| self.ledger.add_input(&record))
+    }
+
+    fn read_output(&mut self) -> anyhow::Result<()> {
+        self.output.read(|record| self.ledger.add_output(&record))
+    }
+
+    fn read_commits(&mut self) -> anyhow::Result<()> {
+        if let Expectation { group: Some(group), input, .. } = &self.ledger.expectation {
+            self.committed = self.operator.committed_offsets(group, input)?;
+        }
+        Ok(())
+    }
+
+    fn sample(&self) {
+        let Counts { inputs, outputs, pending } = self.ledger.counts;
+        let has_group = self.ledger.expectation.group.is_some();
+        let lag = has_group.then(|| lag(&self.ledger.input_ends, &self.committed));
+        let at_s = self.recorder.clock().now().as_secs_f64();
+        self.recorder
+            .applications()
+            .add_sample(self.series, TrafficSample { at_s, inputs, outputs, pending, lag });
+    }
+}
+
+fn lag(ends: &Offsets, committed: &Offsets) -> u64 {
+    let behind = ends
+        .iter()
+        .map(|(partition, end)| end - committed.get(partition).map_or(0, |offset| *offset.max(&0)));
+    behind.map(|records| u64::try_from(records).unwrap_or(0)).sum()
+}

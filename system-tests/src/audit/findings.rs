@@ -1,0 +1,131 @@
+//! The ways in which a ledger violates its expectation.
+
+use std::collections::HashMap;
+
+use super::ledger::{InputEntry, Label, Ledger, OutputEntry};
+use super::{Delivery, Offsets};
+
+/// The number of records that a finding lists.
+const EXAMPLES: usize = 3;
+
+type Match<'a> = (&'a Label, &'a InputEntry, &'a OutputEntry);
+
+impl Ledger {
+    /// A paragraph for each kind of violation. Only the inputs before the offsets of `goal` need an output.
+    pub(super) fn findings(&self, goal: &Offsets) -> Vec<String> {
+        if let Some(reason) = self.inconclusive(goal) {
+            return vec![reason];
+        }
+
+        let matches = self.inputs.iter().filter_map(|(id, input)| Some((id, input, self.outputs.get(id)?)));
+        let mut matches: Vec<_> = matches.collect();
+        matches.sort_unstable_by_key(|(_, input, _)| input.position);
+
+        let mut findings = Vec::from_iter(self.missing(goal).map(|missing| format!("lost: {missing}")));
+        if self.expectation.delivery == Delivery::ExactlyOnce {
+            findings.extend(self.duplicated(&matches));
+        }
+        if self.expectation.ordered {
+            findings.extend(self.reordered(&matches));
+        }
+        if !self.expectation.allow_unmatched {
+            findings.extend(self.unmatched());
+        }
+        findings
+    }
+
+    /// The reason why the absence of violations would prove nothing.
+    fn inconclusive(&self, goal: &Offsets) -> Option<String> {
+        let topic = &self.expectation.input;
+        if self.error.is_some() {
+            return self.error.clone();
+        }
+        if goal.is_empty() {
+            return Some(format!("{topic} has no records, so nothing was tested"));
+        }
+        if self.expectation.ordered && self.inputs.values().all(|input| input.key.is_none()) {
+            return Some(format!("no record of {topic} has a key, so the order by key was not tested"));
+        }
+        None
+    }
+
+    pub(super) fn missing(&self, goal: &Offsets) -> Option<String> {
+        let inputs = self.inputs.iter().map(|(id, input)| (input.position, id));
+        let due = inputs
+            .filter(|(position, _)| goal.get(&position.partition).is_some_and(|end| position.offset < *end));
+        let mut missing: Vec<_> = due.filter(|(_, id)| !self.outputs.contains_key(id)).collect();
+        missing.sort_unstable_by_key(|(position, _)| *position);
+
+        let heading = format!("{} of {} inputs have no output", missing.len(), self.inputs.len());
+        paragraph(
+            heading,
+            missing
+                .iter()
+                .map(|(position, id)| format!("id {id} from {}", position.describe(&self.expectation.input))),
+        )
+    }
+
+    fn duplicated(&self, matches: &[Match<'_>]) -> Option<String> {
+        let topic = &self.expectation.output;
+        let repeated = matches.iter().filter(|(_, input, output)| output.copies > input.copies);
+        let heading = format!(
+            "duplicated: {} of {} inputs have too many outputs",
+            repeated.clone().count(),
+            self.inputs.len()
+        );
+        let examples = repeated.map(|(id, _, OutputEntry { first, last, copies })| {
+            format!("id {id} {copies} times, from {} to {}", first.describe(topic), last.describe(topic))
+        });
+        paragraph(heading, examples)
+    }
+
+    /// Compares the first outputs, since an application that restarts repeats earlier inputs.
+    fn reordered(&self, matches: &[Match<'_>]) -> Option<String> {
+        let mut previous = HashMap::new();
+        let mut pairs = Vec::new();
+        for (id, input, output) in matches {
+            let Some(key) = &input.key else { continue };
+            let position = output.first;
+            // Records in different partitions have no order, neither in the input nor in the output.
+            if let Some((earlier_id, earlier)) =
+                previous.insert((input.position.partition, key), (id, position))
+                && (earlier.partition != position.partition || earlier.offset > position.offset)
+            {
+                pairs.push((key, id, position, earlier_id, earlier));
+            }
+        }
+
+        let topic = &self.expectation.output;
+        let heading =
+            format!("reordered: {} outputs do not follow the previous one of their key", pairs.len());
+        let examples = pairs.iter().map(|(key, id, position, earlier_id, earlier)| {
+            format!(
+                "key {key}: id {id} at {} must follow {earlier_id} at {}",
+                position.describe(topic),
+                earlier.describe(topic)
+            )
+        });
+        paragraph(heading, examples)
+    }
+
+    fn unmatched(&self) -> Option<String> {
+        let mut unmatched: Vec<_> =
+            self.outputs.iter().filter(|(id, _)| !self.inputs.contains_key(id)).collect();
+        unmatched.sort_unstable_by_key(|(_, output)| output.first);
+
+        let heading =
+            format!("unmatched: {} ids in the output belong to no committed input", unmatched.len());
+        paragraph(
+            heading,
+            unmatched.iter().map(|(id, output)| {
+                format!("id {id} at {}", output.first.describe(&self.expectation.output))
+            }),
+        )
+    }
+}
+
+/// The heading and the first examples, or `None` if there is no example.
+fn paragraph(heading: String, examples: impl Iterator<Item = String>) -> Option<String> {
+    let examples: Vec<_> = examples.take(EXAMPLES).collect();
+    (!examples.is_empty()).then(|| format!("{heading}, such as\n- {}", examples.join("\n- ")))
+}

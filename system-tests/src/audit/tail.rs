@@ -1,0 +1,173 @@
+//! Follows the committed records of a topic, as a `read_committed` consumer does.
+//!
+//! It sends its own Fetch requests, because a verdict needs to know exactly how far each partition was read.
+
+use std::collections::HashSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::{FetchRequest, TopicName};
+
+use super::{Offsets, Record};
+use crate::batch::batches;
+use crate::cluster::Cluster;
+use crate::operator::{Connection, Operator, PartitionView};
+
+const FETCH_VERSION: i16 = 12;
+const FETCH_BYTES: i32 = 4 << 20;
+const READ_COMMITTED: i8 = 1;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// The key of a control record that aborts a transaction: version 0, type 0.
+const ABORT_MARKER: &[u8] = &[0; 4];
+
+pub(crate) struct Tail {
+    topic: String,
+    operator: Operator,
+    brokers: Vec<(i32, SocketAddr)>,
+    /// The next offset to read. A partition that is not listed starts at 0.
+    positions: Offsets,
+}
+
+impl Tail {
+    pub(crate) fn new(cluster: &Cluster, topic: &str, positions: Offsets) -> Self {
+        let brokers = cluster.nodes().iter().map(|node| (node.id, node.address)).collect();
+        Self { topic: topic.into(), operator: cluster.operator(), brokers, positions }
+    }
+
+    /// Passes each new record to `consume` once, up to the last stable offsets. A leader that fails does not
+    /// keep the others from being read.
+    pub(crate) fn read(&mut self, mut consume: impl FnMut(Record)) -> anyhow::Result<()> {
+        let mut partitions = self
+            .operator
+            .partitions(&self.topic)?
+            .with_context(|| format!("there is no topic {}", self.topic))?;
+        partitions.sort_by_key(|view| view.leader);
+
+        let mut result = Ok(());
+        for partitions in partitions.chunk_by(|first, second| first.leader == second.leader) {
+            result = result.and(self.read_leader(partitions, &mut consume));
+        }
+        result.with_context(|| format!("reading {}", self.topic))
+    }
+
+    /// Fails unless every record before these offsets has been read.
+    pub(crate) fn check_reached(&self, ends: &Offsets) -> anyhow::Result<()> {
+        for (partition, end) in ends {
+            let position = self.position(*partition);
+            ensure!(
+                position >= *end,
+                "{}-{partition} is committed only up to offset {position} of {end}; a transaction may be open",
+                self.topic
+            );
+        }
+        Ok(())
+    }
+
+    fn position(&self, partition: i32) -> i64 {
+        self.positions.get(&partition).copied().unwrap_or(0)
+    }
+
+    fn read_leader(
+        &mut self,
+        partitions: &[PartitionView],
+        consume: &mut impl FnMut(Record),
+    ) -> anyhow::Result<()> {
+        let leader = partitions.first().and_then(|view| view.leader);
+        let (_, address) =
+            self.brokers.iter().find(|(id, _)| Some(*id) == leader).context("a partition has no leader")?;
+        let mut connection = Connection::open(*address, REQUEST_TIMEOUT)?;
+        partitions.iter().try_for_each(|view| {
+            self.read_partition(&mut connection, view.partition, consume)
+                .with_context(|| format!("partition {}", view.partition))
+        })
+    }
+
+    fn read_partition(
+        &mut self,
+        connection: &mut Connection,
+        partition: i32,
+        consume: &mut impl FnMut(Record),
+    ) -> anyhow::Result<()> {
+        // The end is fixed by the first response, so that a fast producer cannot keep this loop running.
+        let mut end = None;
+        loop {
+            let from = self.position(partition);
+            let fetched = self.fetch(connection, partition, from)?;
+            let (records, next) = committed(&fetched, from)?;
+            records.into_iter().for_each(&mut *consume);
+            self.positions.insert(partition, next);
+
+            if next >= *end.get_or_insert(fetched.last_stable_offset) {
+                return Ok(());
+            }
+            ensure!(next > from, "the leader returns nothing at offset {from}");
+        }
+    }
+
+    fn fetch(
+        &self,
+        connection: &mut Connection,
+        partition: i32,
+        offset: i64,
+    ) -> anyhow::Result<PartitionData> {
+        let wanted = FetchPartition::default()
+            .with_partition(partition)
+            .with_fetch_offset(offset)
+            .with_partition_max_bytes(FETCH_BYTES);
+        let topic = FetchTopic::default()
+            .with_topic(TopicName(self.topic.clone().into()))
+            .with_partitions(vec![wanted]);
+        let request = FetchRequest::default().with_isolation_level(READ_COMMITTED).with_topics(vec![topic]);
+        connection.send(&request, FETCH_VERSION)?;
+        let response = connection.receive::<FetchRequest>(FETCH_VERSION)?;
+
+        let mut partitions = response.responses.into_iter().flat_map(|topic| topic.partitions);
+        let fetched = partitions.next().context("the response has no partition")?;
+        match ResponseError::try_from_code(fetched.error_code) {
+            None => Ok(fetched),
+            Some(ResponseError::OffsetOutOfRange) => {
+                bail!("offset {offset} is out of range, so records were deleted or lost before the check")
+            }
+            Some(error) => bail!("the leader responds with {error}"),
+        }
+    }
+}
+
+/// The records from offset `from` on that no transaction has aborted, and the next offset to fetch.
+fn committed(fetched: &PartitionData, from: i64) -> anyhow::Result<(Vec<Record>, i64)> {
+    let mut upcoming: Vec<_> = fetched.aborted_transactions.iter().flatten().collect();
+    upcoming.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
+    let mut aborting = HashSet::new();
+    let mut committed = Vec::new();
+    let mut next = from;
+
+    for batch in batches(fetched.records.as_deref().unwrap_or_default()) {
+        let batch = batch?;
+        next = next.max(batch.last_offset.saturating_add(1));
+        while let Some(begun) = upcoming.pop_if(|transaction| transaction.first_offset <= batch.last_offset) {
+            aborting.insert(begun.producer_id.0);
+        }
+
+        let records = batch.records()?;
+        if batch.is_control() && records.iter().any(|marker| marker.key == Some(ABORT_MARKER)) {
+            aborting.remove(&batch.producer_id);
+        }
+        if batch.is_control() || (batch.is_transactional() && aborting.contains(&batch.producer_id)) {
+            continue;
+        }
+        for record in records.iter().filter(|record| record.offset >= from) {
+            committed.push(Record {
+                partition: fetched.partition_index,
+                offset: record.offset,
+                key: record.key.map(Vec::from),
+                value: record.value.map(Vec::from),
+                headers: record.headers()?,
+            });
+        }
+    }
+    Ok((committed, next))
+}

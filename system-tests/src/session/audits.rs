@@ -1,0 +1,122 @@
+//! The inputs and expectations of a session, and the end of its applications.
+
+use std::time::Duration;
+
+use anyhow::Context as _;
+
+use super::Session;
+use crate::audit::{Auditor, Feeder, Offsets};
+use crate::plan::{Condition, PlanStep, Task};
+use crate::wait::Probe;
+
+impl Session<'_> {
+    pub(super) fn start_audits(&mut self) -> anyhow::Result<()> {
+        let plan = self.plan;
+        for expectation in &plan.expectations {
+            self.auditors.push(Auditor::start(
+                self.injector.cluster,
+                expectation,
+                self.context.shared_recorder(),
+            ));
+        }
+        for input in &plan.inputs {
+            let topic = &input.topic;
+            let feeder = Feeder::start(&self.launcher.bootstrap, input.clone());
+            self.feeders.insert(topic.clone(), feeder.with_context(|| format!("producing to {topic}"))?);
+            self.context.step(&format!("{topic} takes records"), || {
+                self.wait_for(&Condition::Written(topic.clone(), 1), self.timeout())
+            })?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn feeder(&self, topic: &str) -> anyhow::Result<&Feeder> {
+        self.feeders.get(topic).context("it has no input")
+    }
+
+    /// The auditors of the expectations with this input topic.
+    pub(super) fn auditors_of(&self, topic: &str) -> impl Iterator<Item = &Auditor> {
+        self.auditors.iter().filter(move |auditor| auditor.expectation.input == topic)
+    }
+
+    pub(super) fn has_processed(&self, topic: &str, goals: &[Offsets]) -> anyhow::Result<Probe<()>> {
+        for (auditor, goal) in self.auditors_of(topic).zip(goals) {
+            match auditor.has_processed(goal)? {
+                Probe::Ready(()) => {}
+                probe => return Ok(probe),
+            }
+        }
+        Ok(Probe::Ready(()))
+    }
+
+    /// Lets the applications process all their input, stops them, and checks the expectations.
+    pub(super) fn finish_applications(&mut self) -> anyhow::Result<()> {
+        let plan = self.plan;
+        self.finish_inputs()?;
+
+        // A batch job may be what writes the input.
+        let (early, late): (Vec<_>, Vec<_>) = plan
+            .applications
+            .iter()
+            .partition(|application| application.wait_for_exit && !plan.expectations.is_empty());
+        for application in early {
+            self.run_step(&Task::Wait(Condition::Finished(application.name.clone())).into())?;
+        }
+
+        let auditors = std::mem::take(&mut self.auditors);
+        let goals = auditors.iter().map(|auditor| self.drain(auditor)).collect::<anyhow::Result<Vec<_>>>()?;
+        for application in late {
+            let name = application.name.clone();
+            let task = match application.wait_for_exit {
+                true => Task::Wait(Condition::Finished(name)),
+                false => Task::StopApplication(name),
+            };
+            self.run_step(&task.into())?;
+        }
+
+        for (auditor, goal) in auditors.iter().zip(&goals) {
+            let name = format!("expect that {}", auditor.expectation);
+            let counts = self.context.step(&name, || auditor.verify(goal, self.timeout()))?;
+            self.context.recorder().say(&format!("    {} inputs, {} outputs", counts.inputs, counts.outputs));
+        }
+        Ok(())
+    }
+
+    fn finish_inputs(&mut self) -> anyhow::Result<()> {
+        for input in &self.plan.inputs {
+            let records = self.feeder(&input.topic)?.close();
+            let duration = Duration::from_secs((records / input.records_per_second).into());
+            let timeout = self.timeout().saturating_add(duration.saturating_sub(self.elapsed()));
+            let task = Task::Wait(Condition::Written(input.topic.clone(), records));
+            self.run_step(&PlanStep { timeout: Some(timeout), ..task.into() })?;
+        }
+        self.feeders.clear();
+        Ok(())
+    }
+
+    /// Waits until the input so far is processed, or no application is left to do it. Returns its end offsets.
+    fn drain(&mut self, auditor: &Auditor) -> anyhow::Result<Offsets> {
+        let timeout = self.timeout();
+        let name = Task::Wait(Condition::Processed(auditor.expectation.input.clone())).to_string();
+        self.context.step(&name, || {
+            let goal = auditor.goal(timeout)?;
+            self.wait(timeout, |session| {
+                if session.have_applications_exited()? {
+                    return Ok(Probe::Ready(()));
+                }
+                auditor.has_processed(&goal)
+            })?;
+            Ok(goal)
+        })
+    }
+
+    /// False without any `[[application]]`, since the application then runs outside the runner.
+    fn have_applications_exited(&mut self) -> anyhow::Result<bool> {
+        for program in self.applications.values_mut() {
+            if program.status()?.is_none() {
+                return Ok(false);
+            }
+        }
+        Ok(!self.applications.is_empty())
+    }
+}

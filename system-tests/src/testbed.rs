@@ -1,0 +1,167 @@
+//! A cluster with faults inside a Rust test.
+//!
+//! A [`TestBed`] takes the text of a scenario file. It starts that cluster, runs the file's steps, calls the
+//! test's own code, and ends with the same checks as `system-tests run`.
+//!
+//! ```no_run
+//! use system_tests::testbed::TestBed;
+//!
+//! # fn main() -> anyhow::Result<()> {
+//! TestBed::new("topic = [{ name = 'orders' }]")?.run(|cluster| {
+//!     cluster.step("do = 'fill', node = 1")?;
+//!     // Run the code under test against `cluster.bootstrap()` here.
+//!     assert!(cluster.records("orders")?.is_empty());
+//!     Ok(())
+//! })
+//! # }
+//! ```
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail};
+
+pub use crate::audit::Record;
+use crate::audit::Tail;
+use crate::cluster::{Features, Layout};
+use crate::plan::{self, Plan};
+use crate::report::TestOutcome;
+use crate::scenario::{Options, Suite, TestContext};
+use crate::session::Session;
+use crate::target::{ClusterSpec, Plimsoll};
+use crate::view::View;
+use crate::wait::{self, Probe};
+
+/// A scenario that a Rust test continues with its own code.
+#[derive(Debug)]
+pub struct TestBed {
+    plan: Plan,
+    report: Option<PathBuf>,
+}
+
+impl TestBed {
+    /// Parses the text of a scenario file. Its commands run in the current directory.
+    ///
+    /// # Errors
+    /// When the text is invalid. The error names the line and the cause.
+    pub fn new(scenario: &str) -> anyhow::Result<Self> {
+        Ok(Self { plan: plan::parse(scenario, Path::new("test"))?, report: None })
+    }
+
+    /// Reads a scenario file.
+    ///
+    /// # Errors
+    /// When the file cannot be read or is invalid.
+    pub fn from_file(path: impl AsRef<Path>) -> anyhow::Result<Self> {
+        let path = path.as_ref();
+        Ok(Self { plan: plan::parse(&plan::read_text(path)?, path)?, report: None })
+    }
+
+    /// Writes the report and the logs into this directory. By default only a failure has a report, in the
+    /// temporary directory.
+    #[must_use]
+    pub fn report(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.report = Some(directory.into());
+        self
+    }
+
+    /// Starts the cluster with the [installed](Plimsoll::installed) broker, runs the scenario's steps and then
+    /// `test`, and makes the final checks. No process or mount is left, even after a panic.
+    ///
+    /// If `test` blocks for ten minutes beyond the step timeout, the report is written and the process exits.
+    ///
+    /// # Errors
+    /// When the cluster cannot run on this machine, a step or a check fails, or `test` fails or panics.
+    pub fn run(self, test: impl FnOnce(&mut TestCluster<'_>) -> anyhow::Result<()>) -> anyhow::Result<()> {
+        let Self { plan, report } = self;
+        let mut suite = Suite::new(Options {
+            cast: ClusterSpec::new(Plimsoll::installed()?),
+            seed: 0,
+            patience: plan.timeout.unwrap_or(wait::TIMEOUT),
+            report,
+            view: View::lines(),
+        })?;
+        // Tests that run in parallel can start in the same millisecond.
+        let name = format!("plimsoll-failed-{}-{:08x}", suite.record().started_at_ms, rand::random::<u32>());
+        suite.report_failures_in(std::env::temp_dir().join(name));
+
+        suite.run_as(&plan.name, &plan.description, |context| run_session(context, &plan, test))?;
+        match &suite.record().scenarios.last().context("the scenario has no verdict")?.verdict {
+            TestOutcome::Held => Ok(()),
+            TestOutcome::Failed(reason) => bail!("{reason}"),
+            TestOutcome::Skipped(reason) => bail!("the scenario cannot run here: {reason}"),
+        }
+    }
+}
+
+fn run_session(
+    context: &TestContext,
+    plan: &Plan,
+    test: impl FnOnce(&mut TestCluster<'_>) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    // The test's steps are not known yet, so the cluster is prepared for every fault that needs no other program.
+    let layout = Layout { links: true, power_loss: true, ..plan.layout() };
+    let features = Features { client_proxies: true, ..plan.features() };
+    let mut cluster = context.cluster_with(&layout, plan.cluster.separate_controller, features)?;
+    let mut session = Session::start(context, &mut cluster, plan)?;
+    plan.steps.iter().try_for_each(|step| session.run_step(step))?;
+
+    let mut cluster = TestCluster { context, session, plan: plan.clone() };
+    test(&mut cluster)?;
+    let TestCluster { session, plan, .. } = cluster;
+    session.finish_as(&plan)
+}
+
+/// The running cluster of a [`TestBed`].
+pub struct TestCluster<'a> {
+    context: &'a TestContext,
+    session: Session<'a>,
+    /// Includes the test's steps so far, to which later steps and the final checks refer.
+    plan: Plan,
+}
+
+impl TestCluster<'_> {
+    /// The value of `bootstrap.servers` for clients.
+    #[must_use]
+    pub fn bootstrap(&self) -> String {
+        self.session.injector.cluster.bootstrap()
+    }
+
+    /// Runs a step of a scenario file, given as its keys with commas between them: `do = 'fill', node = 1`.
+    ///
+    /// # Errors
+    /// When the step is invalid or fails, or a node or an application has failed.
+    pub fn step(&mut self, keys: &str) -> anyhow::Result<()> {
+        let step = plan::parse_step(keys, &self.plan)?;
+        let result = self.session.run_step(&step);
+        self.plan.steps.push(step);
+        // The test may handle an error and continue, which the watchdog must not take for a stuck teardown.
+        self.context.recorder().resume();
+        result
+    }
+
+    /// The records of a topic that a `read_committed` consumer gets now, by partition and offset.
+    ///
+    /// # Errors
+    /// When a partition cannot be read within the step timeout.
+    pub fn records(&self, topic: &str) -> anyhow::Result<Vec<Record>> {
+        let cluster = &*self.session.injector.cluster;
+        let records = wait::until(self.context.timeout(), || {
+            self.context.recorder().keep_alive();
+            let offsets = cluster.operator().partition_offsets(topic)?;
+            let starts = offsets.iter().map(|(partition, offsets)| (*partition, offsets.start)).collect();
+
+            let mut records = Vec::new();
+            Tail::new(cluster, topic, starts).read(|record| records.push(record))?;
+            records.sort_by_key(|record| (record.partition, record.offset));
+            Ok(Probe::Ready(records))
+        });
+        records.with_context(|| format!("reading {topic}"))
+    }
+}
+
+impl fmt::Debug for TestCluster<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TestCluster").field("bootstrap", &self.bootstrap()).finish_non_exhaustive()
+    }
+}
