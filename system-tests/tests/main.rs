@@ -9,6 +9,7 @@
 
 mod acls;
 mod apache_kafka;
+mod applications;
 mod bench;
 mod chaos_tools;
 mod conformance;
