@@ -6,7 +6,7 @@ use anyhow::{Context as _, ensure};
 
 use crate::conformance::protocol::{CODECS, Reader, decompress};
 
-/// The base offset and the length, which the length does not count.
+/// The base offset and the length field. The batch's length excludes both.
 const PREFIX_BYTES: usize = 12;
 /// Everything before the first record.
 pub(crate) const HEADER_BYTES: usize = 61;

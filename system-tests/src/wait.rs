@@ -1,4 +1,4 @@
-//! Waiting, which ends with the run: for a condition, with a deadline, as far as there is one.
+//! Waits with deadlines, which end early when the run is interrupted.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -10,19 +10,18 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
-/// Ends every wait, now and later, so that the whole run takes itself down in good order.
+/// Ends all current and future waits, so that the run shuts down cleanly.
 pub fn interrupt() {
     INTERRUPTED.store(true, Ordering::Relaxed);
 }
 
-/// Whether somebody wants the run to end.
+/// Whether the run has been interrupted.
 #[must_use]
 pub fn is_interrupted() -> bool {
     INTERRUPTED.load(Ordering::Relaxed)
 }
 
-/// Leaves a fault to work, where no condition says when it has done its worst; shorter if the run is
-/// interrupted.
+/// Sleeps for `duration`, or until the run is interrupted. This is for faults whose effect no condition shows.
 pub fn pause(duration: Duration) {
     let until = Instant::now() + duration;
     while let Some(left) = until.checked_duration_since(Instant::now()).filter(|_| !is_interrupted()) {
@@ -44,7 +43,7 @@ pub enum WaitError {
     /// It cannot come true any more.
     #[error("{0}")]
     Hopeless(String),
-    /// Somebody wants the run to end.
+    /// The run was interrupted.
     #[error("interrupted")]
     Interrupted,
 }
@@ -54,25 +53,25 @@ pub enum WaitError {
 pub enum Probe<T> {
     /// It holds.
     Ready(T),
-    /// It never will, for this reason.
+    /// It can never hold, for this reason.
     Hopeless(String),
-    /// Not yet; the text says what is there instead.
+    /// It does not hold yet. The text describes the current state.
     NotYet(String),
 }
 
 impl Probe<()> {
-    /// Ready where `holds`.
+    /// `Ready` if `holds`, or else `NotYet` with the text from `otherwise`.
     #[must_use]
     pub fn holds(holds: bool, otherwise: impl FnOnce() -> String) -> Self {
         if holds { Self::Ready(()) } else { Self::NotYet(otherwise()) }
     }
 }
 
-/// Probes until a condition holds. An error of a probe counts as "not yet": faulty clusters refuse many
-/// a request.
+/// Probes until a condition holds. A probe's error counts as "not yet", since a faulty cluster refuses many
+/// requests.
 ///
 /// # Errors
-/// When it does not within `timeout` or cannot at all, or the run is interrupted.
+/// When the timeout expires, the condition can no longer hold, or the run is interrupted.
 pub fn until<T>(
     timeout: Duration,
     mut probe: impl FnMut() -> anyhow::Result<Probe<T>>,

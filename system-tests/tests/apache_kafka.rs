@@ -9,10 +9,10 @@ use system_tests::scenario::{self, Options, Suite};
 use system_tests::target::{ApacheKafka, ClusterSpec};
 use system_tests::view::View;
 
-/// The broker ends when its last log directory is full.
+/// The broker exits when its last log directory is full.
 const ENDS: &str = "exited unexpectedly";
 
-/// Scenarios, each with a piece of what it says of Apache Kafka.
+/// Each scenario, with a part of its failure message on Apache Kafka.
 const REASONS: &[(&str, &str)] = &[
     // The space of a deleted topic stays in use.
     ("one-directory-fills", "the space is back: timed out"),

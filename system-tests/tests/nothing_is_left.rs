@@ -1,4 +1,4 @@
-//! A run that is interrupted takes everything down; after one that is killed, the next cleans up.
+//! An interrupted run cleans up after itself, and the next run cleans up after a killed one.
 
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
@@ -55,7 +55,7 @@ fn a_scenario_that_panics_leaves_nothing_and_has_failed() -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Starts a cluster of one node that keeps everything in `folder`; the runner, and the broker's process.
+/// Starts a one-node cluster with all its files in `folder`. Returns the runner and the broker's process.
 fn start(folder: &Path) -> anyhow::Result<(Child, u32)> {
     let mut runner = Command::new(env!("CARGO_BIN_EXE_system-tests"))
         .args(["up", "--nodes", "1", "--directories", "1"])

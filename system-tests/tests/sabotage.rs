@@ -1,5 +1,4 @@
-//! A broker that is broken on purpose is caught by the scenario that is there for it, and for the reason that
-//! it names.
+//! Each deliberate broker bug fails its scenario with the expected message.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -56,7 +55,7 @@ fn catches(sabotage: Sabotage, name: &str, reason: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Each bug meets the same short scenario, which a sound broker passes.
+/// Each bug runs in the same short scenario, which a correct broker passes.
 mod checks {
     use system_tests::cluster::Layout;
     use system_tests::operator::NewTopic;

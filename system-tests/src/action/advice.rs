@@ -26,7 +26,7 @@ pub(crate) const RISKS: [&str; 7] = [
     "whole_topic",
 ];
 
-/// The checker has no account of the records that these options delete.
+/// The checker cannot tell which records these options delete.
 const RISKS_FOR_UNCHECKED_TOPICS: [&str; 2] = ["removed_segments", "whole_topic"];
 
 #[derive(Deserialize)]
@@ -83,7 +83,7 @@ impl Injector<'_> {
         let before = segments::list(self.directory_at(id, path)?, &option.topic, Measure::DiskUsage)?;
         match &remedy {
             Remedy::Reassign(assignment) => self.reassign(assignment)?,
-            // No record may go for this, so the command itself can run.
+            // Cancelling a move deletes no records, so the advised command can run as it is.
             Remedy::CancelMove(partition) => {
                 self.cluster.find(id)?.plimsoll(&["partition", "cancel"], &["--", partition])?;
             }
@@ -104,7 +104,7 @@ impl Injector<'_> {
             Remedy::ConfirmRemoval => self.confirm_removal(id)?,
         }
 
-        // Removed segments are in no listing.
+        // Deleted segments appear in no directory listing, so the freed space cannot be measured.
         if remedy != Remedy::ConfirmRemoval {
             self.wait_until_freed(self.directory_at(id, path)?, option, &before)?;
         }

@@ -1,4 +1,4 @@
-//! Actions on what is around the nodes: their addresses, copies of their disks, and the remote store.
+//! Actions on the nodes' environment: their addresses, copies of their disks, and the remote store.
 
 use std::time::{Duration, Instant};
 
@@ -29,7 +29,8 @@ impl Injector<'_> {
         let is_voter = !self.cluster.has_separate_controller();
         let affected = self.cluster.nodes().iter().filter(|node| is_voter || ids.contains(&node.id));
         let running: Vec<_> = affected.filter(|node| node.is_running()).map(|node| node.id).collect();
-        // One after the other, the last voters would wait for a quorum to approve their shutdown.
+        // Signal all nodes first. If they stopped in turn, the last voters would have no quorum to approve
+        // their shutdown.
         for id in &running {
             let node = self.cluster.find(*id)?;
             node.signal(Signal::TERM);

@@ -21,11 +21,11 @@ pub(crate) struct Injector<'a> {
     /// The definitions from which topics are recreated.
     pub(super) topics: Vec<NewTopic>,
     pub(super) deleted_topics: BTreeSet<String>,
-    /// The topics with an unchecked producer, whose records nobody needs.
+    /// The topics with an unchecked producer, whose records may be deleted.
     pub(crate) unchecked_topics: Vec<String>,
     /// The consumer groups, whose committed offsets the advice must respect.
     pub(crate) groups: Vec<String>,
-    /// What the latest actions found or chose, to be shown.
+    /// Messages from the latest actions that have not been printed yet.
     pub(crate) notes: Vec<String>,
     pub(super) states: BTreeMap<i32, NodeState>,
     /// The initial size of each disk, by node and name.
@@ -166,10 +166,11 @@ impl<'a> Injector<'a> {
         }
     }
 
-    /// Takes note of a node that has exited by itself, and returns a line about it.
+    /// Records the exit of a node that the runner did not stop, and returns a message about it.
     ///
     /// # Errors
-    /// When the node is not among the `expected`, and no failed disk explains the exit. A full disk explains none.
+    /// When the node is not in `expected` and none of its disks has failed. A full disk does not count as
+    /// failed.
     pub(crate) fn reap(&mut self, expected: &[i32]) -> anyhow::Result<Option<String>> {
         self.observe_rules();
         let exited = self.cluster.nodes().iter().find_map(|node| Some((node.id, node.ended()?, node.log())));
@@ -183,7 +184,7 @@ impl<'a> Injector<'a> {
         Ok(Some(format!("node {id} exited ({status}): {}", tail(&log, 1))))
     }
 
-    /// Whether a node has exited by itself, which from now on is no failure.
+    /// Returns whether a node has exited by itself, and marks that exit as expected.
     pub(crate) fn accept_exit(&mut self, id: i32) -> anyhow::Result<bool> {
         let node = self.cluster.node(id)?;
         if node.has_died() {

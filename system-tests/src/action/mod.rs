@@ -35,7 +35,7 @@ pub(crate) enum Nodes {
     Controller,
     /// The leader of a topic's partition.
     Leader(String, i32),
-    /// Those that the last step with nodes selected.
+    /// The nodes of the last step that selected any.
     Previous,
 }
 
@@ -65,7 +65,7 @@ pub(crate) enum Action {
     ElectLeaders,
     ConfigureBrokers(Settings),
     Store(StoreAction),
-    /// Takes the first option of `log-dirs --advise` that has at least this one of [`RISKS`].
+    /// Takes the first option of `log-dirs --advise` with at least this risk, which is one of [`RISKS`].
     FollowAdvice(Nodes, &'static str),
     /// Adds a fault between clients and the selected nodes, or all nodes.
     Client(ClientFault, Option<Nodes>),

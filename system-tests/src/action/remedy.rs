@@ -1,6 +1,6 @@
 //! Reads the shell command of an option of `plimsoll log-dirs --advise`.
 //!
-//! The runner sends the command's requests itself, so that the checker knows which records may go.
+//! The runner sends the command's requests itself, so that the checker knows which records may be deleted.
 
 use std::path::PathBuf;
 use std::str::FromStr;

@@ -35,7 +35,7 @@ struct Replica {
 type Selector = fn(Report) -> BTreeSet<String>;
 
 impl Injector<'_> {
-    /// Gives up every damaged range that the node cannot repair.
+    /// Drops every damaged range that the node cannot repair.
     pub(super) fn drop_damaged(&mut self, id: i32) -> anyhow::Result<()> {
         self.follow_runbook(id, "--drop-damaged", |report| {
             let unrepairable = report.damaged.into_iter().filter(|replica| replica.state == "unrepairable");

@@ -78,7 +78,7 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// Its disk, its path there, and its size.
+    /// Returns the segment's disk, its path on that disk, and its size.
     fn oldest_closed_segment(
         &self,
         id: i32,

@@ -140,7 +140,7 @@ impl Injector<'_> {
     }
 }
 
-/// The replicas that are on `allowed` nodes, and as many further allowed nodes as keep their number.
+/// Keeps the replicas on `allowed` nodes, and adds other allowed nodes to restore the replication factor.
 fn evacuated(replicas: &[i32], allowed: &[i32]) -> Vec<i32> {
     let kept = replicas.iter().filter(|id| allowed.contains(id));
     let added = allowed.iter().filter(|id| !replicas.contains(id));

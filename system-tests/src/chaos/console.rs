@@ -12,7 +12,7 @@ use crate::cluster::MIB;
 use crate::report::Latest;
 use crate::step::Step;
 
-/// Growing a disk stops at the largest size of a scenario file.
+/// The largest disk size that a scenario file accepts.
 const DISK_BYTES_MAX: u64 = 1 << 40;
 const CLIENT_LATENCY: Duration = Duration::from_millis(500);
 /// The number of requests for which one key press resets the connection or loses the response.
@@ -83,7 +83,7 @@ pub(super) struct Console {
     /// The step in progress, and its start.
     pub(super) running: Option<(String, Instant)>,
     pub(super) queued: usize,
-    /// Whether the last key was ignored for that reason.
+    /// Whether the last key was ignored because the queue was full.
     pub(super) is_queue_full: bool,
     pub(super) drops_queued_steps: bool,
     pub(super) is_closed: bool,

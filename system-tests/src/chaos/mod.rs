@@ -27,11 +27,12 @@ use crate::wait;
 use console::{Console, Event, NodeView};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The most steps that wait for an earlier one.
+/// The maximum number of queued steps.
 const QUEUE_LENGTH: usize = 16;
 
-/// Loads the cluster and runs the console, then heals the cluster and checks the records. The steps are saved in
-/// `file`, and with their timing beside it. A name that is taken gets a number.
+/// Starts the workloads and runs the console, then heals the cluster and checks the records. The steps are
+/// saved in `file`, and with their timing in a TOML file beside it. A number is added to a file name that
+/// exists.
 ///
 /// # Errors
 /// When the topics cannot be made, there is no terminal, a file cannot be written or the checks fail.

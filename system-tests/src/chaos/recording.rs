@@ -24,7 +24,7 @@ pub(crate) struct Recording {
 }
 
 impl Recording {
-    /// Creates the scenario file now, so that a bad path costs no session.
+    /// Creates the scenario file now, so that a bad path is reported before the session starts.
     pub(crate) fn create(plan: Plan, toml: &Path, json: Option<PathBuf>) -> anyhow::Result<Self> {
         let (file, path) = create_new(toml)?;
         Ok(Self { plan, file, path, written_bytes: 0, json })

@@ -141,7 +141,7 @@ fn bar(row: &Row<'_>) -> String {
     (0..BAR_CELLS).map(|cell| if cell < full { '█' } else { '░' }).collect()
 }
 
-/// Red where the broker does without the directory, yellow when that is near.
+/// Red for a directory that is not online, and yellow for one that is at least 80% full.
 fn colour(row: &Row<'_>) -> Color {
     match row.state {
         _ if row.node.state != "running" => Color::DarkGray,

@@ -33,7 +33,7 @@ pub(super) struct Arguments {
 }
 
 impl Arguments {
-    /// Hands a loaded cluster to the person at the terminal; whether the final checks passed.
+    /// Runs the console on a cluster under load. Returns whether the final checks passed.
     pub(super) fn run(&self) -> anyhow::Result<bool> {
         ensure!(
             io::stdin().is_terminal() && io::stdout().is_terminal(),

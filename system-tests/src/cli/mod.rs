@@ -91,7 +91,7 @@ enum TargetName {
     Mixed,
 }
 
-/// Where nodes live.
+/// Where the nodes run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 enum BackendName {
     /// Processes on this machine's loopback network.
@@ -101,7 +101,7 @@ enum BackendName {
     Namespaces,
 }
 
-/// Where a cluster's nodes live.
+/// The options that choose the hosts of a cluster.
 #[derive(Debug, Default, Args)]
 struct Machines {
     /// Where the nodes run.
@@ -122,7 +122,7 @@ impl Machines {
     }
 }
 
-/// Does what the command line says.
+/// Parses the command line and runs the command.
 #[must_use]
 pub fn main() -> ExitCode {
     let CommandLine { command, run } = CommandLine::parse();
@@ -156,13 +156,14 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Takes down also what an agent has left that was killed.
+/// Runs the agent. Creating its directory also cleans up after agents that were killed.
 fn agent() -> anyhow::Result<()> {
     let folder = RunFolder::create().context("creating the run's directory")?;
     backend::serve(folder.path(), io::stdin().lock(), io::stdout())
 }
 
-/// The first Ctrl-C ends the run in good order; the second ends it at once, and the next run cleans up.
+/// The first Ctrl-C shuts the run down cleanly. The second exits at once, and leaves the clean-up to the next
+/// run.
 fn interruptible() -> anyhow::Result<()> {
     let mut signals = Signals::new(TERM_SIGNALS)?;
     std::thread::spawn(move || {

@@ -69,7 +69,7 @@ pub(super) struct Arguments {
 }
 
 impl Arguments {
-    /// Runs the scenarios; whether every one held on every target.
+    /// Runs the scenarios. Returns whether all passed on every target.
     pub(super) fn run(self) -> anyhow::Result<bool> {
         let scenarios = self.chosen()?;
         ensure!(

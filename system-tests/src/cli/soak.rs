@@ -20,7 +20,7 @@ use crate::soak::{Coverage, Draw, Feature, KnownFailure, Selection};
 use crate::view::View;
 use crate::{report, soak, wait};
 
-/// A selection that skips so many seeds in a row is taken to be impossible.
+/// A selection that skips this many seeds in a row is reported as impossible.
 const SKIPPED_SEEDS_MAX: u64 = 20_000;
 /// A seed repeats its steps but not the brokers' timing, so a known failure may need several runs.
 const RECHECK_ATTEMPTS: u32 = 4;
@@ -83,7 +83,7 @@ pub(super) struct Arguments {
 }
 
 impl Arguments {
-    /// Soaks until the time is over or something breaks; whether everything passed.
+    /// Runs seeds until the time is up or one fails. Returns whether all passed.
     pub(super) fn run(self) -> anyhow::Result<bool> {
         let plan = self.steps.as_deref().map(files::read).transpose()?;
         let selection = self.selection()?;
@@ -121,7 +121,8 @@ impl Arguments {
         let mut without = self.without.clone();
         without.extend((!has_libfaketime()).then_some(ClockStep));
         if self.target != TargetName::Plimsoll || self.sabotage.is_some() {
-            // These need Plimsoll's own commands, its remote storage, or a listener without a sabotage's proxy.
+            // These features need Plimsoll's own commands, its remote storage, or a listener without a sabotage
+            // proxy.
             without.extend([Advice, ConfirmRemoval, DropDamaged, Tiering]);
             without.extend(self.sabotage.map(|_| Security));
         }
@@ -158,7 +159,7 @@ impl Arguments {
         Ok(all_passed)
     }
 
-    /// Shortens a failing sequence, for at most as long again as the soak was to take, and saves it.
+    /// Shrinks a failing sequence and saves it. Shrinking takes at most the soak's own duration.
     fn shrink(&self, suite: &mut Suite, name: &str, draw: &Draw, started: Instant) -> anyhow::Result<()> {
         let mut attempts = 0;
         let fewer = soak::shrink(draw.events.clone(), |events| {

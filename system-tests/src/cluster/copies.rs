@@ -16,7 +16,7 @@ use crate::operator::Operator;
 
 /// A second process with a node's id, at another address. It is killed when this is dropped.
 pub(crate) struct CopiedNode {
-    // First, so that it has ended before its disks go.
+    // Declared first, so that the process exits before its disks are dropped.
     pub(crate) process: Box<dyn Process>,
     pub(crate) ip: IpAddr,
     _disks: Vec<Disk>,
@@ -67,7 +67,7 @@ impl Node {
         let originals: Vec<_> = self.disks().collect();
         let disks = self.copy_disks_to(host, &originals)?;
 
-        // No proxy stands before the copy.
+        // The copy has no proxy, so it listens on the advertised ports.
         let advertised = self.setting("advertised.listeners").unwrap_or_default();
         let listeners = self.setting("listeners").unwrap_or_default();
         let name = |listener: &str| listener.split(':').next().map(str::to_owned);
@@ -99,8 +99,8 @@ impl CopiedNode {
 }
 
 impl Cluster {
-    /// Restores a snapshot of every node at new addresses, which `controller.quorum.voters` has too. Returns the
-    /// copies and an operator of theirs.
+    /// Restores a snapshot of every node at a new address, and updates `controller.quorum.voters`. Returns the
+    /// copies and an operator for them.
     pub(crate) fn restore_beside(&self) -> anyhow::Result<(Vec<CopiedNode>, Operator)> {
         let hosts = self.nodes.iter().map(Node::host_for_copy).collect::<anyhow::Result<Vec<_>>>()?;
         let placed = || self.nodes.iter().zip(&hosts);
@@ -119,7 +119,7 @@ impl Cluster {
 }
 
 impl Disk {
-    /// Copies all files but the one that fills it onto an empty disk of the same machine, and syncs them.
+    /// Copies all files except the filler file to an empty disk on the same machine, and syncs them.
     pub(crate) fn copy_to(&self, target: &Self) -> anyhow::Result<()> {
         ensure!(!target.hangs(), "{} hangs", target.name);
         let _suspension = (!self.hangs()).then(|| self.suspend_blocking_faults()).transpose()?;

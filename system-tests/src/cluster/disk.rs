@@ -1,4 +1,4 @@
-//! A node's disk, and what can happen to it.
+//! A node's disk and its faults.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,10 +14,11 @@ use super::events::EventSource;
 use super::rule_log::RuleLog;
 use crate::backend::{Host, Medium, Usage, Volume};
 
-/// The file that stands for whatever else uses up a disk.
+/// The filler file, which simulates another program that uses up the disk.
 pub(super) const STRANGER: &str = "not-the-brokers.bin";
 const FILLED: &str = "filled";
-/// Uses up all space, in ever smaller pieces so that the last block is taken too, and looks why it ended.
+/// Fills the disk with ever smaller writes so that the last block is used too, and checks why the writes
+/// failed.
 const FILL: &str = r#"
 fill() { LC_ALL=C dd if=/dev/zero bs="$1" status=none 2>&1 >>"$2"; }
 fill 1M "$1"; fill 64K "$1"; error=$(fill 4K "$1" 2>&1)
@@ -132,12 +133,12 @@ impl Disk {
     /// The current usage.
     ///
     /// # Errors
-    /// When the filesystem does not say.
+    /// When the filesystem does not report it.
     pub fn usage(&self) -> anyhow::Result<Usage> {
         self.volume.usage().with_context(|| format!("asking how full {} is", self.name))
     }
 
-    /// Makes the disk larger or smaller, also smaller than what is in use.
+    /// Changes the size of the disk, even to less than the used space.
     ///
     /// # Errors
     /// When the filesystem refuses.
@@ -145,7 +146,7 @@ impl Disk {
         self.volume.resize(bytes).with_context(|| format!("resizing {}", self.name))
     }
 
-    /// Puts these faults in effect, in place of all that were.
+    /// Replaces all fault rules with these.
     ///
     /// # Errors
     /// When the filesystem refuses.
@@ -161,7 +162,7 @@ impl Disk {
     /// Like [`Self::set_faults`], but a rule that is left out still counts as injected.
     fn replace_rules(&self, rules: Vec<Rule>) -> anyhow::Result<()> {
         if let Some(log) = self.rule_log.get() {
-            // The count of a rule's hits ends with the rule.
+            // Removing a rule discards its hit count, so read the counts first.
             let fired = self.volume.fired_rules();
             let has_fired = |name: &str| fired.as_ref().is_none_or(|fired| fired.iter().any(|it| it == name));
             log.injections.lock().observe(self.volume.path(), has_fired);
@@ -184,7 +185,7 @@ impl Disk {
         self.faults().iter().any(|rule| rule.effect == Effect::Hang)
     }
 
-    /// Releases blocked calls, and blocks no others while the result lives.
+    /// Releases blocked calls, and suspends the blocking rules until the returned guard is dropped.
     pub(crate) fn suspend_blocking_faults(&self) -> anyhow::Result<Option<Suspension<'_>>> {
         let rules = self.faults();
         if !rules.iter().any(is_blocking) {
@@ -194,7 +195,7 @@ impl Disk {
         Ok(Some(Suspension { disk: self, rules }))
     }
 
-    /// Has every write to the disk fail with EIO, as a broken one does, until [`Self::repair`].
+    /// Makes every write fail with EIO until [`Self::repair`].
     ///
     /// # Errors
     /// When the filesystem refuses.
@@ -214,7 +215,7 @@ impl Disk {
         self.set_faults([Rule::new("hangs", Effect::Hang).on(all)])
     }
 
-    /// Lets all reads and writes together carry no more than this, until [`Self::repair`].
+    /// Limits the combined throughput of reads and writes until [`Self::repair`].
     ///
     /// # Errors
     /// When the filesystem refuses.
@@ -239,10 +240,10 @@ impl Disk {
         self.repair()
     }
 
-    /// Loses the power: what was not synced is gone. The node has to be killed before.
+    /// Simulates a power loss by discarding unsynced data. Kill the node first.
     ///
     /// # Errors
-    /// When the cluster was not made for it (see [`super::Layout::power_loss`]).
+    /// When the cluster was started without [`super::Layout::power_loss`].
     pub fn lose_power(&self) -> anyhow::Result<()> {
         let _suspension = self.suspend_blocking_faults()?;
         self.volume.lose_power().with_context(|| format!("cutting the power of {}", self.name))?;
@@ -252,8 +253,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Lets no file be made beyond those that there are and `more`; without a number, as many as anyone
-    /// likes.
+    /// Allows only `more` additional files. `None` removes the limit.
     ///
     /// # Errors
     /// When the filesystem refuses.
@@ -264,7 +264,7 @@ impl Disk {
         Ok(())
     }
 
-    /// The files of exactly this size that are not empty inside, the broker's ballast among them.
+    /// The top-level files of exactly this size that are not sparse, such as the broker's ballast.
     ///
     /// # Errors
     /// When the disk cannot be listed.
@@ -280,7 +280,7 @@ impl Disk {
         Ok(files.collect())
     }
 
-    /// Removes files and directories by hand, `names` as a shell on the disk understands them.
+    /// Removes files and directories. `names` is a shell pattern relative to the disk's root.
     ///
     /// # Errors
     /// When one cannot be removed.
@@ -291,7 +291,7 @@ impl Disk {
         self.shell(&format!("rm -rf -- {names}"))
     }
 
-    /// Removes everything that is on the disk, while the broker continues making files.
+    /// Removes all files from the disk, even while the broker creates new ones.
     ///
     /// # Errors
     /// When something cannot be removed.
@@ -306,7 +306,7 @@ impl Disk {
         removed.inspect(|()| self.events.set(FILLED, false))
     }
 
-    /// Does by hand what a shell on the disk understands.
+    /// Runs a shell script in the disk's root directory.
     ///
     /// # Errors
     /// When it fails.
@@ -349,7 +349,7 @@ impl Disk {
         self.remove(STRANGER).inspect(|()| self.events.set(FILLED, false))
     }
 
-    /// Runs a command on the disk's host; what it printed.
+    /// Runs a command on the disk's host, and returns its output.
     pub(super) fn succeed(&self, command: Command) -> anyhow::Result<String> {
         ensure!(!self.hangs(), "{} hangs", self.name);
         let program = command.get_program().to_owned();

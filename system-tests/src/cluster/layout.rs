@@ -7,7 +7,7 @@ use crate::backend::Medium;
 /// One mebibyte.
 pub const MIB: u64 = 1 << 20;
 
-/// The shape of a cluster: nodes that are brokers and controllers in one, each with disks of its own.
+/// The shape of a cluster. Each node is both a broker and a controller, and has its own disks.
 #[derive(Clone, Debug)]
 pub struct Layout {
     /// The number of nodes.
@@ -24,7 +24,7 @@ pub struct Layout {
     pub links: bool,
     /// Whether the nodes' clocks will be set.
     pub clocks: bool,
-    /// Whether the disks can lose their power.
+    /// Whether the disks can simulate a power loss.
     pub power_loss: bool,
     /// The ballast size, for brokers that have one.
     pub ballast_bytes: u64,

@@ -26,7 +26,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 #[derive(Debug)]
 pub(super) struct LinkProxies {
     isolated: watch::Sender<Vec<i32>>,
-    /// The partition as the proxy before each node's controller listener applies it.
+    /// The isolated nodes, as seen by the proxy of each node's controller listener.
     controllers: Vec<(i32, watch::Sender<Vec<i32>>)>,
     _runtime: Runtime,
 }
@@ -61,8 +61,8 @@ impl LinkProxies {
         Ok(Self { isolated, controllers, _runtime: runtime })
     }
 
-    /// Cuts these nodes off from the others, in place of those that were. No other node reaches the
-    /// controller listener of a `firewalled` one.
+    /// Isolates these nodes, replacing any earlier partition. No other node reaches the controller listener of
+    /// a `firewalled` one.
     pub(super) fn isolate(&self, nodes: &[i32], firewalled: &[i32]) {
         self.isolated.send_replace(nodes.to_vec());
         for (id, isolated) in &self.controllers {
@@ -126,7 +126,7 @@ impl Link {
         }
     }
 
-    /// A peer that is no node, such as an admin tool, is on the side of the nodes that are not isolated.
+    /// A peer that is not a node, such as an admin tool, is on the side of the nodes that are not isolated.
     async fn wait_until_up(&mut self) -> io::Result<()> {
         // Without a partition the peer does not matter, and a slow lookup must not delay the bytes.
         if self.isolated.borrow().is_empty() {

@@ -5,13 +5,13 @@ use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Where brokers that have metrics serve them.
+/// The port of the metrics listener.
 pub(super) const PORT: u16 = 29_404;
 const TIMEOUT: Duration = Duration::from_secs(2);
 const CONTROLLER_STATE: &str = "plimsoll_controller_metadata_dir_state{state=\"";
 const STATE: &str = "log_directory_state{";
 
-/// Everything that a broker tells Prometheus.
+/// Fetches a broker's `/metrics`.
 pub(super) fn scrape(broker: IpAddr) -> io::Result<String> {
     get(broker, "/metrics")
 }

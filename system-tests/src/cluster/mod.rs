@@ -1,4 +1,4 @@
-//! Clusters of broker processes, every directory of theirs a filesystem with a quota.
+//! Clusters of broker processes, in which each directory is a filesystem with a quota.
 
 mod addresses;
 mod client_proxies;
@@ -73,7 +73,7 @@ pub(crate) struct Features {
     pub(crate) link_proxies: bool,
     /// Clients connect through proxies that can inject faults.
     pub(crate) client_proxies: bool,
-    /// The disks answer the `quotafs` command.
+    /// The disks have control sockets for the `quotafs` command.
     pub(crate) control_sockets: bool,
     /// A node's log directories are on one filesystem, which has the size of the first.
     pub(crate) shared_filesystem: bool,
@@ -88,12 +88,12 @@ pub(crate) struct Features {
 /// A running cluster. Dropping it ends every process and unmounts every disk.
 #[derive(Debug)]
 pub struct Cluster {
-    // First, so that it ends before the disks that it looks at.
+    // Declared first, so that sampling stops before the disks are dropped.
     watch: Option<Watch>,
     nodes: Vec<Node>,
-    /// The node that is a controller only, where there is one.
+    /// The separate controller, if there is one.
     controller: Option<Node>,
-    /// Nodes that the others cannot reach, or could not until now: they may not know what has changed since.
+    /// The nodes that were isolated most recently. Their metadata may be stale.
     doubtful: Vec<i32>,
     /// The nodes that are cut off now.
     isolated: Vec<i32>,
@@ -104,7 +104,7 @@ pub struct Cluster {
     link_proxies: Option<LinkProxies>,
     client_proxies: Option<ClientProxies>,
     journal: Arc<Journal>,
-    // After the nodes, so that it ends after them.
+    // Declared after the nodes, so that it is dropped after them.
     store: Option<MountedStore>,
     _security: Option<Security>,
 }
@@ -113,7 +113,7 @@ impl Cluster {
     /// Makes the disks, formats them and starts the nodes.
     ///
     /// # Errors
-    /// When a disk cannot be mounted, or a node does not start and answer.
+    /// When a disk cannot be mounted, or a node does not start and respond.
     pub fn start(folder: &Path, layout: &Layout, cast: &ClusterSpec) -> anyhow::Result<Self> {
         Self::start_with(folder, layout, cast, Features::default())
     }
@@ -167,7 +167,7 @@ impl Cluster {
         let forwarder_port = if features.client_proxies { FORWARDER_PORT } else { properties::CLIENT_PORT };
         let security =
             features.secure.then(|| Security::configure(&mut nodes, forwarder_port)).transpose()?;
-        // The controller is there before those who look for it.
+        // Start the separate controller, which is last, before the brokers that connect to it.
         for node in nodes.iter_mut().rev() {
             node.format()?;
             node.start()?;
@@ -195,7 +195,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Has the disks and the leaders taken down from now on.
+    /// Starts recording disk usage, partition leaders and faults.
     pub fn record(&mut self, recorder: &Arc<Recorder>) {
         for node in &self.nodes {
             match node.host.clock_ahead_s() {
@@ -247,7 +247,7 @@ impl Cluster {
         self.nodes.first().map(|node| Arc::clone(&node.target))
     }
 
-    /// The node that is a controller only, where there is one.
+    /// The separate controller, if there is one.
     pub(crate) const fn separate_controller(&self) -> Option<&Node> {
         self.controller.as_ref()
     }
@@ -270,8 +270,8 @@ impl Cluster {
         &self.firewalled
     }
 
-    /// Keeps other nodes from the controller listeners of these, in place of those that were closed. The
-    /// connections that these nodes open still work.
+    /// Blocks connections to the controller listeners of these nodes, and unblocks all others. Their outgoing
+    /// connections still work.
     pub(crate) fn close_controller_ports(&mut self, ids: &[i32]) -> anyhow::Result<()> {
         match &self.link_proxies {
             Some(proxies) => proxies.isolate(&self.isolated, ids),
@@ -301,7 +301,7 @@ impl Cluster {
     /// The index of a node's log directory that holds a replica, such as `topic-0`.
     ///
     /// # Errors
-    /// When the node does not answer.
+    /// When the node does not respond.
     pub fn directory_of(&self, node: i32, partition: &str) -> anyhow::Result<Option<usize>> {
         let described = self.operator().log_dirs(node)?;
         let holder = described.into_iter().find(|dir| dir.replicas.contains_key(partition));
@@ -309,8 +309,7 @@ impl Cluster {
         Ok(holder.and_then(|holder| disks?.iter().position(|disk| disk.path() == holder.path)))
     }
 
-    /// The state that a broker says each of its log directories is in, such as `saturated`; nothing where it
-    /// says none.
+    /// The state of each log directory, such as `saturated`. Empty if the broker reports no states.
     pub(crate) fn states_at(broker: IpAddr) -> Vec<(PathBuf, String)> {
         metrics::scrape(broker).map(|metrics| metrics::directory_states(&metrics)).unwrap_or_default()
     }
@@ -320,7 +319,7 @@ impl Cluster {
         metrics::scrape(node).context("reading the metrics")
     }
 
-    /// An operator who knows every node, and asks those last that are paused or were cut off.
+    /// An operator for all nodes. It tries paused and recently isolated nodes last.
     #[must_use]
     pub fn operator(&self) -> Operator {
         let mut nodes: Vec<_> = self.nodes.iter().collect();
@@ -329,8 +328,8 @@ impl Cluster {
             .with_journal(&self.journal)
     }
 
-    /// Cuts these nodes off from the others, in place of those that were: nothing passes between the two
-    /// sides, while clients reach both. Without any, the network is whole.
+    /// Isolates these nodes from the others, replacing any earlier partition. Clients reach both sides. An
+    /// empty list ends the partition.
     ///
     /// # Errors
     /// When the network cannot be changed (see [`Layout::links`]).
@@ -362,7 +361,7 @@ impl Cluster {
         self.nodes.iter().map(|node| node.address.to_string()).collect::<Vec<_>>().join(",")
     }
 
-    /// Waits until every node that should run answers and knows every other.
+    /// Waits until every running node responds and lists all running brokers.
     ///
     /// # Errors
     /// When a process has ended, or the nodes do not find each other in time.
@@ -385,10 +384,10 @@ impl Cluster {
         ready.context("not every node responds")
     }
 
-    /// Starts every node that does not run, and waits until all answer.
+    /// Starts every node that is down, and waits until all respond.
     ///
     /// # Errors
-    /// When one does not.
+    /// When a node does not start or respond.
     pub fn revive(&mut self) -> anyhow::Result<()> {
         self.nodes.iter_mut().filter(|node| !node.is_running()).try_for_each(Node::start)?;
         self.wait_until_ready()
@@ -405,10 +404,10 @@ impl Cluster {
         ))
     }
 
-    /// Ends every node in good order.
+    /// Shuts every node down with SIGTERM.
     ///
     /// # Errors
-    /// When one does not end in time.
+    /// When a node does not exit in time.
     pub fn stop(&mut self, timeout: Duration) -> anyhow::Result<()> {
         for node in &mut self.nodes {
             node.signal(rustix::process::Signal::TERM);
@@ -419,7 +418,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // Nobody can be killed who waits for a disk.
+        // A process that is blocked on a FUSE request cannot be killed, so remove the faults first.
         let store = self.store.as_ref().and_then(|store| store.disk().ok());
         for disk in self.nodes.iter().flat_map(Node::disks).chain(store) {
             let _ = disk.repair();
@@ -427,7 +426,7 @@ impl Drop for Cluster {
     }
 }
 
-/// Makes a node's disks and its configuration. What the runner keeps of it is in `home`.
+/// Creates a node's disks and configuration. Its log is written to `home`.
 fn create_node(
     home: &Path,
     (layout, features): (&Layout, Features),

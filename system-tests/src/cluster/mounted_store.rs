@@ -24,7 +24,7 @@ const BROKEN: &str = "broken";
 /// The store of one cluster. The nodes are configured with its mount point.
 #[derive(Debug)]
 pub(crate) struct MountedStore {
-    /// Nothing while it is unmounted.
+    /// `None` while it is unmounted.
     disk: Option<Disk>,
     path: PathBuf,
     host: Arc<dyn Host>,

@@ -79,8 +79,8 @@ impl Node {
 }
 
 impl Cluster {
-    /// Kills a node as if its machine had vanished: its address drops all packets, so that no connection to it is
-    /// reset. Its next start has a new address, which its name lacks until [`Self::publish_names`].
+    /// Kills a node as if its machine had vanished: its address drops all packets, so that no connection to it
+    /// is reset. It restarts at a new address, to which its name resolves only after [`Self::publish_names`].
     pub(crate) fn vanish(&mut self, id: i32) -> anyhow::Result<()> {
         let old = self.find(id)?.peer_ip;
         self.former_addresses.push(old);

@@ -25,7 +25,7 @@ const END_INTERVAL: Duration = Duration::from_millis(20);
 /// A node of a cluster, running or not.
 #[derive(Debug)]
 pub struct Node {
-    // First, so that it has ended before its disks go.
+    // Declared first, so that the process exits before its disks are dropped.
     pub(super) process: Option<Box<dyn Process>>,
     /// Its `node.id`.
     pub id: i32,
@@ -89,7 +89,7 @@ impl Node {
         self.format()
     }
 
-    /// A property of the next start.
+    /// A property as configured for the next start.
     pub(crate) fn setting(&self, key: &str) -> Option<String> {
         self.settings.get(key).cloned()
     }
@@ -108,7 +108,7 @@ impl Node {
         Ok(())
     }
 
-    /// Starts the process. It answers some time later: see [`super::Cluster::wait_until_ready`].
+    /// Starts the process without waiting for it to respond. See [`super::Cluster::wait_until_ready`].
     ///
     /// # Errors
     /// When the program cannot be run.
@@ -143,7 +143,7 @@ impl Node {
         self.process.as_ref().is_some_and(|process| process.ended().is_none())
     }
 
-    /// Whether the process has ended though nobody stopped or killed it.
+    /// Whether the process has exited without being stopped or killed.
     #[must_use]
     pub fn has_died(&self) -> bool {
         self.ended().is_some()
@@ -155,7 +155,7 @@ impl Node {
         self.process.as_ref().map(|process| process.id())
     }
 
-    /// Ends the process at once, as a power cut or the kernel's out-of-memory killer would.
+    /// Kills the process with SIGKILL.
     ///
     /// A process cannot exit while it waits for a FUSE response, so its blocked calls are released. The faults
     /// are in effect again afterwards.
@@ -177,7 +177,7 @@ impl Node {
         self.paused.load(Ordering::Relaxed) && self.is_running()
     }
 
-    /// Asks the process to end and waits for it.
+    /// Sends SIGTERM, and waits for the process to exit.
     ///
     /// # Errors
     /// When it has not exited within `timeout`; it is then killed.
@@ -203,10 +203,10 @@ impl Node {
         Ok(status)
     }
 
-    /// Ends the process in good order and starts the program that the node is upgraded to, on the same disks.
+    /// Stops the process cleanly, and starts the upgraded binary on the same disks.
     ///
     /// # Errors
-    /// When it does not end in time, or the new one cannot be run.
+    /// When the old process does not exit in time, or the new one cannot be started.
     pub fn upgrade(&mut self, timeout: Duration) -> anyhow::Result<()> {
         self.stop(timeout)?;
         if let Some(next) = &self.next {
@@ -215,7 +215,7 @@ impl Node {
         self.start()
     }
 
-    /// Has the network treat the node like this from now on.
+    /// Applies these network conditions to the node.
     ///
     /// # Errors
     /// When the cluster's network cannot be changed.
@@ -223,10 +223,10 @@ impl Node {
         self.host.link(link).with_context(|| format!("changing the network of node {}", self.id))
     }
 
-    /// Sets the node's clock to so much later than the true time, or earlier where that is negative.
+    /// Sets the node's clock `ahead_s` seconds ahead of the true time, or behind it if negative.
     ///
     /// # Errors
-    /// When nobody can set it (see [`super::Layout::clocks`]).
+    /// When the cluster was started without [`super::Layout::clocks`].
     pub fn set_clock(&self, ahead_s: i64) -> anyhow::Result<()> {
         self.clock
             .as_ref()
@@ -236,11 +236,10 @@ impl Node {
         Ok(())
     }
 
-    /// Has the running node put deleted files back. One that knows no way to do that is restarted, as its
-    /// operator would do.
+    /// Makes the running node restore deleted files. A broker without that command is restarted instead.
     ///
     /// # Errors
-    /// When not everything could be put back.
+    /// When a file could not be restored.
     pub fn restore_files(&mut self) -> anyhow::Result<()> {
         let address = self.command_config.as_ref().map_or(self.address, |(address, _)| *address);
         let Some(mut command) = self.target.restore(address) else {
@@ -294,7 +293,7 @@ impl Node {
         metrics::get(self.address.ip(), "/health").context("reading /health")
     }
 
-    /// Deletes the node's configuration by hand.
+    /// Deletes the node's configuration file.
     ///
     /// # Errors
     /// When that is not possible.
@@ -335,7 +334,7 @@ impl Node {
         &self.log
     }
 
-    /// Its log directories, and last the disk of its metadata.
+    /// Its log directories, followed by its metadata disk.
     pub fn disks(&self) -> impl Iterator<Item = &Disk> {
         self.directories.iter().chain([&self.metadata])
     }

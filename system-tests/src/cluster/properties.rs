@@ -9,9 +9,9 @@ use super::layout::Layout;
 
 /// Where clients connect. Not Kafka's own port, since a host may have a broker already.
 pub(super) const CLIENT_PORT: u16 = 29_092;
-/// Where controllers and brokers speak to each other about metadata.
+/// The port of the controller listener.
 pub(super) const CONTROLLER_PORT: u16 = 29_093;
-/// Where brokers replicate, if that must be apart from the clients.
+/// The port of the replication listener, if that is separate from the client listener.
 pub(super) const INTERNAL_PORT: u16 = 29_094;
 
 /// The contents of a `server.properties`.
@@ -40,7 +40,7 @@ const QUICK: &[(&str, &str)] = &[
     ("num.recovery.threads.per.data.dir", "2"),
 ];
 
-/// The node that is a controller only, where there is one.
+/// The node id of the separate controller.
 pub(super) const CONTROLLER_ID: u8 = 100;
 
 /// The roles of a node.

@@ -29,7 +29,7 @@ pub(crate) enum StoreKind {
 /// A store. It must outlive the cluster that uses it.
 #[derive(Debug)]
 pub(crate) struct RemoteStore {
-    // First, so that it has ended before its disk goes.
+    // Declared first, so that the server exits before its disk is dropped.
     server: Option<(Box<dyn Process>, SocketAddr)>,
     disk: Disk,
 }
@@ -67,7 +67,8 @@ impl RemoteStore {
         ))
     }
 
-    /// Has the nodes use this store, with short intervals, unless the layout turns tiered storage off.
+    /// Configures the nodes to use this store, with short intervals, unless the layout turns tiered storage
+    /// off.
     pub(crate) fn attach(&self, layout: Layout) -> Layout {
         let layout = with_tiering(layout);
         let Some((_, address)) = &self.server else {
@@ -86,14 +87,14 @@ impl RemoteStore {
         self.disk.events.attach(recorder, Subject::Disk("remote store".into()));
     }
 
-    /// Has its fault rules checked with those of the cluster's disks.
+    /// Includes its fault rules in the cluster's check for rules that never fired.
     pub(crate) fn check_rules_with(&self, cluster: &Cluster) {
         if let Some(log) = cluster.nodes.first().and_then(|node| node.metadata.rule_log.get()) {
             self.disk.rule_log.get_or_init(|| Arc::clone(log));
         }
     }
 
-    /// Leaves requests without a response, or lets them go on.
+    /// Blocks or unblocks requests to the store.
     pub(crate) fn set_hung(&self, is_hung: bool) -> anyhow::Result<()> {
         match (&self.server, is_hung) {
             (Some((server, _)), _) => {

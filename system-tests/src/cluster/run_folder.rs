@@ -1,4 +1,4 @@
-//! The directory that holds everything a run makes, and its removal, also after a run that was killed.
+//! The temporary directory of a run, and the clean-up after runs that were killed.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -32,8 +32,7 @@ impl RunFolder {
         loop {
             let path = parent.join(format!("{PREFIX}{:08x}", rand::random::<u32>()));
             fs::create_dir(&path)?;
-            // Another run's cleaning may come between: then the directory is gone by the time the lock is
-            // had.
+            // Another run's clean-up may remove the directory before it is locked.
             match File::open(&path) {
                 Ok(lock) => {
                     lock.lock()?;
@@ -47,7 +46,7 @@ impl RunFolder {
         }
     }
 
-    /// Where it is.
+    /// The path of the directory.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -60,7 +59,7 @@ impl Drop for RunFolder {
     }
 }
 
-/// Removes the directories of runs that have ended without doing so: nobody holds their locks.
+/// Removes the directories that dead runs have left, which are those that are not locked.
 fn clean(parent: &Path) {
     let Ok(entries) = fs::read_dir(parent) else { return };
     for entry in entries.flatten().filter(|entry| entry.file_name().to_string_lossy().starts_with(PREFIX)) {

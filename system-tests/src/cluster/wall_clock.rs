@@ -17,12 +17,12 @@ pub(super) struct WallClock {
     host: Arc<dyn Host>,
     library: PathBuf,
     file: PathBuf,
-    /// The processes that have gone by it: the library leaves something behind for each that is killed.
+    /// The processes that have used this clock. libfaketime leaves files behind for each one that is killed.
     processes: Vec<u32>,
 }
 
 impl WallClock {
-    /// A clock that is right.
+    /// Creates a clock that shows the true time.
     pub(super) fn new(host: &Arc<dyn Host>) -> anyhow::Result<Self> {
         let library = library();
         let mut exists = Command::new("test");
@@ -34,9 +34,9 @@ impl WallClock {
         Ok(Self { host: Arc::clone(host), library, file, processes: Vec::new() })
     }
 
-    /// Sets it, in effect within a second.
+    /// Sets the clock's offset, which takes effect within a second.
     pub(super) fn set(&self, ahead_s: i64) -> anyhow::Result<()> {
-        // In one step, since the node may read it at any moment.
+        // Replace the file atomically, since the node may read it at any moment.
         let next = self.host.write("clock.next", &ahead(ahead_s))?;
         let mut replace = Command::new("mv");
         replace.arg(next).arg(&self.file);
@@ -45,7 +45,7 @@ impl WallClock {
         Ok(())
     }
 
-    /// Has the command go by it.
+    /// Makes the command use this clock.
     pub(super) fn give_to(&self, command: &mut Command) {
         command
             .env("LD_PRELOAD", &self.library)
@@ -54,7 +54,7 @@ impl WallClock {
             .env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
     }
 
-    /// A process goes by it.
+    /// Registers a process that uses this clock, for the clean-up.
     pub(super) fn given_to(&mut self, process: u32) {
         self.processes.push(process);
     }
@@ -68,7 +68,7 @@ impl Drop for WallClock {
             remove.arg(format!("/dev/shm/faketime_shm_{process}"));
             remove.arg(format!("/dev/shm/sem.faketime_sem_{process}"));
         }
-        // Nothing depends on it.
+        // Leftover files are harmless.
         let _ = self.host.run(remove);
     }
 }

@@ -1,4 +1,4 @@
-//! Threads that look at a cluster all the time, for the record and the live view.
+//! Threads that sample a cluster for the report and the live view.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -40,7 +40,7 @@ impl Watch {
         let disks = std::thread::spawn(move || watch_disks(&disks, &stopped, &recording));
         let stopped = Arc::clone(&stop);
         let recording = Arc::clone(recorder);
-        // Not waited for: a broker that hangs may hold it up, and it touches none of the disks.
+        // This thread is not joined: a hanging broker may block it, and it uses none of the disks.
         std::thread::spawn(move || watch_leaders(&operator, &stopped, &recording));
         for node in nodes {
             let stopped = Arc::clone(&stop);

@@ -22,7 +22,7 @@ pub(crate) enum Condition {
     /// One of [`DIRECTORY_STATES`]. Without an index, `online` means every directory and the others mean any.
     Directory(&'static str, Nodes, Option<usize>),
     UsedBelow(Nodes, Disks, u64),
-    /// So many records of the topic were acknowledged since the step began.
+    /// This many records of the topic were acknowledged since the step began.
     Progress(String, u64),
     /// The group has read all that was acknowledged when the step began.
     CaughtUp(String),

@@ -85,7 +85,7 @@ pub(crate) struct Producer {
 }
 
 impl Producer {
-    /// One whose records are checked.
+    /// A producer whose records are checked.
     pub(crate) const fn new(load: Load) -> Self {
         Self { load, check: true, max_latency: None, tombstones: false }
     }
@@ -147,7 +147,7 @@ pub(crate) enum Task {
     /// The records sent to this topic so far may be missing at the end.
     AcceptLoss(String),
     Wait(Condition),
-    /// The condition must hold now, and for so long.
+    /// The condition must hold now and throughout this duration.
     Expect(Condition, Duration),
 }
 

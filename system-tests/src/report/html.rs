@@ -1,4 +1,4 @@
-//! The report for people: one file that needs no network.
+//! The HTML report: one file that needs no network.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -16,7 +16,7 @@ const FAILURE_COLUMNS: usize = 125;
 /// The start of the year 10000, which RFC 3339 cannot express.
 const TIME_LIMIT_MS: u64 = 253_402_300_800_000;
 
-/// A page with everything in it that it needs.
+/// A self-contained HTML page.
 pub(crate) fn document(title: &str, body: &Markup) -> String {
     html! {
         (DOCTYPE)

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct RunRecord {
     /// When it began, in milliseconds since 1970.
     pub started_at_ms: u64,
-    /// The seed that repeats its choices.
+    /// The seed of its random choices.
     pub seed: u64,
     /// The scenario results, in order.
     pub scenarios: Vec<ScenarioRecord>,
@@ -93,17 +93,17 @@ pub(super) fn split_partition(name: &str) -> (&str, u32) {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TestOutcome {
-    /// It showed what it is there for.
+    /// It passed.
     #[default]
     Held,
-    /// It did not, for this reason.
+    /// It failed for this reason.
     Failed(String),
     /// It cannot be run on this machine, for this reason.
     Skipped(String),
 }
 
 impl TestOutcome {
-    /// Why it did not hold.
+    /// The reason, if it failed.
     #[must_use]
     pub fn failure(&self) -> Option<&str> {
         if let Self::Failed(reason) = self { Some(reason) } else { None }
@@ -117,9 +117,9 @@ pub struct Step {
     pub name: String,
     /// When it began.
     pub from_s: f64,
-    /// When it had ended.
+    /// When it ended.
     pub to_s: f64,
-    /// Whether it did what it should.
+    /// Whether it succeeded.
     pub held: bool,
 }
 
@@ -128,9 +128,9 @@ pub struct Step {
 pub struct DiskSeries {
     /// Node and directory.
     pub name: String,
-    /// `[time, bytes in use, bytes in all]`.
+    /// `[time, used bytes, total bytes]`.
     pub samples: Vec<(f64, u64, u64)>,
-    /// `[time, state]` as the broker says it, from then on; without any where it does not.
+    /// `[time, state]` for each change of the reported state. Empty if the broker reports no states.
     #[serde(default)]
     pub states: Vec<(f64, String)>,
 }

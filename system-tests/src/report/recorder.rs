@@ -1,4 +1,4 @@
-//! Takes down what happens while a scenario runs, and shows it.
+//! Records and displays the progress of a scenario.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -102,10 +102,10 @@ impl Recorder {
         self.clock
     }
 
-    /// Does a step, shown while it lasts and recorded when it is over.
+    /// Runs a step, displays it while it runs, and records its result.
     ///
     /// # Errors
-    /// Those of the step, and an interruption before it.
+    /// When the step fails, or the run was interrupted before it.
     pub fn step<T>(&self, name: &str, step: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
         let from_s = self.now_s();
         self.set_activity(Activity::Running(name.into()));
@@ -121,7 +121,7 @@ impl Recorder {
         result.map_err(|error| error.context(name.to_owned()))
     }
 
-    /// Does a step whose failure does not end the scenario. The error is shown, recorded and returned.
+    /// Runs a step whose failure does not end the scenario. The error is shown, recorded and returned.
     pub(crate) fn attempt(
         &self,
         name: &str,
@@ -206,7 +206,7 @@ impl Recorder {
         Some(step.name.clone())
     }
 
-    /// Has the acknowledged records that this counts be part of what is shown.
+    /// Adds a counter of acknowledged records to the displayed rate.
     pub fn follow(&self, counter: Arc<AtomicU64>) {
         self.running.lock().counters.push(counter);
     }
@@ -233,7 +233,7 @@ impl Recorder {
         }
     }
 
-    /// Takes down how full a disk is.
+    /// Records the usage of a disk.
     pub fn disk(&self, name: &str, used_bytes: u64, size_bytes: u64) {
         let sample = (self.now_s(), used_bytes, size_bytes);
         self.view.disk(name, used_bytes, size_bytes);
@@ -259,7 +259,7 @@ impl Recorder {
         }
     }
 
-    /// Keeps what a node last told Prometheus.
+    /// Stores a node's latest metrics scrape.
     pub fn metrics(&self, node: i32, metrics: String) {
         self.metrics.lock().insert(node, metrics);
     }
@@ -311,12 +311,12 @@ impl Recorder {
         self.events.lock().to_vec()
     }
 
-    /// Takes down how far a node's clock is ahead.
+    /// Records the offset of a node's clock.
     pub fn clock_ahead(&self, node: i32, ahead_s: f64) {
         self.record().clocks.insert(node, ahead_s);
     }
 
-    /// Takes down what producers got through.
+    /// Records the throughput and latency of a load.
     pub fn load(&self, written: &Written) {
         let topic = &written.load.topic;
         let wait_s = written.longest_wait().as_secs_f64();

@@ -1,4 +1,4 @@
-//! Keeps what a broker gives up.
+//! Imitates a broker that does not release its ballast.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,8 +6,7 @@ use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_millis(5);
 
-/// Has every directory hold another file of `bytes`, the ballast's size, as soon as the ballast itself is
-/// given up.
+/// Puts a file of `bytes`, the ballast's size, into each directory as soon as the broker releases its ballast.
 pub(super) fn keep(directories: Vec<PathBuf>, bytes: u64) {
     for directory in directories {
         std::thread::spawn(move || {
@@ -24,7 +23,7 @@ pub(super) fn keep(directories: Vec<PathBuf>, bytes: u64) {
             while fs::metadata(&ballast).is_ok_and(|file| file.len() == bytes) {
                 std::thread::sleep(INTERVAL);
             }
-            // A new name takes no space.
+            // A rename needs no free space.
             let _ = fs::rename(hidden.join("copy"), directory.join("kept.bin"));
         });
     }

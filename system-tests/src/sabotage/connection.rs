@@ -13,17 +13,17 @@ use super::{Bug, fetch, state};
 
 /// The handling of the broker's next response.
 pub(super) enum Expected {
-    /// It goes to the client.
+    /// It is forwarded unchanged.
     AsItIs,
-    /// It answers a produce request of this version.
+    /// It is the response to a Produce request of this version.
     Produced(i16),
-    /// It answers a metadata request of this version.
+    /// It is the response to a Metadata request of this version.
     Metadata(i16),
     /// The client gets this in its place.
     Replaced(Vec<u8>),
-    /// The client gets what this makes of it, unless that is nothing.
+    /// It is rewritten by this function, or forwarded unchanged if that returns `None`.
     Altered(Alteration),
-    /// The client has not asked for it.
+    /// It is dropped, because the proxy added the request.
     Unasked,
 }
 
@@ -32,13 +32,13 @@ type Alteration = Box<dyn FnOnce(&[u8]) -> Option<Vec<u8>> + Send>;
 /// Partitions whose directory has been full.
 pub(super) type Lost = Arc<Mutex<HashSet<(String, i32)>>>;
 
-/// Stands in front of `broker` permanently.
+/// Proxies connections to `broker` until the process exits.
 pub(super) fn serve(listener: &TcpListener, broker: SocketAddr, bug: Bug) {
     let lost = Lost::default();
     for client in listener.incoming().flatten() {
         let lost = Arc::clone(&lost);
         std::thread::spawn(move || {
-            // While the broker starts, it refuses connections, and so does this: by hanging up.
+            // While the broker refuses connections during its start, the client's connection is closed.
             if let Ok(broker) = TcpStream::connect(broker) {
                 let _ = pass_on(&client, &broker, bug, &lost);
             }
@@ -96,7 +96,7 @@ fn handling(bug: Bug, key: ApiKey, request: &[u8], version: i16) -> Option<Expec
     }
 }
 
-/// Hands the broker's responses, which come in the order of the requests, to the client.
+/// Forwards the broker's responses, which are in request order, to the client.
 fn answer(
     broker: &TcpStream,
     client: &TcpStream,

@@ -9,11 +9,11 @@ use super::frames::{altered, decode, seal};
 use crate::batch::{HEADER_BYTES, Record, batches};
 use crate::workload::Stamp;
 
-/// Where a batch has its length, which counts from the end of that field, and its codec.
+/// The positions of a batch's length field and codec. The length counts the bytes after its field.
 const LENGTH: std::ops::Range<usize> = 8..12;
 const CODEC_AT: usize = 22;
 
-/// The bytes that take a record's place.
+/// Returns the bytes that replace a record.
 type Edit = fn(&Record<'_>) -> Vec<u8>;
 
 pub(super) fn fetch(bug: Bug, frame: &[u8], version: i16) -> Option<Expected> {

@@ -7,7 +7,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, encode_reque
 
 use super::connection::Expected;
 
-/// Where a batch's checksum, and what it is of, begin.
+/// The positions of a batch's CRC and of the first byte that it covers.
 const CHECKSUM_AT: usize = 17;
 const CHECKED_FROM: usize = 21;
 
@@ -19,7 +19,7 @@ pub(super) fn seal(batch: &mut [u8]) {
     }
 }
 
-/// Has a response changed on its way to the client.
+/// Rewrites a response before it reaches the client.
 pub(super) fn altered<R: Decodable + Encodable + HeaderVersion>(
     version: i16,
     alter: impl FnOnce(&mut R) + Send + 'static,

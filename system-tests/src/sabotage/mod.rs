@@ -1,7 +1,7 @@
-//! Brokers that are broken on purpose: a check that none of them fails proves nothing.
+//! Brokers with deliberate bugs, which show that each check can fail.
 //!
-//! The product's code stays as it is. A process stands in front of the real broker, at its port, and does to
-//! its requests and responses what a broker with such a fault would do.
+//! The broker has no code for this. A proxy takes its port, and changes requests and responses to imitate the
+//! bug.
 
 mod ballast;
 mod bug;
@@ -52,7 +52,7 @@ pub struct Sabotaged {
     pub target: Arc<dyn Target>,
     /// The fault.
     pub sabotage: Sabotage,
-    /// The `system-tests` program, which stands in front of the broker.
+    /// The `system-tests` executable, which runs the proxy.
     pub program: PathBuf,
 }
 
@@ -89,7 +89,7 @@ pub struct Buggy {
 }
 
 impl Buggy {
-    /// Has `program`, which is `system-tests`, stand in front of the broker `target`.
+    /// Runs the broker `target` behind a proxy. `program` is the `system-tests` executable.
     #[must_use]
     pub fn new(target: Arc<dyn Target>, bug: Bug, program: PathBuf) -> Self {
         Self { target, bug, program }
@@ -119,7 +119,7 @@ impl Target for Buggy {
     }
 }
 
-/// Runs a broker with a fault until it ends, which is what [`Sabotaged`] starts; whether it ended well.
+/// Runs a broker behind the proxy until it exits, and returns whether it succeeded. [`Sabotaged`] starts this.
 ///
 /// # Errors
 /// When the broker cannot be run, or its port is taken.

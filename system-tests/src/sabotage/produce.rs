@@ -14,22 +14,22 @@ use super::Bug;
 use super::connection::{Expected, Lost};
 use super::frames::{decode, decode_response, encode_request, encode_response, seal};
 
-/// One request of so many meets the fault.
+/// The bug affects one in this many requests.
 const EVERY: u64 = 20;
 /// Far below zero, so that none of a batch's records seems to have an offset.
 const NO_OFFSET: i64 = i64::MIN / 2;
-/// Where a batch names its producer, the producer's epoch and its first sequence.
+/// The position of a batch's producer id, producer epoch and base sequence.
 const PRODUCER: std::ops::Range<usize> = 43..57;
 
 /// The produce requests of one connection.
 pub(super) struct Producing {
     bug: Bug,
     count: u64,
-    /// A request that was answered and is still to be written, behind the next one for the same partition.
+    /// A request that the proxy has acknowledged, and will forward after the next one for the same partition.
     held: Option<(Place, Vec<u8>)>,
 }
 
-/// The topic, by name or id, and the partition that a request begins with.
+/// The topic name, topic id and index of a request's first partition.
 type Place = (String, Uuid, i32);
 
 fn place(request: &ProduceRequest) -> Option<Place> {
@@ -42,12 +42,12 @@ impl Producing {
         Self { bug, count: 0, held: None }
     }
 
-    /// The frames to send to the broker in place of `frame`, each with what becomes of its response.
+    /// The frames to send to the broker instead of `frame`, each with the handling of its response.
     pub(super) fn pass(&mut self, frame: Vec<u8>, version: i16) -> Vec<(Vec<u8>, Expected)> {
         if !matches!(self.bug, Bug::Loses | Bug::Reorders | Bug::Repeats | Bug::LosesHead | Bug::LosesTail) {
             return vec![(frame, Expected::Produced(version))];
         }
-        // A request that cannot be read is the broker's to refuse.
+        // Leave it to the broker to refuse a malformed request.
         let Some((header, request)) = decode::<ProduceRequest>(&frame, version) else {
             return vec![(frame, Expected::AsItIs)];
         };
@@ -67,7 +67,7 @@ impl Producing {
         let is_due = self.count.is_multiple_of(EVERY);
         let place = place(&request);
         if is_due && self.bug != Bug::Repeats {
-            // The broker is asked something else, so that responses stay in order.
+            // Send the broker a placeholder request, so that responses stay in order.
             frames.extend(acknowledged(&header, &request, version, NO_OFFSET));
             if self.bug == Bug::Reorders {
                 self.held = place.map(|place| (place, anonymous));
@@ -82,7 +82,7 @@ impl Producing {
     }
 }
 
-/// A harmless request, and a response that acknowledges `request` in place of its own.
+/// A placeholder request, whose response is replaced by an acknowledgement of `request`.
 fn acknowledged(
     header: &RequestHeader,
     request: &ProduceRequest,
@@ -118,7 +118,7 @@ fn deletion(header: &RequestHeader, request: &ProduceRequest) -> Option<(Vec<u8>
     Some((encode_request(&header, &request, 2)?, Expected::Unasked))
 }
 
-/// The same records of no producer that the broker would know, so that it takes them in any order and number.
+/// Clears the producer id and sequence, so that the broker accepts duplicated and reordered batches.
 fn anonymous(mut request: ProduceRequest) -> ProduceRequest {
     for partition in request.topic_data.iter_mut().flat_map(|topic| &mut topic.partition_data) {
         let Some(records) = partition.records.take() else { continue };
@@ -132,7 +132,7 @@ fn anonymous(mut request: ProduceRequest) -> ProduceRequest {
     request
 }
 
-/// The broker's answer to a produce request, as the fault wants it.
+/// Applies the bug to a Produce response.
 pub(super) fn produced(frame: Vec<u8>, version: i16, bug: Bug, lost: &Lost) -> Vec<u8> {
     let Some((correlation_id, mut response)) = decode_response::<ProduceResponse>(&frame, version) else {
         return frame;
@@ -157,7 +157,7 @@ pub(super) fn produced(frame: Vec<u8>, version: i16, bug: Bug, lost: &Lost) -> V
     encode_response(correlation_id, &response, version).unwrap_or(frame)
 }
 
-/// The broker's metadata, without leaders for what was once lost.
+/// Removes the leaders of partitions that were ever on a full directory from a Metadata response.
 pub(super) fn metadata(frame: Vec<u8>, version: i16, lost: &Lost) -> Vec<u8> {
     let Some((correlation_id, mut response)) = decode_response::<MetadataResponse>(&frame, version) else {
         return frame;

@@ -24,7 +24,7 @@ pub struct TestContext {
     pub(super) recorder: Arc<Recorder>,
     pub(super) timeout: Duration,
     pub(super) secure: bool,
-    /// Repeats the scenario's choices.
+    /// The seed of the scenario's random choices.
     pub seed: u64,
 }
 
@@ -51,10 +51,10 @@ impl TestContext {
         &self.folder
     }
 
-    /// Starts a cluster and waits until it answers.
+    /// Starts a cluster and waits until it responds.
     ///
     /// # Errors
-    /// When it does not.
+    /// When it does not start or respond.
     pub fn cluster(&self, layout: &Layout) -> anyhow::Result<Cluster> {
         self.cluster_with(layout, false, Features::default())
     }
@@ -83,15 +83,15 @@ impl TestContext {
         })
     }
 
-    /// Does something, named in the record.
+    /// Runs `step`, and records it under `name`.
     ///
     /// # Errors
-    /// Those of `step`.
+    /// When `step` fails.
     pub fn step<T>(&self, name: &str, step: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
         self.recorder.step(name, step)
     }
 
-    /// Waits for a condition, named in the record.
+    /// Waits for a condition, and records the wait as a step.
     ///
     /// # Errors
     /// When it does not come true in time.
@@ -103,10 +103,10 @@ impl TestContext {
         self.step(condition, || Ok(wait::until(self.timeout, probe)?))
     }
 
-    /// Makes a topic, as soon as the cluster takes it: brokers that come back are not yet all there.
+    /// Creates a topic. This retries, since restarted brokers may not have registered yet.
     ///
     /// # Errors
-    /// When the cluster continues refusing.
+    /// When the cluster still refuses at the timeout.
     pub fn create(&self, cluster: &Cluster, topic: &NewTopic) -> anyhow::Result<()> {
         let operator = cluster.operator();
         self.until(&format!("create topic {}", topic.name), || {
@@ -117,10 +117,10 @@ impl TestContext {
         })
     }
 
-    /// Waits until every partition of `topic` is as `wanted`.
+    /// Waits until every partition of `topic` satisfies `wanted`.
     ///
     /// # Errors
-    /// When they are not in time.
+    /// When the wait times out.
     pub fn partitions(
         &self,
         condition: &str,
@@ -131,7 +131,8 @@ impl TestContext {
         let operator = cluster.operator();
         self.until(condition, || {
             let partitions = operator.partitions(topic);
-            // Only now: a broker that ends is why it does not answer.
+            // Check this after the request, so that an exit is reported instead of the connection error that it
+            // causes.
             if let Some(death) = cluster.death() {
                 return Ok(Probe::Hopeless(death));
             }
@@ -141,10 +142,10 @@ impl TestContext {
         })
     }
 
-    /// Waits until node 1 has two partitions in different directories; the one that `first` is in.
+    /// Waits until node 1 has two partitions in different directories. Returns the directory index of `first`.
     ///
     /// # Errors
-    /// When they are in one.
+    /// When they stay in the same directory.
     pub fn directories_apart(&self, cluster: &Cluster, first: &str, second: &str) -> anyhow::Result<usize> {
         self.until(&format!("{first} and {second} have directories of their own"), || {
             Ok(match (cluster.directory_of(1, first)?, cluster.directory_of(1, second)?) {
@@ -167,8 +168,7 @@ impl TestContext {
         self.timeout
     }
 
-    /// Waits until every log directory of the cluster holds less than `bytes` (the ballast, where there is
-    /// one, counts).
+    /// Waits until every log directory uses less than `bytes`, including its ballast.
     ///
     /// # Errors
     /// When one still holds more.
@@ -191,7 +191,7 @@ impl TestContext {
         self.load_with(cluster, load, LoadOptions::default())
     }
 
-    /// Stops a load whose records nobody will look for.
+    /// Stops a load whose records will not be checked.
     pub fn give_up(&self, producers: Producers) {
         self.recorder.load(&producers.abandon());
     }
@@ -199,7 +199,7 @@ impl TestContext {
     /// Waits until the producers have had `more` further records acknowledged.
     ///
     /// # Errors
-    /// When they have not in time.
+    /// When the wait times out.
     pub fn progress(&self, what: &str, producers: &Producers, more: u64) -> anyhow::Result<()> {
         let goal = producers.acknowledged() + more;
         self.until(what, || {
@@ -214,10 +214,10 @@ impl TestContext {
         })
     }
 
-    /// Waits until a group has been handed at least as many records as were acknowledged.
+    /// Waits until a group has received at least as many records as were acknowledged.
     ///
     /// # Errors
-    /// When it has not in time.
+    /// When the wait times out.
     pub fn group_catches_up(&self, group: &Group, written: &Written) -> anyhow::Result<()> {
         let acknowledged = written.acknowledged();
         self.until("the consumer group has caught up", || {

@@ -55,7 +55,7 @@ impl TestContext {
                     .read
                     .extend(read.into_iter().map(|read| Read { reader: read.reader + first_member, ..read }));
 
-                // The final read has been judged already.
+                // The final read has already been checked.
                 let anomalies = check::findings(&history, &rules).into_iter();
                 findings.splice(..0, anomalies.filter(|finding| matches!(finding, Finding::Anomaly(_))));
                 findings.extend(rewound);
@@ -65,14 +65,14 @@ impl TestContext {
         Ok(history)
     }
 
-    /// Waits until the group has got the `owed` records, and returns those that it never gets.
+    /// Waits until the group has received the `expected` records, and returns those that it never receives.
     fn undelivered(&self, group: &Group, mut owed: Vec<Owed>) -> anyhow::Result<Vec<Finding>> {
         let waited = wait::until(self.timeout, || {
             let last_offsets = group.last_offsets();
             group.inspect(|consumption| {
                 owed.retain(|(_, (partition, offset))| !consumption.has_read(*partition, *offset));
             });
-            // Only a share group goes back for a record that it has passed.
+            // Only a share group can still receive a record below its latest offset.
             let may_come = |(_, (partition, offset)): &Owed| {
                 group.group_type == GroupType::Share || last_offsets.get(partition) < Some(offset)
             };

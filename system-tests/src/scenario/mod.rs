@@ -1,4 +1,4 @@
-//! Scenarios: a cluster, a load, what is done to them, and what must be true then.
+//! Scenarios: a cluster, a workload, faults and checks.
 
 mod context;
 mod delivery;
@@ -26,7 +26,7 @@ pub use orders::{ORDERS, Orders};
 pub use suite::{Options, Suite};
 pub(crate) use tiered::TieredCluster;
 
-/// A scenario. It holds where `play` comes to its end.
+/// A scenario. It passes if `play` returns `Ok`.
 #[derive(Clone, Copy, Debug)]
 pub struct Scenario {
     /// Its name on the command line.

@@ -9,7 +9,7 @@ use crate::workload::{Group, Load, Producers};
 /// The topic.
 pub const ORDERS: &str = "orders";
 
-/// Orders on their way.
+/// The running producers and consumer group.
 pub struct Orders {
     producers: Producers,
     group: Group,
@@ -27,10 +27,10 @@ impl Orders {
         Load { record_bytes: 512, ..Self::load() }
     }
 
-    /// Makes the topic and waits until records are written.
+    /// Creates the topic and waits until records are written.
     ///
     /// # Errors
-    /// When the cluster does not take them.
+    /// When the cluster does not accept them.
     pub fn start(
         context: &TestContext,
         cluster: &Cluster,
@@ -45,10 +45,10 @@ impl Orders {
         Ok(orders)
     }
 
-    /// Waits until so many more are acknowledged.
+    /// Waits until the given number of further records is acknowledged.
     ///
     /// # Errors
-    /// When they are not in time.
+    /// When the wait times out.
     pub fn go_on(&self, context: &TestContext, more: u64) -> anyhow::Result<()> {
         context.progress("the producers continue", &self.producers, more)
     }
@@ -56,7 +56,7 @@ impl Orders {
     /// Stops, and checks all that the producers and the group saw.
     ///
     /// # Errors
-    /// When the group is behind permanently, or something is wrong in the history.
+    /// When the group does not catch up, or the history has an anomaly.
     pub fn verify(self, context: &TestContext, cluster: &Cluster) -> anyhow::Result<()> {
         context.verify_with_groups(cluster, self.producers.stop(), vec![self.group]).map(drop)
     }

@@ -51,7 +51,7 @@ impl TestContext {
             Ok(settled.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect::<Vec<_>>())
         })?;
 
-        // These writes also take the high watermarks to the followers.
+        // These writes also propagate the high watermarks to the followers.
         self.step("every partition takes writes", || {
             let writable = partitions.iter().filter(|partition| !is_internal(&partition.topic));
             let writable = writable.map(|partition| (partition.topic.as_str(), partition.view.partition));

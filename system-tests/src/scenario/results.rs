@@ -15,7 +15,7 @@ pub(super) struct Results {
     events: RunEvents,
     /// The position in the run of each scenario of `record`. Scenarios may end in another order.
     positions: Vec<usize>,
-    /// The directory of the report, once there is to be one.
+    /// The directory of the report, or `None` while no report is needed.
     pub(super) report: Option<PathBuf>,
     /// The directory of the report if a scenario fails and `report` is not set.
     pub(super) failure_report: Option<PathBuf>,

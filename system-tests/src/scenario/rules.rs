@@ -6,7 +6,7 @@ use super::{Scenario, TestContext};
 use crate::cluster::RULE_CHECK;
 
 impl Scenario {
-    /// Plays it, and fails if one of its fault rules matched no call.
+    /// Runs the scenario, and fails if one of its fault rules matched no call.
     pub(crate) fn run(&self, context: &TestContext) -> anyhow::Result<()> {
         (self.play)(context)?;
         // Its cluster has ended by now, and has recorded such rules.

@@ -23,7 +23,7 @@ use crate::wait;
 pub struct Options {
     /// The brokers and hosts of the clusters.
     pub cast: ClusterSpec,
-    /// Repeats the run's choices.
+    /// The seed of the run's random choices.
     pub seed: u64,
     /// The timeout for each awaited condition.
     pub patience: Duration,
@@ -33,7 +33,7 @@ pub struct Options {
     pub view: View,
 }
 
-/// A run: its directory, and the record of what it has shown so far.
+/// A run: its directory and its results so far.
 #[derive(Debug)]
 pub struct Suite {
     options: Options,
@@ -70,7 +70,7 @@ impl Suite {
         self.results.failure_report = Some(directory);
     }
 
-    /// Runs a scenario; whether it held, or could not be run here.
+    /// Runs a scenario. Returns whether it passed or was skipped.
     ///
     /// # Errors
     /// When its directory cannot be made.
@@ -169,7 +169,7 @@ impl Suite {
         self.results.write(directory)
     }
 
-    /// Runs what follows on other brokers.
+    /// Uses these brokers and hosts for later scenarios.
     pub fn switch_to(&mut self, cast: &ClusterSpec) {
         self.options.cast = cast.clone();
     }

@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, Layout, RemoteStore, StoreKind};
 use crate::operator::NewTopic;
 use crate::wait::Probe;
 
-/// A cluster and its store, which ends last.
+/// A cluster and its store, which is dropped last.
 #[derive(Debug)]
 pub(crate) struct TieredCluster {
     pub(crate) cluster: Cluster,

@@ -17,14 +17,13 @@ use crate::workload::{
 
 /// The least time for the final read, however short the scenario's timeout is.
 const READ_TIMEOUT_MIN: Duration = Duration::from_secs(60);
-/// The final read gets a further second for so many records.
+/// The timeout of the final read grows by one second for this many records.
 const READ_RATE_MIN: u64 = 10_000;
 /// An abandoned transaction stays open for its timeout of 60 s, and until its coordinator notices.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(90);
 
 impl TestContext {
-    /// Reads the topic to its end and checks everything that clients saw of it, `read` by other readers
-    /// included.
+    /// Reads the topic to its end and checks its history, including the records in `read` from other readers.
     ///
     /// Every acknowledged record must be read now, unless the topic's retention or compaction, a deletion
     /// through [`Cluster::operator`], or a [declared loss](Self::may_lose) explains its absence. The last stable
@@ -153,7 +152,7 @@ impl TestContext {
         Ok((contents.read, offsets.iter().map(|(partition, offsets)| (*partition, offsets.start)).collect()))
     }
 
-    /// Waits until consumers can get all that the leaders have of the acknowledged records.
+    /// Waits until every acknowledged record that the leaders have is visible to consumers.
     fn settled_offsets(
         &self,
         cluster: &Cluster,

@@ -15,7 +15,7 @@ const SHARE_CONFIGS: &[(&str, &str)] = &[
 ];
 
 impl TestContext {
-    /// Like [`Self::load`], with further choices.
+    /// Like [`Self::load`], with options.
     ///
     /// # Errors
     /// When the client refuses its settings.

@@ -26,7 +26,7 @@ const TERMINATED: i32 = 143;
 /// The time that a program's children get to exit after it has.
 const CHILDREN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The surroundings of a scenario's programs.
+/// Starts a scenario's programs with their environment and log files.
 pub(super) struct Launcher {
     pub(super) bootstrap: String,
     pub(super) working_directory: PathBuf,
@@ -93,7 +93,7 @@ impl Launcher {
 /// A process and its children, which are killed when this is dropped.
 pub(super) struct Program {
     child: Child,
-    /// Until the group is seen to be empty, after which its id may be reused.
+    /// The process group. It is cleared once it is empty, because its id may then be reused.
     group: Option<Pid>,
     log: PathBuf,
     /// The length of the log before this process started.

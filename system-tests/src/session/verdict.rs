@@ -129,7 +129,8 @@ fn clock_skew(plan: &Plan) -> Duration {
     Duration::from_secs(max.abs_diff(min))
 }
 
-/// Whether the steps may take every copy of a commit before the replicas are in sync again. As in Kafka, commits are replicated but not flushed.
+/// Whether the steps may destroy every copy of an offset commit before the replicas are in sync again. As in
+/// Kafka, commits are replicated but not flushed.
 fn may_lose_commits(plan: &Plan) -> bool {
     let number = |key: &str| plan.broker.get(key).and_then(|value| value.parse::<usize>().ok());
     let replicas = number("offsets.topic.replication.factor").unwrap_or(plan.cluster.nodes.min(3).into());

@@ -1,4 +1,4 @@
-//! Counts how often each pair of features met in a run.
+//! Counts how often each pair of features occurred in the same run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,7 +10,8 @@ use super::{Draw, EVENTS, Feature};
 const SAMPLED_SEEDS: u64 = 4_000;
 const NAME_WIDTH: usize = 20;
 
-/// The number of runs of each pair, with the later feature first. A feature and itself count its own runs.
+/// The number of runs of each pair, with the later feature first. A feature paired with itself counts all its
+/// runs.
 #[derive(Debug, Default)]
 pub(crate) struct Coverage(BTreeMap<(Feature, Feature), u64>);
 

@@ -15,7 +15,7 @@ use crate::action::Action;
 /// The number of events of a seed, unless a run asks for another.
 pub(crate) const EVENTS: usize = 8;
 
-/// With few kinds of faults in a run, each occurs several times and meets the others.
+/// With few kinds of faults in a run, each occurs several times and overlaps with the others.
 const FAULT_KINDS: std::ops::RangeInclusive<usize> = 3..=6;
 
 /// Actions that belong together, and that shrinking therefore keeps or drops together.
@@ -25,7 +25,7 @@ pub(crate) struct Event {
     pub(super) actions: Vec<Action>,
 }
 
-/// All that a seed stands for.
+/// The cluster and the events that a seed generates.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Draw {
     pub(super) setup: Setup,

@@ -28,7 +28,7 @@ const BROKER_SETTINGS: [(&str, &str); 6] = [
 /// The alternatives for one event, each a sequence of actions.
 type Candidates = Vec<Vec<Action>>;
 
-/// The places and values of one event.
+/// The randomly chosen targets and parameters of one event.
 pub(super) struct Choices<'a> {
     setup: &'a Setup,
     node: i32,
@@ -164,7 +164,7 @@ impl<'a> Choices<'a> {
         match feature {
             Feature::ClockStep => {
                 let [wrong, right] = [self.clock_ahead_s, 0].map(|ahead_s| self.on_node(SetClock(ahead_s)));
-                // The last stands for a machine that boots with a wrong time.
+                // The last alternative simulates a machine that boots with a wrong time.
                 vec![vec![wrong.clone()], vec![right.clone()], vec![wrong, self.on_node(Restart), right]]
             }
             Feature::ChangedAddress => {

@@ -66,7 +66,7 @@ impl Feature {
         Self::value_variants().iter().copied()
     }
 
-    /// Whether steps bring it about, so that a seed can run without it.
+    /// Whether it is injected by steps, so that a seed can run without it.
     pub(crate) fn is_fault(self) -> bool {
         self >= Self::ForeignFile
     }

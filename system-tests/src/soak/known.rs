@@ -11,9 +11,9 @@ use crate::plan::read_text;
 /// A line `soak SEED:FEATURE+FEATURE DESCRIPTION`, in which either the seed or the features may be missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KnownFailure {
-    /// Its second field.
+    /// The second field of the line.
     pub(crate) name: String,
-    /// A seed that shows it.
+    /// A seed that reproduces it.
     pub(crate) seed: Option<u64>,
     /// The features that cause it together.
     pub(crate) features: Vec<Feature>,

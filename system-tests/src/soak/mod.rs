@@ -36,20 +36,19 @@ pub fn script(seed: u64) -> Script {
     script
 }
 
-/// Does the steps to a cluster under load, heals it, and checks that it comes back with every record.
+/// Runs the steps on a cluster under load, heals it, and checks that it recovers with every record.
 ///
 /// # Errors
-/// When a step fails, the cluster does not come back or a client saw an anomaly.
+/// When a step fails, the cluster does not recover or a client saw an anomaly.
 pub fn run(context: &TestContext, script: &Script) -> anyhow::Result<()> {
     script.validate()?;
     session::run(context, &script.plan())
 }
 
-/// Leaves out steps of a failing sequence as long as it still fails: ever smaller pieces, until no single
-/// step can go.
+/// Removes ever smaller chunks of a failing sequence while it still fails, until no single step can be removed.
 ///
 /// # Errors
-/// Those of `fails`, which does a sequence and says whether it fails.
+/// When `fails`, which runs a sequence and returns whether it failed, returns an error.
 pub fn shorten(
     steps: Vec<Step>,
     fails: impl FnMut(&[Step]) -> anyhow::Result<bool>,

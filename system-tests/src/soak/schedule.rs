@@ -1,7 +1,8 @@
-//! Turns a draw into a plan that its cluster must survive, and adds checks of what it promises meanwhile.
+//! Turns a draw into a plan that its cluster must survive, and adds availability checks during the faults.
 //!
-//! At most one node is impaired at a time. A node loses data only if no other has been impaired since every
-//! replica was last in sync, and none is until they are again. Any number of disks may be full.
+//! At most one node is impaired at a time. A node loses data only if no other has been impaired since all
+//! replicas were last in sync, and no other is impaired until they are in sync again. Any number of disks may
+//! be full.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use crate::step::FLOOD;
 
 /// The pause before each action. No condition shows when a fault has had its full effect.
 const DWELL: Duration = Duration::from_secs(1);
-/// The time in which logs roll, or a directory without space notices it.
+/// The time for logs to roll, or for a broker to notice that a directory is full.
 const SETTLE: Duration = Duration::from_secs(3);
 /// Every other outage outlasts the broker session, so that the cluster fails over.
 const LONG_OUTAGE: Duration = Duration::from_secs(7);
@@ -109,7 +110,7 @@ impl Scheduler<'_> {
             self.recover();
         }
         match action {
-            // It is the response to the deleted segment.
+            // This is the operator's response to a deleted segment.
             Action::Node(NodeAction::ConfirmRemoval, _) => self.state.outage = None,
             Action::Store(action) => self.state.is_store_faulty = *action != StoreAction::Repair,
             _ if self.needs_every_node(action) => self.end_outage(),
@@ -255,7 +256,7 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Returns to the state in which the first event found the cluster.
+    /// Restores the state that the cluster had before the first event.
     fn recover(&mut self) {
         self.restore_replicas();
         self.wait_for_commits(FLOOD);

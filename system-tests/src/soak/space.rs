@@ -1,4 +1,4 @@
-//! Tracks which filesystems the steps have filled, and so what a cluster still promises.
+//! Tracks which filesystems the steps have filled, and therefore which guarantees still hold.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ pub(super) struct Space {
 }
 
 impl Space {
-    /// Takes note of an action, and returns whether it fills a log directory.
+    /// Records an action, and returns whether it fills a log directory.
     pub(super) fn apply(&mut self, action: &Action, shape: ClusterShape) -> bool {
         use DiskAction::{Fill, LimitFiles, Shrink, Squeeze};
         let Action::Disk(kind @ (Fill | Shrink | Squeeze | LimitFiles(_)), ..) = action else { return false };
@@ -40,7 +40,7 @@ impl Space {
         !self.full.is_disjoint(&filesystems(action, shape))
     }
 
-    /// Whether offset commits must go on.
+    /// Whether offset commits must still succeed.
     pub(super) const fn has_reserve(&self) -> bool {
         !self.is_reserve_taken
     }

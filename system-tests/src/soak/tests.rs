@@ -7,7 +7,7 @@ use crate::action::{Action, NodeAction, Nodes, TopicAction};
 use crate::plan::{Condition, Plan, Task, parse_strictly};
 use crate::step::FLOOD;
 
-/// Follows a plan's steps with a model of its own.
+/// Checks a plan's steps against a model that is independent of the scheduler.
 fn assert_tolerable(plan: &Plan) {
     let all = Vec::from_iter(1..=i32::from(plan.cluster.nodes));
     let has_one_replica = plan.topics[0].replicas[0].len() == 1;

@@ -71,7 +71,7 @@ impl ApacheKafka {
     }
 }
 
-/// Maven writes the jars beside each other, then they appear under their final name at once.
+/// Downloads the jars into a temporary directory, and then renames that atomically.
 fn fetch(cache: &Path, libs: &Path) -> anyhow::Result<()> {
     let pom = cache.join("pom.xml");
     std::fs::write(&pom, POM.replace("{VERSION}", VERSION))

@@ -1,4 +1,4 @@
-//! The brokers that a cluster can be made of. All take the same properties and the same command line.
+//! The broker implementations. All take the same properties and the same command line.
 
 mod apache_kafka;
 mod plimsoll;
@@ -38,7 +38,7 @@ impl ClusterSpec {
         Self { brokers: Arc::new(brokers), controller: None, next: None, backend: Arc::new(Loopback) }
     }
 
-    /// Has a node of its own be the only controller.
+    /// Adds a separate node as the only controller.
     #[must_use]
     pub fn under(mut self, controller: impl Target + 'static) -> Self {
         self.controller = Some(Arc::new(controller));
@@ -50,10 +50,10 @@ impl ClusterSpec {
         Self { next: Some(self.brokers), brokers: Arc::new(older), ..self }
     }
 
-    /// Breaks every broker on purpose, if that is wanted.
+    /// Gives every broker this deliberate bug, if there is one.
     ///
     /// # Errors
-    /// When the running executable, which stands in front of the brokers, cannot be found.
+    /// When the running executable, which serves as the proxy, cannot be found.
     pub fn sabotaged(mut self, sabotage: Option<Sabotage>) -> io::Result<Self> {
         if let Some(sabotage) = sabotage {
             let program = std::env::current_exe()?;
@@ -62,7 +62,7 @@ impl ClusterSpec {
         Ok(self)
     }
 
-    /// The machines, or others in their place where nobody can cut the network of these.
+    /// The configured backend if it can partition the network, or else network namespaces.
     pub(crate) fn backend_with_links(&self) -> Arc<dyn Backend> {
         if self.backend.has_links() { Arc::clone(&self.backend) } else { Arc::new(Namespaces) }
     }
@@ -88,7 +88,7 @@ pub trait Target: fmt::Debug + Send + Sync {
     /// The command that runs a node.
     fn server(&self, properties: &Path) -> Command;
 
-    /// The command that has a running broker put deleted files back, if there is any.
+    /// The command that makes a running broker restore deleted files, if this target has one.
     fn restore(&self, _broker: SocketAddr) -> Option<Command> {
         None
     }

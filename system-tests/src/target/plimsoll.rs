@@ -117,8 +117,8 @@ fn build(kind: Build, manifest: &Path, folder: &Path) -> anyhow::Result<()> {
     } else {
         &[]
     };
-    // With the features that dependencies have in the whole workspace, so that it is not built again after
-    // that.
+    // `--workspace` gives dependencies the same features as in a workspace build, which avoids a second
+    // compilation.
     let status = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
         .args(["build", "--workspace", "--bin", PROGRAM, "--profile", profile, "--manifest-path"])
         .arg(manifest)

@@ -44,13 +44,13 @@ impl View {
         Self(Arc::new(Kind::Lines))
     }
 
-    /// Shows nothing, as tests want it.
+    /// Shows nothing, for tests.
     #[must_use]
     pub fn silent() -> Self {
         Self(Arc::new(Kind::Silent))
     }
 
-    /// Says something that stays on the screen.
+    /// Prints a line that stays on the screen.
     pub fn say(&self, line: &str) {
         match &*self.0 {
             Kind::Bars { all, .. } => all.suspend(|| eprintln!("{line}")),
@@ -65,13 +65,13 @@ impl View {
         if let Kind::Row(row) = &*self.0 { row.take_lines() } else { Vec::new() }
     }
 
-    /// Takes the bars away.
+    /// Removes the progress bars.
     pub fn clear(&self) {
         match &*self.0 {
             Kind::Bars { all, step, disks } => {
                 step.set_message("");
                 disks.lock().clear();
-                // It fails only where the terminal is gone.
+                // This fails only if the terminal is gone.
                 let _ = all.clear();
             }
             Kind::Row(row) => row.clear(),
@@ -91,7 +91,7 @@ impl View {
         self.say(&format!("  {mark} {name} ({took_s:.1} s)"));
     }
 
-    /// Says what the broker makes of a disk.
+    /// Shows the state that the broker reports for a disk.
     pub(crate) fn state(&self, name: &str, state: &str) {
         let Kind::Bars { disks, .. } = &*self.0 else { return };
         if let Some(bar) = disks.lock().get(name) {

@@ -12,7 +12,7 @@ use std::{fs, io, thread};
 
 use tokio::sync::{mpsc, watch};
 
-/// The most lookups that wait. Further connections wait for a place.
+/// The maximum number of queued lookups. Further connections wait until the queue has capacity.
 const QUEUE_LENGTH: usize = 1024;
 /// `/proc/net/tcp` can skip a socket while others open and close.
 const ATTEMPTS: usize = 3;

@@ -23,7 +23,7 @@ const NODE: &str = "node";
 const OPERATOR: &str = "operator";
 /// The user of all other clients.
 const APPLICATION: &str = "application";
-/// A user without ACLs, who shows that they are enforced.
+/// A user without ACLs, to check that they are enforced.
 const UNPRIVILEGED: &str = "unprivileged";
 
 const LOGIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";

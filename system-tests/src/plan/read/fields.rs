@@ -65,7 +65,7 @@ impl<'a> Fields<'a> {
         Invalid { offset: self.offset, message: format!("{} {problem}", self.title.borrow()) }
     }
 
-    /// Refuses the first key that nobody asked for.
+    /// Refuses the first key that was never read.
     pub(super) fn finish(&self) -> Result<()> {
         let known = self.known.borrow();
         let unknown = self.table.keys().filter(|key| !known.contains(&key.get_ref().as_ref()));

@@ -21,7 +21,7 @@ use fields::{Field, Fields, Invalid, Result};
 const FILE_BYTES_MAX: u64 = 4 * MIB;
 const DISK_BYTES_MAX: u64 = 1 << 40;
 const NAME_LENGTH_MAX: usize = 200;
-/// The most of a line that an error quotes.
+/// The maximum length of the line that an error quotes.
 const QUOTED_CHARACTERS: usize = 160;
 
 /// Properties through which the runner finds its nodes and disks.
@@ -74,7 +74,7 @@ pub(crate) fn parse(text: &str, path: &Path) -> anyhow::Result<Plan> {
     parse_with(text, path, steps::step)
 }
 
-/// Like [`parse`], but also refuses the property values of steps, which a run leaves to the cluster to refuse.
+/// Like [`parse`], but also validates the property values in steps, which a run leaves to the cluster.
 pub(crate) fn parse_strictly(text: &str, path: &Path) -> anyhow::Result<Plan> {
     parse_with(text, path, steps::step_with_valid_properties)
 }

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 
 const REFERENCE: &str = include_str!("../../../../docs/reference/configuration.md");
 
-/// The problem with the value of a broker property. An unknown key may be one of another broker.
+/// The problem with the value of a broker property. Unknown keys pass, since Apache Kafka may know them.
 pub(super) fn broker_problem(key: &str, value: &str) -> Option<String> {
     problem("Broker and controller", key, value).or_else(|| problem("TLS and SASL", key, value))
 }
@@ -42,7 +42,7 @@ enum Values {
 }
 
 impl Values {
-    /// Returns nothing for free text, and for a single choice, beside which Apache Kafka has others.
+    /// Returns `None` for free text, and for a single allowed value, since Apache Kafka allows others.
     fn parse(cell: &'static str) -> Option<Self> {
         let choices = |list: &'static str| list.split(", ").map(|word| word.trim_matches('`')).collect();
         Some(match cell.split(' ').collect::<Vec<_>>().as_slice() {

@@ -352,7 +352,7 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// A group without members, which would make its coordinator refuse a commit from outside.
+    /// A group without a consumer. The coordinator of a group with members refuses commits from non-members.
     fn unused_group(&self) -> Result<String> {
         let field = self.table.required("group")?;
         let group = super::name(field)?;

@@ -56,7 +56,8 @@ impl Timeline<'_> {
                             @for (from_s, to_s, state) in axis.intervals(&disk.states) {
                                 (bar(axis, state_class(state), from_s, to_s, state))
                             }
-                            // A node that is down reports nothing, so its last state must not seem to hold.
+                            // A node that is down reports nothing, so draw the outage over its last reported
+                            // state.
                             @for outage in self.outages_of(disk) { (self.event_bar(outage, "down")) }
                         }
                     }
