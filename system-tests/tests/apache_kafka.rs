@@ -10,27 +10,27 @@ use system_tests::target::{ApacheKafka, ClusterSpec};
 use system_tests::view::View;
 
 /// The broker exits when its last log directory is full.
-const ENDS: &str = "exited unexpectedly";
+const EXITS: &str = "exited unexpectedly";
 
 /// Each scenario, with a part of its failure message on Apache Kafka.
 const REASONS: &[(&str, &str)] = &[
     // The space of a deleted topic stays in use.
     ("one-directory-fills", "the space is back: timed out"),
     ("ballast", "the ballast is there"),
-    ("every-directory-fills", ENDS),
-    ("every-broker-fills", ENDS),
-    ("leaders-move", ENDS),
-    ("retention-frees", ENDS),
-    ("delete-records-frees", ENDS),
-    ("quota-flaps", ENDS),
-    ("restart-while-full", ENDS),
-    ("files-used-up", ENDS),
-    ("coordinators-fill", ENDS),
-    ("transactions-survive", ENDS),
+    ("every-directory-fills", EXITS),
+    ("every-broker-fills", EXITS),
+    ("leaders-move", EXITS),
+    ("retention-frees", EXITS),
+    ("delete-records-frees", EXITS),
+    ("quota-flaps", EXITS),
+    ("restart-while-full", EXITS),
+    ("files-used-up", EXITS),
+    ("coordinators-fill", EXITS),
+    ("transactions-survive", EXITS),
 ];
 
 #[test]
-fn soak_apache_kafka_fails_for_the_reasons_that_scenarios_are_there_for() -> anyhow::Result<()> {
+fn soak_apache_kafka_fails_each_scenario_for_the_expected_reason() -> anyhow::Result<()> {
     let cast = ClusterSpec::new(ApacheKafka::prepare(|line| eprintln!("{line}"))?);
     let patience = Duration::from_secs(90);
     let mut suite = Suite::new(Options { cast, seed: 1, patience, report: None, view: View::new() })?;

@@ -7,9 +7,9 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
-fn bench(folder: &Path, arguments: &str) -> anyhow::Result<String> {
+fn bench(directory: &Path, arguments: &str) -> anyhow::Result<String> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_system-tests"));
-    let output = command.arg("bench").args(arguments.split_whitespace()).current_dir(folder).output()?;
+    let output = command.arg("bench").args(arguments.split_whitespace()).current_dir(directory).output()?;
     let stdout = String::from_utf8(output.stdout)?;
     let stderr = String::from_utf8(output.stderr)?;
     ensure!(output.status.success(), "{stdout}{stderr}");
@@ -19,14 +19,14 @@ fn bench(folder: &Path, arguments: &str) -> anyhow::Result<String> {
 }
 
 /// Runs `rows` at a tiny size, and returns the target and name of each figure.
-fn measure(folder: &Path, nodes: u8, rows: &str) -> anyhow::Result<BTreeSet<String>> {
+fn measure(directory: &Path, nodes: u8, rows: &str) -> anyhow::Result<BTreeSet<String>> {
     let size = "--rounds 1 --round-mib 2 --warm-up-mib 0 --latency-time 100ms";
-    let disk = folder.display();
+    let disk = directory.display();
     bench(
-        folder,
+        directory,
         &format!("--target plimsoll --nodes {nodes} --rows {rows} {size} --disk {disk} --json out.json"),
     )?;
-    let figures: Vec<Value> = serde_json::from_slice(&std::fs::read(folder.join("out.json"))?)?;
+    let figures: Vec<Value> = serde_json::from_slice(&std::fs::read(directory.join("out.json"))?)?;
     let name = |figure: &Value| {
         let number = |field| figure.get(field).and_then(Value::as_f64);
         let text = |field| figure.get(field).and_then(Value::as_str).context("a field is missing");
@@ -41,10 +41,10 @@ fn measure(folder: &Path, nodes: u8, rows: &str) -> anyhow::Result<BTreeSet<Stri
 
 #[test]
 fn every_row_without_java_reports_figures() -> anyhow::Result<()> {
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let rows = "small-records,lz4,zstd,transactions,tls,five-groups,latency,connections,flush,cold-reads,\
                 compaction,recovery";
-    let names = measure(folder.path(), 1, rows)?;
+    let names = measure(directory.path(), 1, rows)?;
     let reported = names.iter().filter_map(|name| Some(name.strip_prefix("plimsoll/")?.split_once(':')?.0));
     assert_eq!(BTreeSet::from_iter(reported), BTreeSet::from_iter(rows.split(',')));
     Ok(())
@@ -52,8 +52,8 @@ fn every_row_without_java_reports_figures() -> anyhow::Result<()> {
 
 #[test]
 fn the_default_rows_keep_their_released_figures_on_three_nodes() -> anyhow::Result<()> {
-    let folder = tempfile::tempdir()?;
-    let names = measure(folder.path(), 3, "restart,raw,librdkafka,single-records")?;
+    let directory = tempfile::tempdir()?;
+    let names = measure(directory.path(), 3, "restart,raw,librdkafka,single-records")?;
     for name in [
         "plimsoll/start to first answer, ms",
         "plimsoll/resident when idle, MiB",
@@ -67,11 +67,11 @@ fn the_default_rows_keep_their_released_figures_on_three_nodes() -> anyhow::Resu
     ] {
         assert!(names.contains(name), "{name} is not in {names:?}");
     }
-    let table = bench(folder.path(), "--summarize out.json --svg out.svg")?;
+    let table = bench(directory.path(), "--summarize out.json --svg out.svg")?;
     assert!(
         table.contains("3 nodes plimsoll | floor") && table.contains("| raw: produced, MiB/s |"),
         "{table}"
     );
-    assert!(std::fs::read_to_string(folder.path().join("out.svg"))?.contains("raw: produced, MiB/s"));
+    assert!(std::fs::read_to_string(directory.path().join("out.svg"))?.contains("raw: produced, MiB/s"));
     Ok(())
 }

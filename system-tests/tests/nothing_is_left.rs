@@ -16,23 +16,23 @@ use system_tests::wait::{self, Probe, TIMEOUT};
 
 #[test]
 fn an_interrupted_run_leaves_nothing() -> anyhow::Result<()> {
-    let folder = tempfile::tempdir()?;
-    let (mut runner, broker) = start(folder.path())?;
+    let directory = tempfile::tempdir()?;
+    let (mut runner, broker) = start(directory.path())?;
     interrupt(&mut runner)?;
     has_ended(broker)?;
-    is_empty(folder.path())
+    is_empty(directory.path())
 }
 
 #[test]
 fn what_a_killed_run_left_is_removed_by_the_next() -> anyhow::Result<()> {
-    let folder = tempfile::tempdir()?;
-    let (mut runner, broker) = start(folder.path())?;
+    let directory = tempfile::tempdir()?;
+    let (mut runner, broker) = start(directory.path())?;
     runner.kill()?;
     runner.wait()?;
     has_ended(broker)?;
-    let (mut runner, _) = start(folder.path())?;
+    let (mut runner, _) = start(directory.path())?;
     interrupt(&mut runner)?;
-    is_empty(folder.path())
+    is_empty(directory.path())
 }
 
 #[test]
@@ -55,11 +55,11 @@ fn a_scenario_that_panics_leaves_nothing_and_has_failed() -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Starts a one-node cluster with all its files in `folder`. Returns the runner and the broker's process.
-fn start(folder: &Path) -> anyhow::Result<(Child, u32)> {
+/// Starts a one-node cluster with all its files in `directory`. Returns the runner and the broker's process.
+fn start(directory: &Path) -> anyhow::Result<(Child, u32)> {
     let mut runner = Command::new(env!("CARGO_BIN_EXE_system-tests"))
         .args(["up", "--nodes", "1", "--directories", "1"])
-        .env("TMPDIR", folder)
+        .env("TMPDIR", directory)
         .stdout(Stdio::piped())
         .spawn()?;
     let output = BufReader::new(runner.stdout.take().context("no output")?);
@@ -89,8 +89,8 @@ fn has_ended(process: u32) -> anyhow::Result<()> {
     })?)
 }
 
-fn is_empty(folder: &Path) -> anyhow::Result<()> {
-    let left: Vec<_> = std::fs::read_dir(folder)?.flatten().map(|entry| entry.path()).collect();
+fn is_empty(directory: &Path) -> anyhow::Result<()> {
+    let left: Vec<_> = std::fs::read_dir(directory)?.flatten().map(|entry| entry.path()).collect();
     ensure!(left.is_empty(), "left behind: {left:?}");
     Ok(())
 }

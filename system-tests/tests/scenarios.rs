@@ -16,7 +16,7 @@ macro_rules! scenarios {
             #[test]
             $(#[$attribute])*
             fn $test() -> anyhow::Result<()> {
-                play($name)
+                run_scenario($name)
             }
         )*
 
@@ -120,7 +120,7 @@ scenarios! {
     soak_tiering_object_lost_s3: "tiering-object-lost-s3",
 }
 
-fn play(name: &str) -> anyhow::Result<()> {
+fn run_scenario(name: &str) -> anyhow::Result<()> {
     let cast = ClusterSpec::new(Plimsoll::prepare(|line| eprintln!("{line}"))?);
     let mut suite =
         Suite::new(Options { cast, seed: 1, patience: TIMEOUT, report: None, view: View::new() })?;

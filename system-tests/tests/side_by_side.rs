@@ -7,7 +7,7 @@ use std::process::Command;
 use system_tests::report;
 
 /// A scenario that passes only while the scenario `other` runs too.
-fn meeting(directory: &Path, name: &str, other: &str) {
+fn rendezvous_scenario(directory: &Path, name: &str, other: &str) {
     let directory_name = directory.display();
     let text = format!(
         r#"
@@ -43,8 +43,8 @@ fn run(directory: &Path, arguments: &str) -> (Option<i32>, String, String) {
 fn scenarios_run_at_the_same_time_and_only_a_failure_shows_its_steps() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
-    meeting(directory, "first", "second");
-    meeting(directory, "second", "first");
+    rendezvous_scenario(directory, "first", "second");
+    rendezvous_scenario(directory, "second", "first");
     let failing = "version = 1\n[cluster]\nnodes = 1\n[[step]]\ndo = \"run\"\ncommand = \"exit 3\"\n";
     fs::write(directory.join("fails.toml"), failing).unwrap();
 

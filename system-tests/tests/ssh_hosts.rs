@@ -13,7 +13,7 @@ exec sh -c "$*"
 "#;
 
 #[test]
-fn a_scenario_plays_on_hosts_behind_ssh() {
+fn a_scenario_runs_on_ssh_hosts() {
     let home = tempfile::tempdir().unwrap();
     let ssh = home.path().join("ssh");
     fs::write(&ssh, SSH).unwrap();

@@ -52,7 +52,7 @@ struct Suggestion {
 impl Injector<'_> {
     /// Takes the first option that has at least this risk.
     pub(super) fn follow_advice(&mut self, id: i32, least_risk: &str) -> anyhow::Result<()> {
-        let Some((path, option)) = self.noticed(|| self.choose(id, least_risk))? else {
+        let Some((path, option)) = self.poll_until_found(|| self.choose(id, least_risk))? else {
             self.notes.push(format!("node {id} has no such advice"));
             return Ok(());
         };

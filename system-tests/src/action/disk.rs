@@ -42,7 +42,7 @@ impl Injector<'_> {
         }
         self.disks(id, selected)?.into_iter().try_for_each(|disk| apply(action, disk))?;
         if *action == DiskAction::DeleteFiles {
-            self.files_are_lost(id)?;
+            self.mark_files_lost(id)?;
         }
         let state = self.state(id);
         let mark = match action {
@@ -65,13 +65,14 @@ impl Injector<'_> {
     }
 
     /// Notes that files were deleted under the node's current process.
-    pub(super) fn files_are_lost(&mut self, id: i32) -> anyhow::Result<()> {
+    pub(super) fn mark_files_lost(&mut self, id: i32) -> anyhow::Result<()> {
         let process = self.cluster.find(id)?.process_id();
         let state = self.state(id);
         if !state.lost_files {
             state.lost_files_open_in = process;
         }
-        (state.lost_files, state.may_exit) = (true, true);
+        state.lost_files = true;
+        state.may_exit = true;
         Ok(())
     }
 

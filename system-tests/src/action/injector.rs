@@ -62,18 +62,17 @@ impl<'a> Injector<'a> {
         let disks = cluster.nodes().iter().flat_map(|node| node.disks().map(|disk| (node.id, disk)));
         let sizes = disks.map(|(id, disk)| Ok(((id, disk.name.clone()), disk.usage()?.size_bytes)));
         let sizes = sizes.collect::<anyhow::Result<_>>()?;
-        let (deleted_topics, unchecked_topics, groups, notes, states, previous) = Default::default();
         Ok(Self {
             cluster,
             timeout,
             topics,
-            deleted_topics,
-            unchecked_topics,
-            groups,
-            notes,
-            states,
+            deleted_topics: BTreeSet::new(),
+            unchecked_topics: Vec::new(),
+            groups: Vec::new(),
+            notes: Vec::new(),
+            states: BTreeMap::new(),
             sizes,
-            previous,
+            previous: Vec::new(),
         })
     }
 

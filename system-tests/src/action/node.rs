@@ -120,7 +120,9 @@ impl Injector<'_> {
 
     fn started(&mut self, id: i32) {
         let state = self.state(id);
-        (state.down, state.needs_restart, state.may_exit) = (None, false, state.lost_files);
+        state.down = None;
+        state.needs_restart = false;
+        state.may_exit = state.lost_files;
     }
 
     fn set_clock(&mut self, id: i32, ahead_s: i64) -> anyhow::Result<()> {
@@ -134,17 +136,17 @@ impl Injector<'_> {
         ensure!(node.is_running() && !node.is_paused(), "node {id} is not running");
         ensure!(!node.disks().any(Disk::hangs), "a disk of node {id} hangs");
         wait::until(self.timeout, || node.restore_files().map(Probe::Ready))?;
-        self.files_are_back(id);
+        self.mark_files_restored(id);
         Ok(())
     }
 
     pub(super) fn format_replaced(&mut self, id: i32) -> anyhow::Result<()> {
         self.cluster.find(id)?.format_replaced()?;
-        self.files_are_back(id);
+        self.mark_files_restored(id);
         Ok(())
     }
 
-    pub(super) fn files_are_back(&mut self, id: i32) {
+    pub(super) fn mark_files_restored(&mut self, id: i32) {
         let state = self.state(id);
         state.lost_files = false;
         state.marks.retain(|(_, mark)| *mark != FILES_DELETED);

@@ -49,7 +49,7 @@ impl Injector<'_> {
             let detached = report.directories.into_iter().flat_map(|directory| directory.detached);
             detached.map(|replica| replica.partition).collect()
         })?;
-        self.files_are_back(id);
+        self.mark_files_restored(id);
         Ok(())
     }
 
@@ -60,7 +60,9 @@ impl Injector<'_> {
             let report = serde_json::from_slice(&node.log_dirs(&[])?).context("reading the report")?;
             anyhow::Ok(select(report))
         };
-        let Some(partitions) = self.noticed(|| Ok(Some(listed()?).filter(|found| !found.is_empty())))? else {
+        let Some(partitions) =
+            self.poll_until_found(|| Ok(Some(listed()?).filter(|found| !found.is_empty())))?
+        else {
             self.notes.push(format!("node {id} lists no partition for {option}"));
             return Ok(());
         };
@@ -77,7 +79,7 @@ impl Injector<'_> {
     }
 
     /// Repeats a query until it finds something, or [`NOTICE_TIMEOUT`] is over. The query itself must succeed.
-    pub(super) fn noticed<T>(
+    pub(super) fn poll_until_found<T>(
         &self,
         query: impl Fn() -> anyhow::Result<Option<T>>,
     ) -> anyhow::Result<Option<T>> {

@@ -73,7 +73,7 @@ impl Injector<'_> {
         self.notes.push(format!("the segment is {id}/{name}/{file}"));
         self.state(id).marks.insert((name, mark));
         if action == SegmentAction::Delete {
-            self.files_are_lost(id)?;
+            self.mark_files_lost(id)?;
         }
         Ok(())
     }

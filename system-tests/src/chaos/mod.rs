@@ -147,7 +147,8 @@ impl Worker<'_, '_> {
         let nodes = nodes.collect();
         let faults = injector.active_faults();
         let mut console = self.console.lock();
-        (console.nodes, console.faults) = (nodes, faults);
+        console.nodes = nodes;
+        console.faults = faults;
     }
 }
 

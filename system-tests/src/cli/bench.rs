@@ -97,7 +97,7 @@ impl Arguments {
             );
         }
         let view = View::new();
-        let casts = self.target.iter().map(|name| cast(*name, &view)).collect::<anyhow::Result<Vec<_>>>()?;
+        let specs = self.target.iter().map(|name| cast(*name, &view)).collect::<anyhow::Result<Vec<_>>>()?;
         let plan = Plan {
             nodes: self.nodes,
             rounds: self.rounds,
@@ -111,15 +111,15 @@ impl Arguments {
         let solo =
             groups.or(self.partitions.map(Solo::Partitions)).or(self.failover.then_some(Solo::Failover));
         let figures = match solo {
-            Some(solo) => bench::run_solo(folder.path(), &casts, (solo, self.rounds), say)?,
-            None if self.saturated => bench::run_saturated(folder.path(), &casts, plan, say)?,
+            Some(solo) => bench::run_solo(folder.path(), &specs, (solo, self.rounds), say)?,
+            None if self.saturated => bench::run_saturated(folder.path(), &specs, plan, say)?,
             None => {
                 let selection = Selection {
                     disk: self.disk.clone(),
                     latency_time: self.latency_time,
                     ..Selection::of(&self.rows)
                 };
-                bench::run_rows(folder.path(), &casts, plan, &selection, say)?
+                bench::run_rows(folder.path(), &specs, plan, &selection, say)?
             }
         };
         println!("{}", bench::table(&figures));

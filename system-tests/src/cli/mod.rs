@@ -127,7 +127,7 @@ impl Machines {
 pub fn main() -> ExitCode {
     let CommandLine { command, run } = CommandLine::parse();
     let command = command.unwrap_or(Command::Run(run));
-    let result = interruptible().and_then(|()| match command {
+    let result = handle_signals().and_then(|()| match command {
         Command::Run(arguments) => arguments.run(),
         Command::List => {
             list();
@@ -164,7 +164,7 @@ fn agent() -> anyhow::Result<()> {
 
 /// The first Ctrl-C shuts the run down cleanly. The second exits at once, and leaves the clean-up to the next
 /// run.
-fn interruptible() -> anyhow::Result<()> {
+fn handle_signals() -> anyhow::Result<()> {
     let mut signals = Signals::new(TERM_SIGNALS)?;
     std::thread::spawn(move || {
         let mut signals = signals.forever();

@@ -82,7 +82,7 @@ impl Arguments {
         let names = if self.target.is_empty() { vec![TargetName::Plimsoll] } else { self.target.clone() };
         let next =
             self.upgrade_to.map(|name| prepare(name, build, &view)).transpose()?.map(|cast| cast.brokers);
-        let casts = names
+        let specs = names
             .iter()
             .map(|name| {
                 let cast = prepare(*name, build, &view)?.with_bug(self.sabotage)?;
@@ -94,7 +94,7 @@ impl Arguments {
             })
             .collect::<anyhow::Result<Vec<_>>>()?;
         let seed = self.seed.unwrap_or_else(|| u64::from(rand::random::<u32>()));
-        let cast = casts.first().context("no target is chosen")?.clone();
+        let cast = specs.first().context("no target is chosen")?.clone();
         let patience = self.timeout.unwrap_or(wait::TIMEOUT);
         let options = Options { cast, seed, patience, report: self.report.clone(), view };
         let mut suite = Suite::new(options)?;
@@ -104,7 +104,7 @@ impl Arguments {
         let started_at_ms = suite.record().started_at_ms;
         suite.report_failures_in(std::env::temp_dir().join(format!("plimsoll-failed-{started_at_ms}")));
 
-        self.run_all(&mut suite, &scenarios, &casts, at_once)?;
+        self.run_all(&mut suite, &scenarios, &specs, at_once)?;
         println!("{}", verdict::footer(suite.record()));
         write_report(&suite)?;
         if wait::is_interrupted() {

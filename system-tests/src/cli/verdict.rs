@@ -24,8 +24,8 @@ pub(super) fn table(run: &RunRecord) -> String {
     for name in run.names() {
         let _ = write!(text, "\n{name:25} ");
         for target in run.targets() {
-            let played = run.find(name, target).map(|(_, scenario)| cell(scenario));
-            let _ = write!(text, "{:22}", played.unwrap_or_default());
+            let result = run.find(name, target).map(|(_, scenario)| cell(scenario));
+            let _ = write!(text, "{:22}", result.unwrap_or_default());
         }
     }
     text

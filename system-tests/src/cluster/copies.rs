@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, ensure};
 use rustix::process::Signal;
 
-use super::disk::STRANGER;
+use super::disk::FILLER_FILE;
 use super::properties::Properties;
 use super::{Cluster, Disk, Node, metrics, properties};
 use crate::backend::{Backend as _, Host, Loopback, Medium, Process, Skip};
@@ -126,7 +126,7 @@ impl Disk {
         let script = r#"find "$1" -mindepth 1 -maxdepth 1 ! -name "$3" -exec cp -a -t "$2" {} + &&
             find "$2" -exec sync {} +"#;
         let mut shell = Command::new("sh");
-        shell.args(["-c", script, "copy"]).args([self.path(), target.path()]).arg(STRANGER);
-        self.succeed(shell).map(drop)
+        shell.args(["-c", script, "copy"]).args([self.path(), target.path()]).arg(FILLER_FILE);
+        self.run_checked(shell).map(drop)
     }
 }

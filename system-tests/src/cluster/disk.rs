@@ -15,7 +15,7 @@ use super::rule_log::RuleLog;
 use crate::backend::{Host, Medium, Usage, Volume};
 
 /// The filler file, which simulates another program that uses up the disk.
-pub(super) const STRANGER: &str = "not-the-brokers.bin";
+pub(super) const FILLER_FILE: &str = "not-the-brokers.bin";
 const FILLED: &str = "filled";
 /// Fills the disk with ever smaller writes so that the last block is used too, and checks why the writes
 /// failed.
@@ -271,10 +271,11 @@ impl Disk {
     pub fn files_of_size(&self, bytes: u64) -> anyhow::Result<Vec<PathBuf>> {
         let mut find = Command::new("find");
         find.arg(self.path()).args(["-maxdepth", "1", "-type", "f", "-printf", "%s %b %p\\n"]);
-        let listing = self.succeed(find)?;
+        let listing = self.run_checked(find)?;
         let files = listing.lines().filter_map(|line| {
             let mut parts = line.splitn(3, ' ');
-            let (size, blocks): (u64, u64) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+            let size: u64 = parts.next()?.parse().ok()?;
+            let blocks: u64 = parts.next()?.parse().ok()?;
             (size == bytes && blocks * 512 >= bytes).then(|| parts.next().map(PathBuf::from))?
         });
         Ok(files.collect())
@@ -285,7 +286,7 @@ impl Disk {
     /// # Errors
     /// When one cannot be removed.
     pub fn remove(&self, names: &str) -> anyhow::Result<()> {
-        if names != STRANGER {
+        if names != FILLER_FILE {
             self.events.instant("files deleted");
         }
         self.shell(&format!("rm -rf -- {names}"))
@@ -318,7 +319,7 @@ impl Disk {
     pub(crate) fn output(&self, script: &str) -> anyhow::Result<String> {
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("cd \"$1\" && {script}"), "sh"]).arg(self.path());
-        Ok(self.succeed(shell)?.trim().to_owned())
+        Ok(self.run_checked(shell)?.trim().to_owned())
     }
 
     /// Uses up all free space with a file that is not the broker's.
@@ -331,9 +332,9 @@ impl Disk {
         // Filling a slow disk at its own rate would take minutes.
         let _suspension = self.suspend_blocking_faults()?;
         let mut shell = Command::new("sh");
-        shell.args(["-c", FILL, "fill"]).arg(self.path().join(STRANGER));
+        shell.args(["-c", FILL, "fill"]).arg(self.path().join(FILLER_FILE));
         self.events.set(FILLED, true);
-        self.succeed(shell).map(drop)
+        self.run_checked(shell).map(drop)
     }
 
     /// Whether [`Self::fill`] was ever called.
@@ -346,11 +347,11 @@ impl Disk {
     /// # Errors
     /// When the file cannot be removed.
     pub fn unfill(&self) -> anyhow::Result<()> {
-        self.remove(STRANGER).inspect(|()| self.events.set(FILLED, false))
+        self.remove(FILLER_FILE).inspect(|()| self.events.set(FILLED, false))
     }
 
     /// Runs a command on the disk's host, and returns its output.
-    pub(super) fn succeed(&self, command: Command) -> anyhow::Result<String> {
+    pub(super) fn run_checked(&self, command: Command) -> anyhow::Result<String> {
         ensure!(!self.hangs(), "{} hangs", self.name);
         let program = command.get_program().to_owned();
         let output = self.host.run(command)?;

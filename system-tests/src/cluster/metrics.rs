@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_state_that_holds_is_read() {
+    fn only_the_current_state_is_parsed() {
         let line = |value| format!("plimsoll_log_directory_state{{path=\"/a\",state=\"saturated\"}} {value}");
         assert_eq!(state(&line(1)), Some(("/a".into(), "saturated".into())));
         assert_eq!(state(&line(0)), None);

@@ -94,7 +94,7 @@ pub struct Cluster {
     /// The separate controller, if there is one.
     controller: Option<Node>,
     /// The nodes that were isolated most recently. Their metadata may be stale.
-    doubtful: Vec<i32>,
+    last_isolated: Vec<i32>,
     /// The nodes that are cut off now.
     isolated: Vec<i32>,
     /// The nodes whose controller listener no other node reaches now.
@@ -114,32 +114,32 @@ impl Cluster {
     ///
     /// # Errors
     /// When a disk cannot be mounted, or a node does not start and respond.
-    pub fn start(folder: &Path, layout: &Layout, cast: &ClusterSpec) -> anyhow::Result<Self> {
-        Self::start_with(folder, layout, cast, Features::default())
+    pub fn start(folder: &Path, layout: &Layout, spec: &ClusterSpec) -> anyhow::Result<Self> {
+        Self::start_with(folder, layout, spec, Features::default())
     }
 
     pub(crate) fn start_with(
         folder: &Path,
         layout: &Layout,
-        cast: &ClusterSpec,
+        spec: &ClusterSpec,
         features: Features,
     ) -> anyhow::Result<Self> {
-        let role = if cast.controller.is_some() { Role::Broker } else { Role::Both };
-        let mut players: Vec<_> = layout.node_ids().map(|id| (id, role, &cast.brokers)).collect();
-        players.extend(cast.controller.as_ref().map(|target| (CONTROLLER_ID, Role::Controller, target)));
-        let ids: Vec<_> = players.iter().map(|(id, _, _)| *id).collect();
+        let role = if spec.controller.is_some() { Role::Broker } else { Role::Both };
+        let mut members: Vec<_> = layout.node_ids().map(|id| (id, role, &spec.brokers)).collect();
+        members.extend(spec.controller.as_ref().map(|target| (CONTROLLER_ID, Role::Controller, target)));
+        let ids: Vec<_> = members.iter().map(|(id, _, _)| *id).collect();
         // The TLS forwarders cannot listen in the nodes' namespaces.
         let has_proxies =
-            layout.links && !cast.backend.has_links() && (features.link_proxies || features.secure);
+            layout.links && !spec.backend.has_links() && (features.link_proxies || features.secure);
         let backend =
-            if layout.links && !has_proxies { cast.backend_with_links() } else { Arc::clone(&cast.backend) };
+            if layout.links && !has_proxies { spec.backend_with_links() } else { Arc::clone(&spec.backend) };
         let hosts = backend.hosts(folder, &ids).context("finding hosts for the nodes")?;
         if (has_proxies || features.secure || features.client_proxies)
             && !hosts.iter().all(|host| host.address().is_loopback())
         {
             return Err(Skip("the runner's proxies need the loopback backend").into());
         }
-        let is_kafka = players.iter().any(|(_, _, target)| target.name() == "apache-kafka");
+        let is_kafka = members.iter().any(|(_, _, target)| target.name() == "apache-kafka");
         if features.remote_storage && (is_kafka || !hosts.iter().all(|host| host.address().is_loopback())) {
             return Err(Skip("remote storage needs Plimsoll on the loopback backend").into());
         }
@@ -151,11 +151,11 @@ impl Cluster {
         let addresses = ids.into_iter().zip(hosts.iter().map(|host| host.address())).collect();
         let cluster_id = random_id();
         let mut nodes = Vec::new();
-        for ((id, role, target), host) in players.into_iter().zip(hosts) {
+        for ((id, role, target), host) in members.into_iter().zip(hosts) {
             let home = folder.join(format!("node-{id}"));
             let mut node =
                 create_node(&home, (layout, features), &cluster_id, &addresses, (id, role), target, host)?;
-            node.next = cast.next.clone().filter(|_| role != Role::Controller);
+            node.next = spec.next.clone().filter(|_| role != Role::Controller);
             nodes.push(node);
         }
         if features.names {
@@ -177,7 +177,7 @@ impl Cluster {
             watch: None,
             nodes,
             controller,
-            doubtful: Vec::new(),
+            last_isolated: Vec::new(),
             isolated: Vec::new(),
             firewalled: Vec::new(),
             former_addresses: Vec::new(),
@@ -323,7 +323,7 @@ impl Cluster {
     #[must_use]
     pub fn operator(&self) -> Operator {
         let mut nodes: Vec<_> = self.nodes.iter().collect();
-        nodes.sort_by_key(|node| (node.is_paused(), self.doubtful.contains(&node.id)));
+        nodes.sort_by_key(|node| (node.is_paused(), self.last_isolated.contains(&node.id)));
         Operator::new(nodes.into_iter().map(|node| (node.id, node.address)).collect())
             .with_journal(&self.journal)
     }
@@ -333,24 +333,25 @@ impl Cluster {
     ///
     /// # Errors
     /// When the network cannot be changed (see [`Layout::links`]).
-    pub fn split(&mut self, away: &[i32]) -> anyhow::Result<()> {
-        away.iter().try_for_each(|id| self.find(*id).map(drop))?;
+    pub fn split(&mut self, isolated_ids: &[i32]) -> anyhow::Result<()> {
+        isolated_ids.iter().try_for_each(|id| self.find(*id).map(drop))?;
         if let Some(proxies) = &self.link_proxies {
-            proxies.isolate(away, &self.firewalled);
+            proxies.isolate(isolated_ids, &self.firewalled);
         } else {
             for node in &self.nodes {
-                let is_away = away.contains(&node.id);
-                let others = self.nodes.iter().filter(|other| away.contains(&other.id) != is_away);
+                let is_isolated = isolated_ids.contains(&node.id);
+                let others =
+                    self.nodes.iter().filter(|other| isolated_ids.contains(&other.id) != is_isolated);
                 let cut_from = others.map(|other| other.address.ip()).collect();
                 node.link(&Link { cut_from, ..Link::default() })?;
             }
         }
         for node in &self.nodes {
-            node.events.set("isolated", away.contains(&node.id));
+            node.events.set("isolated", isolated_ids.contains(&node.id));
         }
-        self.isolated = away.to_vec();
-        if !away.is_empty() {
-            self.doubtful = away.to_vec();
+        self.isolated = isolated_ids.to_vec();
+        if !isolated_ids.is_empty() {
+            self.last_isolated = isolated_ids.to_vec();
         }
         Ok(())
     }
@@ -451,11 +452,11 @@ fn create_node(
         .collect::<anyhow::Result<Vec<_>>>()?;
     let metadata =
         Disk::create(&host, "metadata", layout.medium(layout.metadata_bytes), features.control_sockets)?;
-    let folders = properties::NodeFolders {
+    let paths = properties::NodeDirectories {
         logs: directories.iter().map(Disk::path).collect(),
         metadata: metadata.path(),
     };
-    let mut all = properties::node(layout, addresses, (id, role), &folders);
+    let mut all = properties::node(layout, addresses, (id, role), &paths);
     for (key, value) in target.properties(layout, SocketAddr::new(host.address(), metrics::PORT)) {
         all.entry(key).or_insert(value);
     }

@@ -13,7 +13,7 @@ use crate::backend::Link;
 const FILE: &str = "hosts";
 
 /// Runs `server` in a mount namespace in which `hosts` is `/etc/hosts`.
-pub(super) fn resolving_by(hosts: &Path, server: &Command) -> Command {
+pub(super) fn with_hosts_file(hosts: &Path, server: &Command) -> Command {
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-ec", r#"mount --bind "$0" /etc/hosts; exec "$@""#]).arg(hosts);
     command.arg(server.get_program()).args(server.get_args());

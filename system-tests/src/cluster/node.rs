@@ -20,7 +20,7 @@ use crate::target::Target;
 use crate::wait::{self, TIMEOUT, WaitError};
 
 /// The interval at which a process is checked for exit.
-const END_INTERVAL: Duration = Duration::from_millis(20);
+const EXIT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A node of a cluster, running or not.
 #[derive(Debug)]
@@ -116,15 +116,15 @@ impl Node {
         self.kill();
         let mut command = self.target.server(&self.properties);
         if let Some(clock) = &self.clock {
-            clock.give_to(&mut command);
+            clock.apply_to(&mut command);
         }
         if let Some(hosts) = &self.hosts_file {
-            command = names::resolving_by(hosts, &command);
+            command = names::with_hosts_file(hosts, &command);
         }
         let process = self.host.start(command, &self.log);
         let process = process.with_context(|| format!("starting node {}", self.id))?;
         if let Some(clock) = &mut self.clock {
-            clock.given_to(process.id());
+            clock.register_process(process.id());
         }
         self.latest_process.store(process.id(), Ordering::Relaxed);
         self.process = Some(self.events.watch(process));
@@ -190,7 +190,7 @@ impl Node {
         self.signal(Signal::CONT);
         let asked = Instant::now();
         while self.is_running() && asked.elapsed() < timeout && !wait::is_interrupted() {
-            std::thread::sleep(END_INTERVAL);
+            std::thread::sleep(EXIT_INTERVAL);
         }
         let status = self.ended();
         self.kill();

@@ -64,7 +64,7 @@ impl Role {
 /// The address of every node, by id.
 pub(super) type Addresses = BTreeMap<u8, IpAddr>;
 
-pub(super) struct NodeFolders<'a> {
+pub(super) struct NodeDirectories<'a> {
     pub(super) logs: Vec<&'a Path>,
     pub(super) metadata: &'a Path,
 }
@@ -73,7 +73,7 @@ pub(super) fn node(
     layout: &Layout,
     addresses: &Addresses,
     (id, role): (u8, Role),
-    folders: &NodeFolders<'_>,
+    paths: &NodeDirectories<'_>,
 ) -> BTreeMap<String, String> {
     let mut all: BTreeMap<String, String> =
         QUICK.iter().filter(|_| layout.quick).map(|(key, value)| ((*key).into(), (*value).into())).collect();
@@ -89,8 +89,8 @@ pub(super) fn node(
     };
     let voter = |id: &u8| format!("{id}@{}", at(*id, CONTROLLER_PORT));
     let voters: Vec<_> = controllers.iter().map(voter).collect();
-    let logs: Vec<_> = folders.logs.iter().map(|path| path.display().to_string()).collect();
-    let metadata = folders.metadata.display().to_string();
+    let logs: Vec<_> = paths.logs.iter().map(|path| path.display().to_string()).collect();
+    let metadata = paths.metadata.display().to_string();
     let copies = layout.nodes.min(3);
     set("node.id", id.to_string());
     set("process.roles", role.name().into());

@@ -79,7 +79,7 @@ fn remove(path: &Path) {
         }
     }
     if let Err(error) = fs::remove_dir_all(path) {
-        tracing::warn!(folder = %path.display(), %error, "cannot remove what a run left");
+        tracing::warn!(directory = %path.display(), %error, "cannot remove what a run left");
     }
 }
 
@@ -92,14 +92,14 @@ pub(super) fn detach(mount: &Path) -> io::Result<()> {
     }
 }
 
-/// The mounts below `folder`, the innermost first.
-fn mounts_below(folder: &Path) -> Vec<PathBuf> {
+/// The mounts below `directory`, the innermost first.
+fn mounts_below(directory: &Path) -> Vec<PathBuf> {
     let table = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let mut mounts: Vec<PathBuf> = table
         .lines()
         .filter_map(|line| line.split(' ').nth(4))
         .map(PathBuf::from)
-        .filter(|mount| mount.starts_with(folder))
+        .filter(|mount| mount.starts_with(directory))
         .collect();
     mounts.reverse();
     mounts
@@ -110,19 +110,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_dead_runs_folder_is_removed_and_a_living_ones_is_not() {
+    fn only_the_directories_of_dead_runs_are_removed() {
         let parent = tempfile::tempdir().unwrap();
         let dead = parent.path().join("plimsoll-run-dead");
-        let living = parent.path().join("plimsoll-run-living");
+        let live = parent.path().join("plimsoll-run-living");
         fs::create_dir_all(dead.join("node-1")).unwrap();
-        fs::create_dir(&living).unwrap();
-        let lock = File::open(&living).unwrap();
+        fs::create_dir(&live).unwrap();
+        let lock = File::open(&live).unwrap();
         lock.lock().unwrap();
         clean(parent.path());
         assert!(!dead.exists());
-        assert!(living.exists());
+        assert!(live.exists());
         drop(lock);
         clean(parent.path());
-        assert!(!living.exists());
+        assert!(!live.exists());
     }
 }

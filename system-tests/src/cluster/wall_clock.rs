@@ -46,7 +46,7 @@ impl WallClock {
     }
 
     /// Makes the command use this clock.
-    pub(super) fn give_to(&self, command: &mut Command) {
+    pub(super) fn apply_to(&self, command: &mut Command) {
         command
             .env("LD_PRELOAD", &self.library)
             .env("FAKETIME_TIMESTAMP_FILE", &self.file)
@@ -55,7 +55,7 @@ impl WallClock {
     }
 
     /// Registers a process that uses this clock, for the clean-up.
-    pub(super) fn given_to(&mut self, process: u32) {
+    pub(super) fn register_process(&mut self, process: u32) {
         self.processes.push(process);
     }
 }

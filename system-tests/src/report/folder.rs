@@ -17,20 +17,20 @@ const EVENTS: &str = "events.json";
 ///
 /// # Errors
 /// When a file cannot be written, or `events.json` is invalid.
-pub fn write(folder: &Path, run: &RunRecord) -> anyhow::Result<()> {
-    write_with_events(folder, run, &read_events(folder, run)?)
+pub fn write(directory: &Path, run: &RunRecord) -> anyhow::Result<()> {
+    write_with_events(directory, run, &read_events(directory, run)?)
 }
 
 /// Writes every file of the report.
-pub(crate) fn write_with_events(folder: &Path, run: &RunRecord, events: &RunEvents) -> anyhow::Result<()> {
-    fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
+pub(crate) fn write_with_events(directory: &Path, run: &RunRecord, events: &RunEvents) -> anyhow::Result<()> {
+    fs::create_dir_all(directory).with_context(|| format!("creating {}", directory.display()))?;
     for (name, content) in [
         (RECORD, serde_json::to_string(run)?),
         (EVENTS, serde_json::to_string(&EventsFile::new(run, events))?),
         ("report.html", html::page(run, events)),
         ("junit.xml", junit::document(run)),
     ] {
-        let path = folder.join(name);
+        let path = directory.join(name);
         fs::write(&path, content).with_context(|| format!("writing {}", path.display()))?;
     }
     Ok(())
@@ -40,15 +40,15 @@ pub(crate) fn write_with_events(folder: &Path, run: &RunRecord, events: &RunEven
 ///
 /// # Errors
 /// When there is none, or it is of another version.
-pub fn read(folder: &Path) -> anyhow::Result<RunRecord> {
-    let path = folder.join(RECORD);
+pub fn read(directory: &Path) -> anyhow::Result<RunRecord> {
+    let path = directory.join(RECORD);
     let text = fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))?;
     serde_json::from_str(&text).with_context(|| format!("{} is not a run record", path.display()))
 }
 
 /// The events of `run`. Earlier releases recorded none.
-fn read_events(folder: &Path, run: &RunRecord) -> anyhow::Result<RunEvents> {
-    let path = folder.join(EVENTS);
+fn read_events(directory: &Path, run: &RunRecord) -> anyhow::Result<RunEvents> {
+    let path = directory.join(EVENTS);
     let text = match fs::read_to_string(&path) {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
             return Ok(RunEvents::default());

@@ -229,7 +229,8 @@ impl Recorder {
         if since_s >= 1.0 {
             running.per_second = (counted.saturating_sub(running.counted) as f64 / since_s) as u64;
             self.view.rate(running.per_second);
-            (running.counted, running.counted_at) = (counted, now);
+            running.counted = counted;
+            running.counted_at = now;
         }
     }
 
@@ -333,12 +334,12 @@ impl Recorder {
                 latencies.push(sent.done_at.saturating_sub(sent.sent_at).as_secs_f64() * 1e3);
             }
         }
-        let bytes_a_record = written.load.record_bytes as f64 / BUCKET.as_secs_f64();
+        let rate_per_record = written.load.record_bytes as f64 / BUCKET.as_secs_f64();
         let begin = buckets.iter().position(|latencies| !latencies.is_empty()).unwrap_or(0);
         let samples = (0..).zip(buckets).skip(begin).map(|(index, mut latencies)| {
             latencies.sort_by(f64::total_cmp);
             let at = BUCKET.as_secs_f64() * f64::from(index);
-            let rate = latencies.len() as f64 * bytes_a_record;
+            let rate = latencies.len() as f64 * rate_per_record;
             (
                 at,
                 rate,

@@ -215,7 +215,7 @@ fn a_saved_report_keeps_its_events_and_another_run_does_not_get_them() {
 }
 
 #[test]
-fn a_deleted_topic_is_told_from_one_without_a_leader() {
+fn a_deleted_topic_differs_from_one_without_a_leader() {
     let recorder = Recorder::new(Clock::start(), View::silent(), scenario("deletes"));
 
     recorder.leaders(&BTreeMap::from([("gone-0".into(), Some(1)), ("stays-0".into(), Some(1))]));

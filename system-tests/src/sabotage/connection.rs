@@ -8,13 +8,13 @@ use std::sync::Arc;
 use kafka_protocol::messages::ApiKey;
 use parking_lot::Mutex;
 
-use super::produce::{Producing, metadata, produced};
+use super::produce::{ProduceFilter, metadata, produced};
 use super::{Bug, fetch, state};
 
 /// The handling of the broker's next response.
 pub(super) enum Expected {
     /// It is forwarded unchanged.
-    AsItIs,
+    Unchanged,
     /// It is the response to a Produce request of this version.
     Produced(i16),
     /// It is the response to a Metadata request of this version.
@@ -24,55 +24,60 @@ pub(super) enum Expected {
     /// It is rewritten by this function, or forwarded unchanged if that returns `None`.
     Altered(Alteration),
     /// It is dropped, because the proxy added the request.
-    Unasked,
+    Dropped,
 }
 
 type Alteration = Box<dyn FnOnce(&[u8]) -> Option<Vec<u8>> + Send>;
 
 /// Partitions whose directory has been full.
-pub(super) type Lost = Arc<Mutex<HashSet<(String, i32)>>>;
+pub(super) type FullPartitions = Arc<Mutex<HashSet<(String, i32)>>>;
 
 /// Proxies connections to `broker` until the process exits.
 pub(super) fn serve(listener: &TcpListener, broker: SocketAddr, bug: Bug) {
-    let lost = Lost::default();
+    let lost = FullPartitions::default();
     for client in listener.incoming().flatten() {
         let lost = Arc::clone(&lost);
         std::thread::spawn(move || {
             // While the broker refuses connections during its start, the client's connection is closed.
             if let Ok(broker) = TcpStream::connect(broker) {
-                let _ = pass_on(&client, &broker, bug, &lost);
+                let _ = forward_requests(&client, &broker, bug, &lost);
             }
             let _ = client.shutdown(Shutdown::Both);
         });
     }
 }
 
-fn pass_on(client: &TcpStream, broker: &TcpStream, bug: Bug, lost: &Lost) -> io::Result<()> {
+fn forward_requests(
+    client: &TcpStream,
+    broker: &TcpStream,
+    bug: Bug,
+    lost: &FullPartitions,
+) -> io::Result<()> {
     client.set_nodelay(true)?;
     broker.set_nodelay(true)?;
     let expected = Arc::new(Mutex::new(VecDeque::new()));
-    let answers = broker.try_clone()?;
-    let receivers = client.try_clone()?;
-    let coming = Arc::clone(&expected);
+    let from_broker = broker.try_clone()?;
+    let to_client = client.try_clone()?;
+    let pending = Arc::clone(&expected);
     let lost = Arc::clone(lost);
     std::thread::spawn(move || {
-        let _ = answer(&answers, &receivers, &coming, bug, &lost);
-        let _ = receivers.shutdown(Shutdown::Both);
-        let _ = answers.shutdown(Shutdown::Both);
+        let _ = forward_responses(&from_broker, &to_client, &pending, bug, &lost);
+        let _ = to_client.shutdown(Shutdown::Both);
+        let _ = from_broker.shutdown(Shutdown::Both);
     });
-    let mut producing = Producing::new(bug);
+    let mut produce_filter = ProduceFilter::new(bug);
     let result = loop {
         let Ok(request) = read_frame(client) else { break Ok(()) };
         let key = field(&request, 0);
         let version = field(&request, 2);
         let frames = match ApiKey::try_from(key) {
-            Ok(ApiKey::Produce) => producing.pass(request, version),
+            Ok(ApiKey::Produce) => produce_filter.pass(request, version),
             Ok(ApiKey::OffsetCommit) if bug == Bug::RewindsOffsets => {
-                vec![(state::rewound(&request, version).unwrap_or(request), Expected::AsItIs)]
+                vec![(state::rewound(&request, version).unwrap_or(request), Expected::Unchanged)]
             }
             key => {
                 let expected = key.ok().and_then(|key| handling(bug, key, &request, version));
-                vec![(request, expected.unwrap_or(Expected::AsItIs))]
+                vec![(request, expected.unwrap_or(Expected::Unchanged))]
             }
         };
         for (frame, next) in frames {
@@ -97,25 +102,25 @@ fn handling(bug: Bug, key: ApiKey, request: &[u8], version: i16) -> Option<Expec
 }
 
 /// Forwards the broker's responses, which are in request order, to the client.
-fn answer(
+fn forward_responses(
     broker: &TcpStream,
     client: &TcpStream,
     expected: &Mutex<VecDeque<Expected>>,
     bug: Bug,
-    lost: &Lost,
+    lost: &FullPartitions,
 ) -> io::Result<()> {
     loop {
         let response = read_frame(broker)?;
         let next = expected.lock().pop_front();
         let response = match next {
-            Some(Expected::Unasked) => continue,
+            Some(Expected::Dropped) => continue,
             Some(Expected::Replaced(other)) => other,
             Some(Expected::Altered(alter)) => alter(&response).unwrap_or(response),
             Some(Expected::Produced(version)) => produced(response, version, bug, lost),
             Some(Expected::Metadata(version)) if bug == Bug::NeverReturns => {
                 metadata(response, version, lost)
             }
-            Some(Expected::AsItIs | Expected::Metadata(_)) | None => response,
+            Some(Expected::Unchanged | Expected::Metadata(_)) | None => response,
         };
         write_frame(client, &response)?;
     }

@@ -152,8 +152,8 @@ fn start(command: &[String], listeners: &str) -> anyhow::Result<Child> {
     let (program, arguments) = command.split_first().context("no broker is named")?;
     let mut broker = Command::new(program);
     broker.args(arguments).arg("--override").arg(format!("listeners={listeners}"));
-    let end_with_us = || Ok(set_parent_process_death_signal(Some(Signal::KILL))?);
+    let exit_with_parent = || Ok(set_parent_process_death_signal(Some(Signal::KILL))?);
     // SAFETY: between fork and exec only a system call is made, nothing is allocated or locked.
-    unsafe { broker.pre_exec(end_with_us) };
+    unsafe { broker.pre_exec(exit_with_parent) };
     broker.spawn().with_context(|| format!("running {program}"))
 }

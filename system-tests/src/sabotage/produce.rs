@@ -11,7 +11,7 @@ use kafka_protocol::messages::{
 use uuid::Uuid;
 
 use super::Bug;
-use super::connection::{Expected, Lost};
+use super::connection::{Expected, FullPartitions};
 use super::frames::{decode, decode_response, encode_request, encode_response, seal};
 
 /// The bug affects one in this many requests.
@@ -22,22 +22,22 @@ const NO_OFFSET: i64 = i64::MIN / 2;
 const PRODUCER: std::ops::Range<usize> = 43..57;
 
 /// The produce requests of one connection.
-pub(super) struct Producing {
+pub(super) struct ProduceFilter {
     bug: Bug,
     count: u64,
     /// A request that the proxy has acknowledged, and will forward after the next one for the same partition.
-    held: Option<(Place, Vec<u8>)>,
+    held: Option<(PartitionId, Vec<u8>)>,
 }
 
 /// The topic name, topic id and index of a request's first partition.
-type Place = (String, Uuid, i32);
+type PartitionId = (String, Uuid, i32);
 
-fn place(request: &ProduceRequest) -> Option<Place> {
+fn partition_id(request: &ProduceRequest) -> Option<PartitionId> {
     let topic = request.topic_data.first()?;
     Some((topic.name.to_string(), topic.topic_id, topic.partition_data.first()?.index))
 }
 
-impl Producing {
+impl ProduceFilter {
     pub(super) const fn new(bug: Bug) -> Self {
         Self { bug, count: 0, held: None }
     }
@@ -49,10 +49,10 @@ impl Producing {
         }
         // Leave it to the broker to refuse a malformed request.
         let Some((header, request)) = decode::<ProduceRequest>(&frame, version) else {
-            return vec![(frame, Expected::AsItIs)];
+            return vec![(frame, Expected::Unchanged)];
         };
-        let Some(anonymous) = encode_request(&header, &anonymous(request.clone()), version) else {
-            return vec![(frame, Expected::AsItIs)];
+        let Some(non_idempotent) = encode_request(&header, &non_idempotent(request.clone()), version) else {
+            return vec![(frame, Expected::Unchanged)];
         };
         self.count += 1;
         if self.bug == Bug::LosesTail && self.count > EVERY {
@@ -61,23 +61,23 @@ impl Producing {
         if matches!(self.bug, Bug::LosesHead | Bug::LosesTail) {
             let deletion =
                 deletion(&header, &request).filter(|_| self.bug == Bug::LosesHead && self.count == EVERY);
-            return [(frame, Expected::AsItIs)].into_iter().chain(deletion).collect();
+            return [(frame, Expected::Unchanged)].into_iter().chain(deletion).collect();
         }
         let mut frames = Vec::new();
         let is_due = self.count.is_multiple_of(EVERY);
-        let place = place(&request);
+        let partition_id = partition_id(&request);
         if is_due && self.bug != Bug::Repeats {
             // Send the broker a placeholder request, so that responses stay in order.
             frames.extend(acknowledged(&header, &request, version, NO_OFFSET));
             if self.bug == Bug::Reorders {
-                self.held = place.map(|place| (place, anonymous));
+                self.held = partition_id.map(|partition_id| (partition_id, non_idempotent));
             }
             return frames;
         }
-        frames.push((anonymous.clone(), Expected::Produced(version)));
-        let held = self.held.take_if(|(behind, _)| Some(&*behind) == place.as_ref());
-        let late = held.map(|(_, late)| late).or_else(|| is_due.then_some(anonymous));
-        frames.extend(late.map(|late| (late, Expected::Unasked)));
+        frames.push((non_idempotent.clone(), Expected::Produced(version)));
+        let held = self.held.take_if(|(behind, _)| Some(&*behind) == partition_id.as_ref());
+        let late = held.map(|(_, late)| late).or_else(|| is_due.then_some(non_idempotent));
+        frames.extend(late.map(|late| (late, Expected::Dropped)));
         frames
     }
 }
@@ -99,11 +99,12 @@ fn acknowledged(
             .with_partition_responses(partitions.collect())
     });
     let response = ProduceResponse::default().with_responses(topics.collect());
-    let answer = encode_response(header.correlation_id, &response, version)?;
+    let acknowledgement = encode_response(header.correlation_id, &response, version)?;
     let mut other = header.clone();
-    (other.request_api_key, other.request_api_version) = (ApiKey::Metadata as i16, 12);
-    let question = MetadataRequest::default().with_topics(Some(Vec::new()));
-    Some((encode_request(&other, &question, 12)?, Expected::Replaced(answer)))
+    other.request_api_key = ApiKey::Metadata as i16;
+    other.request_api_version = 12;
+    let placeholder = MetadataRequest::default().with_topics(Some(Vec::new()));
+    Some((encode_request(&other, &placeholder, 12)?, Expected::Replaced(acknowledgement)))
 }
 
 /// A request that deletes every committed record of the first partition that `request` writes to.
@@ -115,11 +116,11 @@ fn deletion(header: &RequestHeader, request: &ProduceRequest) -> Option<(Vec<u8>
     let header =
         header.clone().with_request_api_key(ApiKey::DeleteRecords as i16).with_request_api_version(2);
     let request = DeleteRecordsRequest::default().with_topics(vec![topic]);
-    Some((encode_request(&header, &request, 2)?, Expected::Unasked))
+    Some((encode_request(&header, &request, 2)?, Expected::Dropped))
 }
 
 /// Clears the producer id and sequence, so that the broker accepts duplicated and reordered batches.
-fn anonymous(mut request: ProduceRequest) -> ProduceRequest {
+fn non_idempotent(mut request: ProduceRequest) -> ProduceRequest {
     for partition in request.topic_data.iter_mut().flat_map(|topic| &mut topic.partition_data) {
         let Some(records) = partition.records.take() else { continue };
         let mut batch = BytesMut::from(records);
@@ -133,21 +134,21 @@ fn anonymous(mut request: ProduceRequest) -> ProduceRequest {
 }
 
 /// Applies the bug to a Produce response.
-pub(super) fn produced(frame: Vec<u8>, version: i16, bug: Bug, lost: &Lost) -> Vec<u8> {
+pub(super) fn produced(frame: Vec<u8>, version: i16, bug: Bug, lost: &FullPartitions) -> Vec<u8> {
     let Some((correlation_id, mut response)) = decode_response::<ProduceResponse>(&frame, version) else {
         return frame;
     };
     let mut lost = lost.lock();
     for topic in &mut response.responses {
         for partition in &mut topic.partition_responses {
-            let place = (topic.name.to_string(), partition.index);
+            let partition_id = (topic.name.to_string(), partition.index);
             if partition.error_code == KafkaStorageError.code() {
                 if bug == Bug::Halts {
-                    eprintln!("halting: the directory of {}-{} is full", place.0, place.1);
+                    eprintln!("halting: the directory of {}-{} is full", partition_id.0, partition_id.1);
                     std::process::exit(1);
                 }
-                lost.insert(place);
-            } else if bug == Bug::NeverReturns && lost.contains(&place) {
+                lost.insert(partition_id);
+            } else if bug == Bug::NeverReturns && lost.contains(&partition_id) {
                 partition.error_code = KafkaStorageError.code();
             } else if bug == Bug::RefusesWrites && partition.index == 1 {
                 partition.error_code = NotEnoughReplicas.code();
@@ -158,7 +159,7 @@ pub(super) fn produced(frame: Vec<u8>, version: i16, bug: Bug, lost: &Lost) -> V
 }
 
 /// Removes the leaders of partitions that were ever on a full directory from a Metadata response.
-pub(super) fn metadata(frame: Vec<u8>, version: i16, lost: &Lost) -> Vec<u8> {
+pub(super) fn metadata(frame: Vec<u8>, version: i16, lost: &FullPartitions) -> Vec<u8> {
     let Some((correlation_id, mut response)) = decode_response::<MetadataResponse>(&frame, version) else {
         return frame;
     };

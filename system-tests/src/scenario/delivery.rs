@@ -12,7 +12,7 @@ use crate::workload::{Group, GroupType, History, READS_MAX, Read, RecordId, Writ
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// A record, with its partition and offset.
-type Owed = (RecordId, (i32, i64));
+type ExpectedRecord = (RecordId, (i32, i64));
 
 impl TestContext {
     /// Like [`Self::verify`], for a topic that `groups` read. Each must get every record that is there at the
@@ -43,13 +43,14 @@ impl TestContext {
             return Ok(history);
         }
 
-        let owed = check::deliverable(&history, &Rules { now: rules.now + self.timeout, ..rules.clone() });
+        let expected =
+            check::deliverable(&history, &Rules { now: rules.now + self.timeout, ..rules.clone() });
         let mut members = 0;
         for group in groups {
             let first_member = members;
             members += group.size;
             self.step(&format!("group {} has caught up", group.id), || {
-                let mut findings = self.undelivered(&group, owed.clone())?;
+                let mut findings = self.undelivered(&group, expected.clone())?;
                 let (read, rewound) = self.stop_group(cluster, group, &history.topic, is_healthy)?;
                 history
                     .read
@@ -66,24 +67,24 @@ impl TestContext {
     }
 
     /// Waits until the group has received the `expected` records, and returns those that it never receives.
-    fn undelivered(&self, group: &Group, mut owed: Vec<Owed>) -> anyhow::Result<Vec<Finding>> {
+    fn undelivered(&self, group: &Group, mut expected: Vec<ExpectedRecord>) -> anyhow::Result<Vec<Finding>> {
         let waited = wait::until(self.timeout, || {
             let last_offsets = group.last_offsets();
             group.inspect(|consumption| {
-                owed.retain(|(_, (partition, offset))| !consumption.has_read(*partition, *offset));
+                expected.retain(|(_, (partition, offset))| !consumption.has_read(*partition, *offset));
             });
             // Only a share group can still receive a record below its latest offset.
-            let may_come = |(_, (partition, offset)): &Owed| {
+            let may_arrive = |(_, (partition, offset)): &ExpectedRecord| {
                 group.group_type == GroupType::Share || last_offsets.get(partition) < Some(offset)
             };
-            Ok(Probe::holds(!owed.iter().any(may_come), String::new))
+            Ok(Probe::holds(!expected.iter().any(may_arrive), String::new))
         });
         match waited {
             Ok(()) | Err(WaitError::TimedOut { .. }) => {}
             Err(error) => return Err(error.into()),
         }
 
-        let undelivered = owed.into_iter().map(|(record, (partition, offset))| Finding::Undelivered {
+        let undelivered = expected.into_iter().map(|(record, (partition, offset))| Finding::Undelivered {
             group: group.id.clone(),
             record,
             partition,

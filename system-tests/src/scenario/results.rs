@@ -50,7 +50,7 @@ impl Results {
 
         let Some(directory) = &self.report else { return Ok(()) };
         self.write(directory)?;
-        keep(&context.folder, &context.recorder.last_metrics(), &directory.join(logs))
+        copy_logs(&context.folder, &context.recorder.last_metrics(), &directory.join(logs))
     }
 
     pub(super) fn write(&self, directory: &Path) -> anyhow::Result<()> {
@@ -59,17 +59,17 @@ impl Results {
 }
 
 /// Copies the logs of nodes and applications out of the run's directory, and adds each node's last metrics.
-fn keep(folder: &Path, metrics: &BTreeMap<i32, String>, kept: &Path) -> anyhow::Result<()> {
-    fs::create_dir_all(kept).with_context(|| format!("creating {}", kept.display()))?;
+fn copy_logs(folder: &Path, metrics: &BTreeMap<i32, String>, destination: &Path) -> anyhow::Result<()> {
+    fs::create_dir_all(destination).with_context(|| format!("creating {}", destination.display()))?;
     for node in fs::read_dir(folder).with_context(|| format!("listing {}", folder.display()))?.flatten() {
         let logs = ["server.log", "output.log"].map(|name| node.path().join(name));
         if let Some(log) = logs.into_iter().find(|log| log.exists()) {
-            let copy = kept.join(format!("{}.log", node.file_name().display()));
+            let copy = destination.join(format!("{}.log", node.file_name().display()));
             fs::copy(&log, &copy).with_context(|| format!("writing {}", copy.display()))?;
         }
     }
     for (node, metrics) in metrics {
-        let file = kept.join(format!("node-{node}.metrics"));
+        let file = destination.join(format!("node-{node}.metrics"));
         fs::write(&file, metrics).with_context(|| format!("writing {}", file.display()))?;
     }
     Ok(())

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_tells_pairs_that_did_not_meet_from_those_that_cannot() {
+    fn the_table_separates_uncovered_from_impossible_pairs() {
         let mut coverage = Coverage::default();
         coverage.add(&[Feature::OneNode, Feature::Crash].into());
         coverage.add(&[Feature::OneNode, Feature::Crash].into());

@@ -61,29 +61,30 @@ impl Plimsoll {
         }
         let executable = std::env::current_exe().context("finding the running executable")?;
         // Tests run from `deps/`, one below the binaries.
-        let folder = executable
+        let directory = executable
             .ancestors()
             .skip(1)
-            .find(|folder| !folder.ends_with("deps"))
+            .find(|directory| !directory.ends_with("deps"))
             .context("the running executable is in no directory")?;
-        let program = folder.join(PROGRAM);
+        let program = directory.join(PROGRAM);
         let manifest = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../broker/Cargo.toml"));
         // nextest has built the whole workspace before it runs a test, often several at once.
         let is_built = std::env::var_os("NEXTEST").is_some() && program.exists();
         if let Some(kind) = kind
             && !is_built
             && manifest.exists()
-            && is_cargo_target(folder)
+            && is_cargo_target(directory)
         {
             progress("building plimsoll");
-            build(kind, manifest, folder)?;
+            build(kind, manifest, directory)?;
         }
         if program.exists() {
             return Ok(Self { program });
         }
         let path = std::env::var_os("PATH").unwrap_or_default();
-        let installed =
-            std::env::split_paths(&path).map(|folder| folder.join(PROGRAM)).find(|program| program.is_file());
+        let installed = std::env::split_paths(&path)
+            .map(|directory| directory.join(PROGRAM))
+            .find(|program| program.is_file());
         let program = installed.with_context(|| {
             format!(
                 "there is no {PROGRAM} beside {} nor in $PATH: install it, or set PLIMSOLL",
@@ -97,21 +98,21 @@ impl Plimsoll {
 /// Cargo's target directory, if the running executable is still where cargo put it.
 pub(crate) fn cargo_target_directory() -> Option<PathBuf> {
     let executable = std::env::current_exe().ok()?;
-    let profile = executable.parent().filter(|folder| is_cargo_target(folder))?;
+    let profile = executable.parent().filter(|directory| is_cargo_target(directory))?;
     profile.parent().map(Path::to_owned)
 }
 
 /// Cargo keeps a lock in each directory that it puts binaries into.
-fn is_cargo_target(folder: &Path) -> bool {
-    folder.join(".cargo-lock").exists()
+fn is_cargo_target(directory: &Path) -> bool {
+    directory.join(".cargo-lock").exists()
 }
 
-fn build(kind: Build, manifest: &Path, folder: &Path) -> anyhow::Result<()> {
-    let profile = match folder.file_name().and_then(|name| name.to_str()) {
+fn build(kind: Build, manifest: &Path, directory: &Path) -> anyhow::Result<()> {
+    let profile = match directory.file_name().and_then(|name| name.to_str()) {
         Some("debug") | None => "dev",
         Some(profile) => profile,
     };
-    let target = folder.parent().context("the target directory")?;
+    let target = directory.parent().context("the target directory")?;
     let options: &[&str] = if kind == Build::Quick && profile == "dev" {
         &["--no-default-features", "--config", "profile.dev.package.broker.incremental=false"]
     } else {

@@ -6,7 +6,8 @@ use super::run;
 const CRATE: &str = env!("CARGO_MANIFEST_DIR");
 
 fn example(name: &str) -> anyhow::Result<()> {
-    let (directory, file) = (tempfile::tempdir()?, format!("{CRATE}/examples/{name}.toml"));
+    let directory = tempfile::tempdir()?;
+    let file = format!("{CRATE}/examples/{name}.toml");
     let (code, text) = run(directory.path(), &["run", &file])?;
     assert!(code == Some(0) && text.contains("passed"));
     assert_eq!(fs::read_dir(directory.path())?.count(), 0);

@@ -47,7 +47,7 @@ pub(super) fn create(runtime: &Runtime, connector: &Connector, brokers: &[Socket
     let first = *brokers.first().context("there is no broker")?;
     let request = CreateAclsRequest::default().with_creations(creations());
     wait::until(TIMEOUT, || {
-        let results = client.ask(first, NODE, &request)?.results;
+        let results = client.request_as(first, NODE, &request)?.results;
         Ok(Probe::holds(results.iter().all(|result| result.error_code == 0), || format!("{results:?}")))
     })?;
     let describe = DescribeAclsRequest::default()
@@ -60,11 +60,11 @@ pub(super) fn create(runtime: &Runtime, connector: &Connector, brokers: &[Socket
         .with_permission_type(ANY);
     for broker in brokers {
         wait::until(TIMEOUT, || {
-            let resources = client.ask(*broker, NODE, &describe)?.resources;
+            let resources = client.request_as(*broker, NODE, &describe)?.resources;
             let count: usize = resources.iter().map(|resource| resource.acls.len()).sum();
             Ok(Probe::holds(count == request.creations.len(), || format!("{broker} has {count} ACLs")))
         })?;
-        let code = client.ask(*broker, UNPRIVILEGED, &describe)?.error_code;
+        let code = client.request_as(*broker, UNPRIVILEGED, &describe)?.error_code;
         ensure!(
             code == ResponseError::ClusterAuthorizationFailed.code(),
             "{broker} serves a user without ACLs"
@@ -100,7 +100,7 @@ struct Client<'a> {
 
 impl Client<'_> {
     /// Sends version 3 of an ACL request as `user`.
-    fn ask<R: Request<Response: Decodable + HeaderVersion>>(
+    fn request_as<R: Request<Response: Decodable + HeaderVersion>>(
         &self,
         broker: SocketAddr,
         user: &str,

@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn the_only_topic_stands_for_a_failure_that_names_none() {
+    fn a_failure_that_names_no_topic_selects_the_only_one() {
         assert_eq!(failed_topics(&["__consumer_offsets-0", "orders-0", "orders-1"], "timed out"), "orders");
     }
 }
