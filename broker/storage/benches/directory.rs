@@ -94,7 +94,7 @@ async fn append_and_read(path: &Path, size_bytes: usize) {
     manager.stop(None).await;
 }
 
-/// One thread with nothing but the system call.
+/// The baseline: plain writes from one thread.
 fn write_plainly(path: &Path, batch: &[u8]) -> Duration {
     let file = std::fs::File::create(path).unwrap();
     let started = Instant::now();
@@ -115,7 +115,7 @@ fn read_plainly(path: &Path, size_bytes: usize) -> Duration {
     started.elapsed()
 }
 
-/// Does the same with each log at the same time.
+/// Runs `work` on all logs concurrently.
 async fn each<F>(logs: &[PartitionLog], work: impl Fn(PartitionLog) -> F) -> Duration
 where
     F: Future<Output = ()> + Send + 'static,

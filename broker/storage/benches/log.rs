@@ -1,7 +1,6 @@
-//! A partition's log against the system calls that it cannot do without: `cargo bench -p storage --bench log
-//! [FOLDER]`.
+//! Compares a partition's log with the bare system calls: `cargo bench -p storage --bench log [FOLDER]`.
 //!
-//! Each figure is a ratio of two runs that alternate, for machines are noisy.
+//! Each figure is the ratio of two interleaved runs, because machines are noisy.
 #![expect(clippy::unwrap_used, reason = "a benchmark may panic")]
 
 use std::os::unix::fs::FileExt as _;
@@ -79,7 +78,7 @@ fn append(folder: &Path, batch_bytes: usize) {
     report(&format!("append {} KiB batches", batch_bytes >> 10), &ours, &plain);
 }
 
-/// A connection whose other end throws away all that comes.
+/// A connection whose peer discards all input.
 fn drained_socket() -> std::net::TcpStream {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let socket = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();

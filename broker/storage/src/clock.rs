@@ -1,8 +1,8 @@
-//! The time that records and files are judged by.
+//! The wall clock.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Milliseconds since 1970, as Kafka counts.
+/// Milliseconds since the Unix epoch.
 #[must_use]
 pub fn now_ms() -> i64 {
     if let Some(environment) = crate::simulation::current() {

@@ -29,7 +29,7 @@ pub struct StorageConfig {
     pub checkpoint_interval_ms: u64,
     /// `log.cleaner.enable`.
     pub compaction: bool,
-    /// `log.cleaner.backoff.ms`: the pause between looks for a log to compact.
+    /// `log.cleaner.backoff.ms`: the pause between searches for a log to compact.
     pub compaction_backoff_ms: u64,
     /// The default log config.
     pub defaults: LogConfig,

@@ -13,7 +13,7 @@ pub struct FileError {
     pub path: PathBuf,
     /// The space that the operation would have taken.
     pub needed_bytes: u64,
-    /// The error as the system gave it.
+    /// The underlying OS error.
     #[source]
     pub source: io::Error,
 }

@@ -1,4 +1,4 @@
-//! The way back from a full disk, without a restart.
+//! Brings a saturated directory back online without a restart.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -8,8 +8,8 @@ use super::space::{INODES_MIN, MARGIN_BYTES, Space};
 use super::{Event, LogDirectory, State};
 use crate::FileError;
 
-/// Decides when a saturated directory tries to come back. Space that comes and goes must not make leaders
-/// hop: a directory that fills again soon after its return waits longer each time.
+/// Decides when a saturated directory tries to come back. Fluctuating free space must not make leadership
+/// flap: a directory that fills again soon after its return waits longer each time.
 #[derive(Debug)]
 pub(crate) struct ReturnBackoff {
     wait: Duration,
@@ -27,12 +27,12 @@ impl Default for ReturnBackoff {
 }
 
 impl ReturnBackoff {
-    /// One whose wait is over.
+    /// A backoff that has already expired.
     pub(crate) fn elapsed() -> Self {
         Self { not_before: Some(Instant::now()), ..Self::default() }
     }
 
-    /// Whether a directory that is saturated at `now` may try to return. Asked often.
+    /// Whether a saturated directory may try to come back online at `now`. It is polled frequently.
     fn allows(&mut self, now: Instant) -> bool {
         let not_before = *self.not_before.get_or_insert_with(|| {
             let calm = self.returned.is_none_or(|returned| now.duration_since(returned) > WAIT_MAX);
@@ -93,8 +93,8 @@ impl LogDirectory {
     }
 
     /// Brings a saturated directory back online if there is room: the ballast is written again, then
-    /// `recover` looks after the logs. Until both are done the directory stays saturated. True when it is
-    /// online again.
+    /// `recover` recovers the logs. Until both are done the directory stays saturated. True when it is online
+    /// again.
     pub(crate) fn try_return(
         &self,
         backoff: &mut ReturnBackoff,
@@ -112,7 +112,7 @@ impl LogDirectory {
         if !self.has_room_alone(&own) {
             return false;
         }
-        // The marker goes last: a crash until then finds the directory saturated.
+        // Remove the marker last, so that the directory is still saturated after a crash.
         let returned = self
             .ballast
             .hold()

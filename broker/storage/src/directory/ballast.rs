@@ -38,9 +38,9 @@ pub(super) struct Ballast {
     directory: PathBuf,
     /// `log.dir.ballast.bytes`.
     pub(super) size_bytes: u64,
-    /// The size that each log of the directory calls for; 0 for a ballast of fixed size.
+    /// The ballast size per log; 0 for a ballast of fixed size.
     bytes_per_log: AtomicU64,
-    /// The size that all of them call for.
+    /// The ballast size for the current number of logs.
     scaled_bytes: AtomicU64,
     /// The space that was free when the directory started without a ballast.
     reserve_bytes_max: AtomicU64,
@@ -76,7 +76,7 @@ impl Ballast {
         }
     }
 
-    /// The size that it is to have: the configured one, or more for many logs.
+    /// The target size: the configured one, or more for many logs.
     pub(super) fn size_bytes(&self) -> u64 {
         self.size_bytes.max(self.scaled_bytes.load(Ordering::Relaxed))
     }
@@ -98,8 +98,7 @@ impl Ballast {
         }
     }
 
-    /// Writes and syncs the ballast, unless it is there from before. When there is no room for it, what was
-    /// written of it is removed again.
+    /// Writes and syncs the ballast, unless it already exists. A partial file is removed if space runs out.
     pub(super) fn hold(&self) -> Result<(), FileError> {
         let size_bytes = self.size_bytes();
         self.hold_inodes()?;
@@ -110,7 +109,7 @@ impl Ballast {
         io::sync_dir(&self.directory)
     }
 
-    /// Takes the marker away: the directory is no longer saturated.
+    /// Removes the saturation marker.
     pub(super) fn unmark(&self) -> Result<(), FileError> {
         self.remove_substitute()?;
         io::remove(&self.marker())?;
@@ -146,7 +145,7 @@ impl Ballast {
         Ok(self.size_bytes > 0 && Identity::named(&self.path())?.is_none())
     }
 
-    /// The blocks that the ballast really holds; 0 when it is not whole.
+    /// The space allocated to the ballast; 0 if it is incomplete.
     pub(super) fn held_bytes(&self) -> u64 {
         match rustix::fs::stat(self.path()) {
             Ok(stat) if stat.st_blocks as u64 * 512 >= self.size_bytes => stat.st_size as u64,
@@ -155,7 +154,7 @@ impl Ballast {
     }
 }
 
-/// Extends a file with random bytes, so that no filesystem can compress or share them away.
+/// Extends a file with random bytes, so that no filesystem can compress or deduplicate them.
 fn write(file: &DiskFile, mut written_bytes: u64, size_bytes: u64) -> Result<(), FileError> {
     let mut random = SmallRng::from_rng(&mut rand::rng());
     let mut chunk = vec![0; CHUNK_BYTES];

@@ -1,4 +1,4 @@
-//! The files that keep a log directory's offsets: each has one of every partition's.
+//! A log directory's checkpoint files, each with one offset per partition.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -12,7 +12,7 @@ use crate::log::{Offsets, io};
 /// The checkpointed offsets of a directory's logs.
 pub(crate) type Checkpointed = BTreeMap<TopicPartition, Offsets>;
 
-/// Reads all checkpoints of a directory. A damaged one is as good as none: recovery then checks more, and
+/// Reads all checkpoints of a directory. A damaged one counts as missing: recovery then checks more, and
 /// loses nothing.
 pub(crate) fn read(directory: &Path) -> Result<Checkpointed, FileError> {
     read_with(
@@ -41,7 +41,7 @@ pub(crate) fn read_with(
     Ok(all)
 }
 
-/// Replaces those checkpoints of a directory that say something else; each whole or not at all.
+/// Atomically replaces each checkpoint file whose content has changed.
 pub(crate) fn write(directory: &Path, all: &Checkpointed) -> Result<(), FileError> {
     Checkpoint::ALL.into_iter().try_for_each(|checkpoint| {
         let offsets =
@@ -55,7 +55,7 @@ pub(crate) fn remove(directory: &Path) -> Result<(), FileError> {
     Checkpoint::ALL.into_iter().try_for_each(|checkpoint| io::remove(&checkpoint.path(directory)))
 }
 
-/// Whether a directory has any.
+/// Whether a directory has any checkpoint file.
 pub(crate) fn exist(directory: &Path) -> bool {
     Checkpoint::RecoveryPoint.path(directory).exists()
 }
@@ -69,21 +69,20 @@ pub(crate) fn dispensable(directory: &Path) -> impl Iterator<Item = PathBuf> {
     Checkpoint::ALL.into_iter().filter(is_dispensable).map(|checkpoint| checkpoint.path(directory))
 }
 
-/// Kafka's name for each of them.
+/// The kinds of checkpoint file, named as in Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Checkpoint {
-    /// Up to where a log is known to be on disk: recovery after a crash begins there.
+    /// The offset up to which a log is synced. Crash recovery starts there.
     RecoveryPoint,
     /// The high watermark.
     Replication,
-    /// Where a log starts, when that is not at its first segment.
+    /// The log start offset, if it differs from the first segment's base offset.
     LogStart,
-    /// Up to where a log is compacted.
+    /// The offset up to which a log is compacted.
     Cleaner,
 }
 
-/// A checkpoint that cannot be used. Its offsets are then as if there were none: recovery takes longer, no
-/// record is lost.
+/// An unusable checkpoint. It is treated as missing, which slows recovery but loses no record.
 #[derive(Debug, thiserror::Error)]
 enum CheckpointError {
     #[error(transparent)]
@@ -95,8 +94,8 @@ enum CheckpointError {
 const VERSION: &str = "0";
 
 impl Checkpoint {
-    /// A crash may come between two of them. The recovery point is the first to be lowered, and costs only
-    /// time if it is too low.
+    /// The write order. A crash may interrupt it, so the recovery point is lowered first: one that is too low
+    /// only costs time.
     const ALL: [Self; 4] = [Self::RecoveryPoint, Self::Replication, Self::LogStart, Self::Cleaner];
 
     /// The offset that this checkpoint keeps.

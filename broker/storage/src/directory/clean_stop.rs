@@ -11,8 +11,8 @@ fn path(directory: &Path) -> PathBuf {
     directory.join(".kafka_cleanshutdown")
 }
 
-/// Leaves the marker. `epoch` is what the broker names when it registers again, so that the controller knows
-/// that its replicas have lost nothing (KIP-966).
+/// Writes the marker. The broker sends `epoch` when it registers again, so that the controller knows that its
+/// replicas have lost nothing (KIP-966).
 pub(crate) fn mark(directory: &Path, epoch: Option<BrokerEpoch>) -> Result<(), FileError> {
     let epoch = epoch.map_or(-1, |epoch| epoch.0);
     io::replace(&path(directory), format!(r#"{{"version":0,"brokerEpoch":{epoch}}}"#).as_bytes())
@@ -26,11 +26,11 @@ pub(crate) fn is_marked(directory: &Path) -> bool {
 /// The content of the clean shutdown marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CleanStop {
-    /// Unknown where an older Kafka stopped.
+    /// `None` if an older Kafka version wrote the marker.
     pub(crate) broker_epoch: Option<BrokerEpoch>,
 }
 
-/// Takes the marker away: from now on any stop is unclean unless it leaves one again.
+/// Reads and removes the marker, so that a later crash counts as an unclean shutdown.
 pub(crate) fn take(directory: &Path) -> Result<Option<CleanStop>, FileError> {
     let path = path(directory);
     let Some(content) = io::read(&path)? else { return Ok(None) };

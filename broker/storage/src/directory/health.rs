@@ -14,18 +14,18 @@ use crate::log::io;
 /// The kind of access that an operation needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
-    /// To add records: only online.
+    /// Appends. The directory must be online.
     Append,
-    /// To read, delete, or write the little that administration needs: also saturated.
+    /// Reads, deletions and small administrative writes. Also allowed while saturated.
     Administer,
-    /// To add this many bytes: also saturated, while the reserve has room for this use.
+    /// An append of this many bytes. Also allowed while saturated, if the reserve has room for this use.
     Reserve(ReserveUse, u64),
 }
 
 /// The number of attempts for an operation that gets ENOSPC although there is space.
 const ATTEMPTS: usize = 3;
 
-/// Whether an error can be the disk's. A file that someone has deleted, or a lack of descriptors, is not.
+/// Whether an error may indicate a full or failed disk. A deleted file or a lack of descriptors does not.
 pub(super) fn is_from_disk(error: &FileError) -> bool {
     !io::is_not_found(error) && !lacks_descriptors(error)
 }
@@ -39,7 +39,7 @@ impl LogDirectory {
         State::from_repr(self.state.load(Ordering::Acquire))
     }
 
-    /// Lets an operation begin, or tells why it cannot.
+    /// Checks that the directory's state allows `access`.
     pub(crate) fn admit(&self, access: Access) -> Result<(), DirectoryUnavailable> {
         let state = self.state();
         let admitted = match access {
@@ -59,9 +59,8 @@ impl LogDirectory {
         }
     }
 
-    /// Does something with the directory's files: every use of them passes here, so that an I/O error always
-    /// has its consequence for the directory's state. `work` must leave no half of itself behind when it
-    /// fails.
+    /// Runs a file operation. All of them go through here, so that every I/O error updates the directory's
+    /// state. `work` must undo its partial changes when it fails.
     pub(crate) fn attempt<T>(
         &self,
         access: Access,
@@ -77,7 +76,8 @@ impl LogDirectory {
                 Err(error) => error,
             };
             if io::is_not_found(&error) {
-                // Someone has removed it: no disk has failed, and the guard finds out what else is gone.
+                // The file was deleted externally, which is not a disk failure. The file watcher finds out
+                // what else is missing.
                 let path = error.path.clone();
                 let state = State::Detached;
                 let reason = error.to_string().into();
@@ -91,9 +91,9 @@ impl LogDirectory {
                 return Err(DirectoryUnavailable { path, state, reason });
             }
             let event = self.event_of(&error);
-            // There may be room again already: two writes fail together, and the first
-            // has the ballast released. Then the next attempt succeeds, or all of them show that the filesystem
-            // lies. Only a sync that succeeds after one that failed shows nothing.
+            // A concurrent failed write may already have released the ballast, so retry. Repeated failures
+            // show that the filesystem misreports its free space. A failed fsync is never retried, because a
+            // later success proves nothing.
             let may_be_over = event == Event::Failed
                 && error.operation != io::SYNC
                 && Errno::from_io_error(&error.source) == Some(Errno::NOSPC);
@@ -105,7 +105,7 @@ impl LogDirectory {
         Err(self.unavailable())
     }
 
-    /// Changes the state after an I/O error, if that is due, and gives the ballast back to a full disk.
+    /// Updates the state after an I/O error, and releases the ballast if the disk is full.
     pub(super) fn handle_error(&self, event: Event, error: &FileError) {
         if event == Event::NoSpace {
             self.saturate(&error.to_string());
@@ -127,7 +127,7 @@ impl LogDirectory {
             return false;
         }
 
-        // All refuse their producers before any releases space.
+        // Every directory must reject produce requests before any releases its ballast.
         let reason = sharing::shared_reason(&self.path);
         sharers.retain(|other| other.enter(&other.changing(), Event::NoSpace, Some(&reason)).is_some());
         let all = || sharers.iter().map(Arc::as_ref).chain([self]);
@@ -158,14 +158,13 @@ impl LogDirectory {
         space::event_of(error, self.stall.activity.track(|| Space::of(&self.path)))
     }
 
-    /// Held while the state and the ballast change, for as long as the disk takes: only the directory's
+    /// Serializes changes of the state and the ballast. It is held during I/O, so only the directory's own
     /// threads take it.
     pub(super) fn changing(&self) -> MutexGuard<'_, ()> {
         self.changing.lock()
     }
 
-    /// Follows the state machine's table, and tells the log and the watchers. Returns the new state if there
-    /// is one.
+    /// Applies a state transition, logs it and notifies watchers. Returns the new state if there is one.
     pub(super) fn enter(
         &self,
         _changing: &MutexGuard<'_, ()>,
@@ -220,7 +219,7 @@ impl LogDirectory {
         }
     }
 
-    /// Looks how much space there is.
+    /// Queries the filesystem's free space.
     pub(crate) fn refresh_space(&self) -> Option<Space> {
         let (space, ballast_bytes) =
             self.stall.activity.track(|| (Space::of(&self.path), self.ballast.held_bytes()));
@@ -232,7 +231,7 @@ impl LogDirectory {
                 status.usable_bytes = space.usable_bytes;
                 status.ballast_bytes = ballast_bytes;
             }
-            // Watchers wait for another state, not for figures.
+            // Watchers are woken by state changes, not by changes in free space.
             false
         });
         Some(space)
@@ -243,7 +242,7 @@ impl LogDirectory {
         *self.space.lock()
     }
 
-    /// `None` where the filesystem has no fixed number of them.
+    /// The inode counts; `None` if the filesystem allocates inodes dynamically.
     pub(crate) fn inodes(&self) -> Option<Inodes> {
         let space = self.last_space();
         let ballast = if self.state() == State::Online { self.ballast.inodes() } else { 0 };
@@ -274,7 +273,7 @@ impl LogDirectory {
         });
     }
 
-    /// Notes that the path does not lead to the directory's files any more, or that it does again.
+    /// Records whether the configured path still refers to the open directory.
     pub(crate) fn note_path(&self, lost: Option<&str>) {
         if lost.is_some() != (self.state() == State::Detached) {
             let event = if lost.is_some() { Event::Vanished } else { Event::Restored };

@@ -16,7 +16,7 @@ use crate::activity::Activity;
 /// A piece of work for one of the threads.
 pub(crate) type Job = Box<dyn FnOnce() + Send>;
 
-/// Room for one operation that waits or runs; given back on drop.
+/// A permit for one queued or running operation, released on drop.
 pub(crate) type Slot = OwnedSemaphorePermit;
 
 /// A FIFO queue and its threads. It is bounded by slots, of which each submitter holds one.
@@ -102,12 +102,12 @@ impl IoPool {
         self.queue.times.snapshot()
     }
 
-    /// Waits for room; `None` once the pool is closed.
+    /// Waits for a free slot; `None` once the pool is closed.
     pub(crate) async fn slot(&self) -> Option<Slot> {
         Arc::clone(&self.slots).acquire_owned().await.ok()
     }
 
-    /// A slot for work that can be left out, if one is free.
+    /// A slot for optional work, if one is free.
     pub(crate) fn try_slot(&self) -> Option<Slot> {
         Arc::clone(&self.slots).try_acquire_owned().ok()
     }
@@ -128,7 +128,7 @@ impl IoPool {
         true
     }
 
-    /// Takes no more jobs; the threads do those that wait, and end.
+    /// Rejects new jobs. The threads drain the queue and exit.
     pub(crate) fn close(&self) {
         self.slots.close();
         let mut jobs = self.queue.lock();

@@ -1,4 +1,4 @@
-//! One broker a log directory.
+//! The lock that keeps other brokers out of a log directory.
 
 use std::os::fd::OwnedFd;
 use std::path::Path;
@@ -54,7 +54,7 @@ impl DirectoryLock {
         Identity::of(&self.file, &directory.join(FILE)).ok()
     }
 
-    /// Whether the locked file is the one that others would lock.
+    /// Whether the lock file's path still refers to the locked file.
     pub(super) fn is_in_place(&self, directory: &Path) -> Result<bool, FileError> {
         let path = directory.join(FILE);
         Ok(Identity::named(&path)? == Some(Identity::of(&self.file, &path)?))

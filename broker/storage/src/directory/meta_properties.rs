@@ -1,4 +1,4 @@
-//! `meta.properties`: whose log directory this is.
+//! `meta.properties`: the cluster, node and directory ids of a log directory.
 
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
@@ -45,7 +45,7 @@ impl MetaProperties {
     /// Reads a directory's `meta.properties`; `None` when it was never formatted.
     ///
     /// # Errors
-    /// When it cannot be read, or a key is missing or has no possible value.
+    /// When it cannot be read, or a key is missing or has an invalid value.
     pub fn read(directory: &Path) -> Result<Option<Self>, MetaPropertiesError> {
         let path = directory.join(FILE);
         let Some(content) = io::read(&path)? else { return Ok(None) };
@@ -58,7 +58,7 @@ impl MetaProperties {
         Ok(Identity::named(&directory.join(FILE))?.is_some())
     }
 
-    /// Gives a directory's file, if there is one, a name that nobody looks for.
+    /// Renames the directory's `meta.properties`, if any, so that it is ignored.
     pub(super) fn put_aside(directory: &Path) -> Result<(), FileError> {
         match Self::exists(directory)? {
             true => put_aside(&directory.join(FILE)).map(drop),
@@ -75,7 +75,7 @@ impl MetaProperties {
         self.write(directory)
     }
 
-    /// Writes it, whole or not at all.
+    /// Writes the file atomically.
     ///
     /// # Errors
     /// When the directory cannot be written.
@@ -89,8 +89,8 @@ impl MetaProperties {
     }
 }
 
-/// Gives an identity to a full directory whose `meta.properties` has none: the line fits into the block that
-/// the file has.
+/// Appends a directory id to `meta.properties`. This works on a full disk, because the line fits into the
+/// file's existing block.
 pub(super) fn append_id(directory: &Path, id: DirectoryId) -> Result<(), FileError> {
     let file = DiskFile::open(directory.join(FILE))?;
     let line = format!("\ndirectory.id={id}\n");

@@ -12,10 +12,10 @@ use crate::FileError;
 use crate::log::Identity;
 use crate::log::io;
 
-/// Why a directory's files cannot be put back.
+/// Why a directory's files cannot be restored.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// Its disk was unmounted: what is written to the path now would land on another.
+    /// Its filesystem was unmounted, so writes to the path would go to another disk.
     #[error("{} is on another filesystem than before: mount the right one again", .0.display())]
     OtherFilesystem(PathBuf),
     /// Its disk failed when the broker started, or since then.
@@ -32,7 +32,7 @@ pub enum RestoreError {
 /// The state needed to recognize or recreate a directory's own files.
 #[derive(Debug, Default)]
 pub(super) struct MetadataFiles {
-    /// As long as it is open, no other directory can be taken for it.
+    /// Kept open so that its inode number cannot be reused.
     dir: Option<OwnedFd>,
     identity: Option<MetaProperties>,
 }
@@ -77,7 +77,7 @@ impl LogDirectory {
         io::create_with_parents(&self.path)?;
         let dir = open_dir(&self.path)?;
         let is_another = Identity::of(&dir, &self.path)? != Identity::of(old, &self.path)?;
-        // Another broker's identity keeps this one from its directory at the next start.
+        // Another broker's `meta.properties` would make the next start-up fail.
         if is_another && MetaProperties::read(&self.path).ok().flatten() != metadata_files.identity {
             MetaProperties::put_aside(&self.path)?;
         }
@@ -85,7 +85,7 @@ impl LogDirectory {
         Ok(())
     }
 
-    /// Makes those of the directory's own files again that are missing, and names them.
+    /// Recreates the directory's missing metadata files, and returns their names.
     pub(crate) fn repair_files(&self) -> Result<Vec<&'static str>, RestoreError> {
         let mut repaired = Vec::new();
         let mut lock = self.lock.lock();

@@ -51,8 +51,8 @@ pub use status::{DirectoryStatus, DirectoryUnavailable, Inodes};
 /// The status of every log directory, each at its directory's index.
 pub(crate) type Statuses = watch::Sender<Vec<DirectoryStatus>>;
 
-/// A log directory of the broker. All use of its files goes through [`attempt`](Self::attempt), which keeps
-/// its state.
+/// A log directory of the broker. All use of its files goes through [`attempt`](Self::attempt), which updates
+/// its state on errors.
 #[derive(Debug)]
 pub(crate) struct LogDirectory {
     pub(crate) path: PathBuf,
@@ -69,7 +69,7 @@ pub(crate) struct LogDirectory {
     log_count: AtomicUsize,
     /// A copy of the state that can be read without a lock.
     state: AtomicU8,
-    /// Whether it is anything but online, or about to close: long work that needs space ends.
+    /// Set while it is not online, or is closing. Cancels long-running work that needs space.
     pub(crate) is_impaired: AtomicBool,
     /// Whether it is about to close: work that continues in a saturated directory ends too.
     pub(crate) is_closing: AtomicBool,
@@ -87,15 +87,15 @@ pub(crate) struct LogDirectory {
     reserve: reserve::Reserve,
     /// Held while the checkpoints are written.
     checkpointing: Mutex<()>,
-    /// The checkpoints on disk may say more of a log than is true: it was deleted, or truncated.
+    /// Whether the checkpoint files may be stale because a log was deleted or truncated.
     has_old_checkpoints: AtomicBool,
     lock: Mutex<Option<DirectoryLock>>,
     metadata_files: Mutex<MetadataFiles>,
-    /// Held while deleted files are put back.
+    /// Held while deleted files are restored.
     pub(crate) restoring: Mutex<()>,
 }
 
-/// A log's place in a directory: new logs go where the fewest are taken.
+/// Counts one log in a directory until dropped. New logs go to the directory with the lowest count.
 #[derive(Debug)]
 pub(crate) struct PlacementGuard(Arc<LogDirectory>);
 
@@ -118,7 +118,7 @@ impl LogDirectory {
         self.log_count.load(Ordering::Relaxed)
     }
 
-    /// Notes that the checkpoints on disk say more of a log than is true.
+    /// Marks the checkpoint files as stale.
     pub(crate) fn outdate_checkpoints(&self) {
         self.has_old_checkpoints.store(true, Ordering::Release);
     }
@@ -127,8 +127,7 @@ impl LogDirectory {
         self.has_old_checkpoints.load(Ordering::Acquire)
     }
 
-    /// Replaces the checkpoints by what `offsets` says then. What cannot be written leaves the old files
-    /// whole.
+    /// Writes the result of `offsets` to the checkpoint files. A failed write leaves the old file intact.
     pub(crate) fn write_checkpoints(&self, offsets: impl Fn() -> Checkpointed) -> Result<(), FileError> {
         self.replace_checkpoints(&self.checkpointing(), offsets)
     }
@@ -148,7 +147,7 @@ impl LogDirectory {
         _: &MutexGuard<'_, ()>,
         offsets: impl Fn() -> Checkpointed,
     ) -> Result<(), FileError> {
-        // First, so that what grows old meanwhile is not taken for renewed.
+        // Clear the flag first, so that an invalidation during the write is not lost.
         self.has_old_checkpoints.store(false, Ordering::Release);
         checkpoint::write(&self.path, &offsets()).inspect_err(|_| self.outdate_checkpoints())
     }
@@ -159,12 +158,12 @@ impl LogDirectory {
         Some((identity.device, identity.inode))
     }
 
-    /// Leaves the directory to others.
+    /// Releases the directory lock.
     pub(crate) fn unlock(&self) {
         self.lock.lock().take();
     }
 
-    /// Does something with the directory's files on one of its threads; `None` when it is closed.
+    /// Runs a file operation on one of the directory's I/O threads; `None` if the directory is closed.
     pub(crate) async fn run<T: Send + 'static>(
         self: &Arc<Self>,
         access: Access,
@@ -179,7 +178,7 @@ impl LogDirectory {
         self.writes.push(Box::new(move || {
             let result = directory.attempt(access, work);
             drop(slot);
-            // A caller that has gone does not want to know.
+            // The caller may have stopped waiting.
             let _ = sender.send(result);
         }));
         receiver.await.ok()

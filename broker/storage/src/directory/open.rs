@@ -62,13 +62,13 @@ pub enum OpenDirectoryError {
         /// The filesystem's free bytes.
         free_bytes: u64,
     },
-    /// The system gives no more threads.
+    /// A thread could not be spawned.
     #[error("cannot start the threads of a log directory: {0}")]
     Threads(#[source] std::io::Error),
 }
 
 impl LogDirectory {
-    /// Takes a directory into use: lock, identity, then ballast or marker.
+    /// Locks a directory, checks its identity, and writes its ballast or saturation marker.
     pub(crate) fn open(
         config: &StorageConfig,
         index: usize,
@@ -154,7 +154,7 @@ struct Identity {
 type Prepared = (DirectoryLock, Identity, Option<String>);
 
 fn prepare(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Prepared, PrepareError> {
-    // Without a lock nothing may be done with the directory, so that a new one needs room for that at least.
+    // A directory cannot be used without its lock, so a new one needs at least the space for the lock file.
     let refused = |error| refuse(path, ballast, error);
     if !path.is_dir() {
         io::create_with_parents(path).map_err(refused)?;
@@ -179,7 +179,7 @@ fn refuse(path: &Path, ballast: &Ballast, error: FileError) -> PrepareError {
     }
 }
 
-/// Reads whose directory this is; a new one becomes this broker's.
+/// Reads and validates `meta.properties`, or formats a new directory for this broker.
 fn identify(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Identity, PrepareError> {
     let found = MetaProperties::read(path).map_err(|error| match error {
         MetaPropertiesError::Io(error) => PrepareError::Disk(error),
@@ -235,7 +235,7 @@ impl MetaProperties {
     }
 }
 
-/// Answers why the directory starts saturated, if it does.
+/// Writes the ballast. Returns why the directory starts saturated, if it does.
 fn hold_ballast(
     config: &StorageConfig,
     path: &Path,

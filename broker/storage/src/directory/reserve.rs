@@ -63,12 +63,13 @@ impl Levels {
         }
     }
 
-    /// Appends continue during a step, down to three shares. A step of two shares so leaves deletion its own.
+    /// Appends may continue during a step until three shares are free, so a step of two shares leaves one for
+    /// deletion.
     fn step_bytes(self, free_bytes: u64) -> u64 {
         free_bytes.saturating_sub(self.share_bytes).min(2 * self.share_bytes)
     }
 
-    /// The space that a split may hold until its gain is made. What is left is enough for its last step.
+    /// The extra space that a split may use before it frees any. The remainder suffices for its last step.
     fn overhead_bytes(self, free_bytes: u64) -> u64 {
         free_bytes.saturating_sub(4 * self.share_bytes).max(self.share_bytes / 4)
     }
@@ -90,8 +91,8 @@ impl Reserve {
 }
 
 impl LogDirectory {
-    /// Runs `load`, and keeps it from the reserve of a directory that has no ballast. Logs that could not be
-    /// opened come before the reserve.
+    /// Runs `load` while protecting the reserve of a directory without a ballast. The reserve is given up if
+    /// logs cannot be opened otherwise.
     pub(crate) fn keeping_reserve<T>(
         &self,
         load: impl FnOnce() -> T,
@@ -114,7 +115,7 @@ impl LogDirectory {
             .map_or_else(|| Levels::of(self.ballast.size_bytes()), Levels::within)
     }
 
-    /// A filesystem that cannot be asked, or has fewer than `inodes_min` left, has no space to offer.
+    /// The free bytes; 0 if the query fails or fewer than `inodes_min` inodes are free.
     fn free_bytes(&self, inodes_min: u64) -> u64 {
         let space = self.stall.activity.track(|| Space::of(&self.path));
         space
@@ -129,7 +130,7 @@ impl LogDirectory {
             .min(self.ballast.size_bytes().saturating_sub(used_bytes))
     }
 
-    /// Books `bytes` of the reserve if the directory is saturated.
+    /// Charges `bytes` to the reserve if the directory is saturated.
     pub(super) fn draw(&self, purpose: ReserveUse, bytes: u64) -> Result<(), DirectoryUnavailable> {
         if self.state() != State::Saturated {
             return Ok(());

@@ -20,7 +20,8 @@ const COMPARISONS: usize = 3;
 #[derive(Debug)]
 pub(super) struct Sharing {
     device: Option<u64>,
-    /// No other directory's disk is ever asked, so one that hangs delays only itself.
+    /// Only these directories are ever queried, so that a hung disk does not delay directories on other
+    /// disks.
     neighbors: OnceLock<Vec<Weak<LogDirectory>>>,
     /// The ballast that other saturated directories have released into the same space.
     others_bytes: AtomicU64,

@@ -1,4 +1,4 @@
-//! Is the filesystem full? The filesystem is asked, never the error's text.
+//! Decides whether a filesystem is full by querying its free space, never from an error message.
 
 use std::path::Path;
 use std::sync::LazyLock;
@@ -14,8 +14,8 @@ use crate::log::io;
 /// report 0 free (ext4 refuses a large write whole, XFS keeps blocks back for its own trees).
 pub(super) const MARGIN_BYTES: u64 = 1024 * 1024;
 
-/// Fewer free inodes than this count as none: an operation that makes several files gives back those that it
-/// got when it fails at the last.
+/// Fewer free inodes than this count as none, because a failed operation frees the inodes that it had already
+/// allocated.
 pub(super) const INODES_MIN: u64 = 16;
 
 const EXT4_SUPER_MAGIC: FsWord = 0xEF53;
@@ -51,7 +51,7 @@ pub(crate) struct Space {
 }
 
 impl Space {
-    /// Asks the filesystem that holds `path`.
+    /// Queries the filesystem that holds `path`.
     pub(super) fn of(path: &Path) -> Result<Self, FileError> {
         if let Some(environment) = crate::simulation::current() {
             let (usable_bytes, free_inodes) = environment.free_space(path);

@@ -12,8 +12,8 @@ use std::fmt;
 /// | `Detached`  | –               | –             | –              | –              | **`Online`** |
 ///
 /// `–`: the state stays. An offline directory is left only by a restart of the broker, as in Kafka, and is
-/// never taken for a saturated one. A detached one keeps its files open whatever fails, for nobody else has
-/// them.
+/// never taken for a saturated one. A detached one keeps its files open whatever fails, because the
+/// descriptors may be the only way to restore them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum State {
     /// Reads, appends and all background work continue.
@@ -21,7 +21,7 @@ pub enum State {
     /// The filesystem is full: producers are refused. Reads, deletion and retention continue, and so do
     /// compaction and the coordinators' writes, within a reserve.
     Saturated = 1,
-    /// An I/O error that is no lack of space: nothing is touched any more.
+    /// An I/O error other than a lack of space occurred. No further I/O is done.
     Offline = 2,
     /// Its directory was deleted or replaced, or its filesystem unmounted: nothing is touched until it is
     /// back.

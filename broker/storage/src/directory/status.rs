@@ -14,7 +14,7 @@ pub struct DirectoryStatus {
     pub id: Option<DirectoryId>,
     /// The path as it is configured.
     pub path: PathBuf,
-    /// Whether it serves.
+    /// The current state.
     pub state: State,
     /// Why it is not online.
     pub reason: Option<Arc<str>>,
@@ -38,7 +38,7 @@ pub struct DirectoryStatus {
 }
 
 impl DirectoryStatus {
-    /// Of a directory that has not been looked at yet.
+    /// The status of a directory that has not been opened yet.
     pub(crate) fn unknown(path: &Path) -> Self {
         Self {
             id: None,
@@ -62,7 +62,7 @@ impl DirectoryStatus {
         if self.stalled { "stalled".to_owned() } else { self.state.to_string() }
     }
 
-    /// Whether files there were deleted or replaced that only this process still has.
+    /// Whether files were deleted or replaced while this process had them open.
     #[must_use]
     pub fn has_lost_files(&self) -> bool {
         self.state == State::Detached || self.detached_logs > 0
@@ -80,13 +80,13 @@ impl DirectoryStatus {
     }
 }
 
-/// A log directory that does not do what was asked: a client is told `KAFKA_STORAGE_ERROR`.
+/// A log directory rejected an operation. Clients get `KAFKA_STORAGE_ERROR`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("log directory {} is {state}: {reason}", path.display())]
 pub struct DirectoryUnavailable {
     /// The path as it is configured.
     pub path: PathBuf,
-    /// Its state when it was asked.
+    /// Its state at the time of the operation.
     pub state: State,
     /// The cause of that state.
     pub reason: Arc<str>,

@@ -19,7 +19,7 @@ pub struct LogConfig {
     pub segment_index_bytes: u64,
     /// `index.interval.bytes`: an index entry about every so many bytes.
     pub index_interval_bytes: u64,
-    /// `cleanup.policy` has `delete`: old segments go.
+    /// `cleanup.policy` has `delete`: old segments are deleted.
     pub delete: bool,
     /// `cleanup.policy` has `compact`: the last record of each key stays.
     pub compact: bool,
@@ -37,13 +37,13 @@ pub struct LogConfig {
     pub max_decompressed_message_bytes: usize,
     /// `message.timestamp.type`.
     pub message_timestamp_type: TimestampType,
-    /// `message.timestamp.before.max.ms`: how far back a record's time may lie.
+    /// `message.timestamp.before.max.ms`: how far a record's timestamp may be in the past.
     pub message_timestamp_before_max_ms: i64,
-    /// `message.timestamp.after.max.ms`: how far ahead.
+    /// `message.timestamp.after.max.ms`: how far a record's timestamp may be in the future.
     pub message_timestamp_after_max_ms: i64,
     /// `compression.type`; `None` keeps the producer's.
     pub compression_type: Option<Compression>,
-    /// `compression.gzip.level`; -1 for the codec's own.
+    /// `compression.gzip.level`; -1 for the codec's default.
     pub compression_gzip_level: i32,
     /// `compression.zstd.level`.
     pub compression_zstd_level: i32,
@@ -53,7 +53,7 @@ pub struct LogConfig {
     pub min_cleanable_dirty_ratio: f64,
     /// `min.compaction.lag.ms`: younger records are not compacted.
     pub min_compaction_lag_ms: i64,
-    /// `max.compaction.lag.ms`: older ones are, whatever the ratio.
+    /// `max.compaction.lag.ms`: older records are compacted regardless of the dirty ratio.
     pub max_compaction_lag_ms: i64,
     /// `flush.messages`: records between syncs.
     pub flush_messages: i64,
@@ -98,7 +98,7 @@ impl Default for LogConfig {
     }
 }
 
-/// A value that a property cannot have.
+/// An invalid config value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{value}` is not valid for {name}: {allowed}")]
 pub struct ConfigError {
@@ -111,7 +111,7 @@ pub struct ConfigError {
 }
 
 impl LogConfig {
-    /// Sets a topic's property from its text. False when the name is none of a log's.
+    /// Parses and sets a topic config. False if `name` is not a log config.
     ///
     /// # Errors
     /// When the value is not allowed; nothing is changed then.
@@ -210,8 +210,8 @@ impl LogConfig {
         }
     }
 
-    /// The age at which a segment is rolled. What must be compacted in time must not stay in the one that is
-    /// written.
+    /// The age at which a segment is rolled. `max.compaction.lag.ms` limits it, because the active segment is
+    /// never compacted.
     pub(super) const fn segment_ms_max(&self) -> i64 {
         if self.compact && self.max_compaction_lag_ms < self.segment_ms {
             self.max_compaction_lag_ms

@@ -10,7 +10,7 @@ use super::state::replay::State;
 use crate::FileError;
 
 impl LogReader {
-    /// The producers before the batch at `offset`.
+    /// The producer state before the batch at `offset`.
     pub(crate) fn producers_at(&self, offset: Offset) -> Result<Producers, ReadError> {
         Ok(aborted::state_at(&self.0, offset)?.producers)
     }

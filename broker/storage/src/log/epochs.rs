@@ -1,4 +1,4 @@
-//! Which offsets each leader epoch began at (KIP-101), kept in `leader-epoch-checkpoint`.
+//! The start offset of each leader epoch (KIP-101), kept in `leader-epoch-checkpoint`.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ pub(super) struct EpochStart {
     pub(super) start_offset: Offset,
 }
 
-/// The epochs of a log, both their numbers and their offsets rising.
+/// A log's leader epochs, in ascending order of both epoch and start offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Epochs(Vec<EpochStart>);
 
@@ -35,8 +35,8 @@ impl Epochs {
         self.0.is_sorted_by(|a, b| a.epoch < b.epoch && a.start_offset <= b.start_offset)
     }
 
-    /// Holds the epochs against a batch that is found at `offset` and ends before `next_offset`: what the
-    /// checkpoint says else is from before a truncation.
+    /// Reconciles the epochs with the batch at `offset..next_offset`. Entries that contradict it predate a
+    /// truncation.
     pub(super) fn confirm(&mut self, epoch: LeaderEpoch, offset: Offset, next_offset: Offset) {
         let inside = offset.plus(1)..next_offset;
         if self.0.iter().any(|entry| inside.contains(&entry.start_offset)) {
@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn batches_correct_a_checkpoint_from_before_a_truncation() {
-        // Cut at 90, then fetched again: epoch 1 continues to 120, and 3 follows.
+        // Truncated at 90, then fetched again: epoch 1 continues to 120, and 3 follows.
         let mut found = epochs(&[(1, 0), (2, 100)]);
         for (epoch, offset, next_offset) in [(1, 50, 90), (1, 90, 110), (1, 110, 120), (3, 120, 130)] {
             found.confirm(LeaderEpoch(epoch), Offset(offset), Offset(next_offset));

@@ -7,7 +7,7 @@ use rustix::io::Errno;
 
 use crate::FileError;
 
-/// Which file it is, by whatever name. No other has the same for as long as this one is open.
+/// Identifies a file regardless of its path. It is unique while the file is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub(crate) device: u64,
@@ -15,13 +15,13 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// That of an open file; `path` is for the error.
+    /// The identity of an open file; `path` is for the error.
     pub(crate) fn of(file: impl AsFd, path: &Path) -> Result<Self, FileError> {
         let stat = rustix::fs::fstat(file).map_err(|errno| FileError::of("stat", path)(errno.into()))?;
         Ok(Self { device: stat.st_dev, inode: stat.st_ino })
     }
 
-    /// That of the file which has the name now.
+    /// The identity of the file that is now at `path`, if any.
     pub(crate) fn named(path: &Path) -> Result<Option<Self>, FileError> {
         match rustix::fs::stat(path) {
             Ok(stat) => Ok(Some(Self { device: stat.st_dev, inode: stat.st_ino })),

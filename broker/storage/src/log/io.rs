@@ -1,4 +1,4 @@
-//! Every system call of a log, each with what a caller must know when it fails.
+//! A log's system calls, with the operation and the path in their errors.
 //!
 //! Tests make any call fail: see [`fault`].
 
@@ -45,12 +45,12 @@ fn error(operation: &'static str, path: &Path, errno: Errno) -> FileError {
     FileError { operation, path: path.to_owned(), needed_bytes: 0, source: errno.into() }
 }
 
-/// Whether a file was not there.
+/// Whether the error is `ENOENT`.
 pub(crate) fn is_not_found(error: &FileError) -> bool {
     error.source.kind() == std::io::ErrorKind::NotFound
 }
 
-/// Whether there was no room.
+/// Whether the error reports a lack of space.
 pub(crate) fn is_full(error: &FileError) -> bool {
     use std::io::ErrorKind;
     matches!(error.source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
@@ -61,11 +61,11 @@ pub(crate) fn unless_full(result: Result<(), FileError>) -> Result<(), FileError
     result.or_else(|error| if is_full(&error) && error.operation != SYNC { Ok(()) } else { Err(error) })
 }
 
-/// The operation after whose failure nobody knows what is on disk.
+/// The operation name of fsync. After it fails, the content on disk is unknown.
 pub(crate) const SYNC: &str = "sync";
 /// The approximate size of a new file or directory entry.
 const NEW_FILE_BYTES: u64 = 4096;
-/// The most pieces that one call takes (`IOV_MAX`).
+/// The maximum number of buffers in one write (`IOV_MAX`).
 const PIECES_MAX: usize = 1024;
 
 /// An open file that knows its path.
@@ -78,7 +78,7 @@ pub(crate) struct DiskFile {
 }
 
 impl DiskFile {
-    /// Opens a file that is there.
+    /// Opens an existing file.
     pub(crate) fn open(path: PathBuf) -> Result<Self, FileError> {
         Self::open_with("open", path, OFlags::RDWR, 0)
     }
@@ -88,7 +88,7 @@ impl DiskFile {
         Self::open_with("open", path, OFlags::RDONLY, 0)
     }
 
-    /// Makes an empty file, also in place of one that is there.
+    /// Creates a file, or truncates an existing one.
     pub(crate) fn create(path: PathBuf) -> Result<Self, FileError> {
         simulation::admit(&path, Change::Create)
             .map_err(|errno| FileError { needed_bytes: NEW_FILE_BYTES, ..error("create", &path, errno) })?;
@@ -109,7 +109,7 @@ impl DiskFile {
         }
     }
 
-    /// The same file, which stays open when this is dropped.
+    /// Duplicates the descriptor.
     pub(super) fn duplicate(&self) -> Result<Self, FileError> {
         let descriptor = rustix::io::fcntl_dupfd_cloexec(&self.descriptor, 0);
         let descriptor = descriptor.map_err(|errno| self.error("open", errno))?;
@@ -221,7 +221,7 @@ impl DiskFile {
         simulation::admit(&self.path, write)?;
         let first = pieces.get(..PIECES_MAX).unwrap_or(pieces);
         if allowed_bytes < left_bytes {
-            // Only a test's fault gets here: the write is short, as on a disk that fills.
+            // Only fault injection gets here. It simulates a short write on a full disk.
             let piece = first.first().map(|piece| piece.get(..allowed_bytes).unwrap_or(piece));
             return rustix::io::pwrite(&self.descriptor, piece.unwrap_or_default(), at);
         }
@@ -239,8 +239,7 @@ impl DiskFile {
         cut.map_err(|errno| self.error("truncate", errno))
     }
 
-    /// Keeps space for the file to grow to `size_bytes`, which needs none then. Where that cannot be, it
-    /// grows as it may.
+    /// Preallocates `size_bytes`. If that is not possible, the file allocates space as it grows.
     pub(crate) fn reserve(&self, size_bytes: u64) -> Result<(), FileError> {
         let reserved = fault::check("reserve")
             .and_then(|()| rustix::fs::fallocate(&self.descriptor, FallocateFlags::KEEP_SIZE, 0, size_bytes));
@@ -251,7 +250,7 @@ impl DiskFile {
         }
     }
 
-    /// Makes the content survive a crash. After an error nobody knows what did: never try it again.
+    /// Syncs the file. Never retry after an error: the kernel may have dropped the dirty pages.
     pub(crate) fn sync(&self) -> Result<(), FileError> {
         let synced = check_change("sync", &self.path, Change::Sync(self.as_fd()))
             .and_then(|()| rustix::fs::fdatasync(&self.descriptor));
@@ -271,7 +270,7 @@ pub(crate) fn size_bytes(path: &Path) -> Result<u64, FileError> {
     stat.map(|stat| stat.st_size as u64).map_err(|errno| error("stat", path, errno))
 }
 
-/// Makes a directory; one that is there is fine.
+/// Creates a directory unless it exists.
 pub(crate) fn create_dir(path: &Path) -> Result<(), FileError> {
     let made = check_change("create", path, Change::Create)
         .and_then(|()| rustix::fs::mkdir(path, Mode::from_raw_mode(0o755)));
@@ -292,13 +291,13 @@ pub(crate) fn truncate(path: &Path) -> Result<(), FileError> {
     DiskFile::open(path.to_owned())?.truncate(0)
 }
 
-/// Empties a file, unless another name leads to its data, as in a backup made of hard links.
+/// Empties a file, unless it has another hard link, as in a backup.
 pub(crate) fn release_space(path: &Path) -> Result<(), FileError> {
     let file = path.symlink_metadata().map_err(FileError::of("stat", path))?;
     if file.is_file() && file.nlink() == 1 { truncate(path) } else { Ok(()) }
 }
 
-/// Removes a file; one that is not there is fine.
+/// Removes a file if it exists.
 pub(crate) fn remove(path: &Path) -> Result<(), FileError> {
     match check_change("remove", path, Change::Metadata).and_then(|()| rustix::fs::unlink(path)) {
         Ok(()) | Err(Errno::NOENT) => Ok(()),
@@ -314,7 +313,7 @@ pub(crate) fn remove_to_free(path: &Path) -> Result<(), FileError> {
     }
 }
 
-/// Makes created, renamed and removed names survive a crash.
+/// Syncs a directory, which makes creations, renames and removals in it durable.
 pub(crate) fn sync_dir(path: &Path) -> Result<(), FileError> {
     let synced = check_change("sync", path, Change::Metadata).and_then(|()| {
         let dir = rustix::fs::open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
@@ -334,7 +333,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
     file.read_at(0, size_bytes).map(Some)
 }
 
-/// Makes a file with `content`, or none.
+/// Creates a file with `content`, and removes it again on failure.
 pub(crate) fn write_new(path: &Path, content: &[u8]) -> Result<(), FileError> {
     let written =
         DiskFile::create(path.to_owned()).and_then(|file| file.write_at(&mut [IoSlice::new(content)], 0));
@@ -359,7 +358,7 @@ pub(crate) fn create_with_parents(path: &Path) -> Result<(), FileError> {
     Ok(())
 }
 
-/// Puts `content` in place of a file, whole or not at all: the old file stays until the new one is on disk.
+/// Atomically replaces a file. The old one stays until `content` is synced.
 pub(crate) fn replace(path: &Path, content: &[u8]) -> Result<(), FileError> {
     let mut beside = path.as_os_str().to_owned();
     beside.push(".tmp");
@@ -369,7 +368,7 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> Result<(), FileError> {
         .and_then(|()| rename(&beside, path))
         .and_then(|()| path.parent().map_or(Ok(()), sync_dir));
     if written.is_err() {
-        // The rest of it would only take space; opening removes what stays anyway.
+        // Free the partial file's space. If this fails, opening the log removes it.
         let _ = remove(&beside);
     }
     written
@@ -380,7 +379,7 @@ pub(crate) fn list(dir: &Path) -> Result<Vec<String>, FileError> {
     fault::check("list").map_err(|errno| error("list", dir, errno))?;
     let mut names = Vec::new();
     for entry in std::fs::read_dir(dir).map_err(FileError::of("list", dir))? {
-        // No file of a log has a name that is no UTF-8: such a file is not ours.
+        // A name that is not UTF-8 cannot be a log file's.
         if let Ok(name) = entry.map_err(FileError::of("list", dir))?.file_name().into_string() {
             names.push(name);
         }
@@ -388,7 +387,7 @@ pub(crate) fn list(dir: &Path) -> Result<Vec<String>, FileError> {
     Ok(names)
 }
 
-/// The offset that a file of the log says.
+/// Reads the offset that is stored in the file `name`.
 pub(super) fn read_offset(dir: &Path, name: &str) -> Result<Option<Offset>, FileError> {
     let found = read(&dir.join(name))?;
     Ok(found.map(|text| Offset(String::from_utf8_lossy(&text).trim().parse().unwrap_or(0))))

@@ -1,7 +1,7 @@
 //! One partition's log: a directory of segments in Apache Kafka's format.
 //!
-//! [`Log`] is its one writer; [`LogReader`]s read beside it and see whole batches only. Neither knows of
-//! threads or of the state of the disk: every I/O error goes up as a [`FileError`]. After an append that
+//! [`Log`] is its one writer; [`LogReader`]s read concurrently and see whole batches only. Neither knows of
+//! threads or of the state of the disk: every I/O error is returned as a [`FileError`]. After an append that
 //! failed, the files are truncated to the last whole batch; if even that fails, the log takes no more writes
 //! until it is opened again.
 
@@ -75,8 +75,8 @@ pub struct Log {
     shared: Arc<Shared>,
     tail: Tail,
     producers: Producers,
-    /// The highest recovery point that a checkpoint may name, also after the log was cut below it: what lies
-    /// before is not checked after a crash.
+    /// The highest recovery point that a checkpoint file may hold, even after a truncation below it. Crash
+    /// recovery does not verify earlier records.
     checkpointed: Offset,
     /// The time of the first append that is not synced yet.
     unsynced_ms: i64,
@@ -132,7 +132,7 @@ impl Log {
         self.config = config;
     }
 
-    /// A reader, to be used beside this writer.
+    /// A reader that can run concurrently with this writer.
     #[must_use]
     pub fn reader(&self) -> LogReader {
         LogReader::new(self.shared.clone())
@@ -153,14 +153,14 @@ impl Log {
         self.producers.len()
     }
 
-    /// Notes that this replica leads in `epoch`: what follows is its own.
+    /// Starts leader epoch `epoch` at the log end offset.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) {
         let mut view = self.shared.write();
         let end_offset = view.end_offset;
         self.epochs_changed |= view.epochs.begin(epoch, end_offset);
     }
 
-    /// Whether the files are in order. Otherwise the log must be [reopened](Self::reopen) before it is
+    /// Whether the files are consistent. Otherwise the log must be [reopened](Self::reopen) before it is
     /// written again.
     #[must_use]
     pub const fn is_writable(&self) -> bool {
@@ -178,13 +178,13 @@ impl Log {
         }
     }
 
-    /// Takes no more writes: what is on disk is not known.
+    /// Rejects further writes, because the state on disk is unknown.
     fn poison_after(&mut self, error: &FileError) {
         tracing::error!(%error, folder = %self.dir.display(), "the log refuses writes until it is recovered");
         self.poisoned = Some(error.source.raw_os_error().unwrap_or(rustix::io::Errno::IO.raw_os_error()));
     }
 
-    /// Takes no more writes until it is [reopened](Self::reopen): something with it ended half-way.
+    /// Rejects writes until the log is [reopened](Self::reopen), after an operation failed partway.
     pub fn poison(&mut self) {
         tracing::error!(folder = %self.dir.display(), "internal error: the log will be recovered before its next use");
         self.poisoned = Some(rustix::io::Errno::IO.raw_os_error());

@@ -23,11 +23,13 @@ pub(super) const TRUNCATED: &str = "plimsoll.truncated";
 pub(super) const LACKING: &str = "plimsoll.lacking";
 /// Holds the offset up to which gaps between segments are intended, as after compaction.
 pub(super) const HOLES: &str = "plimsoll.holes";
-/// Precedes, in the name of an empty file, the base offset of the last segment that this broker has rolled.
+/// The name prefix of an empty file. It is followed by the base offset of the last segment that this broker
+/// rolled.
 pub(super) const ROLLED: &str = "plimsoll.rolled.";
-/// Precedes the local start offset in the name of an empty file, while older records are in remote storage.
+/// The name prefix of an empty file that exists while older records are in remote storage. It is followed by
+/// the local start offset.
 pub(super) const LOCAL_START: &str = "plimsoll.local-start.";
-/// Begins the end of a name that a file gets which belongs to no log.
+/// The start of the suffix with which a foreign file is renamed.
 pub(super) const ASIDE: &str = ".aside";
 
 /// Whether a file of this name shows that its directory is a Kafka log.
@@ -55,7 +57,7 @@ pub(super) fn is_temporary(name: &str) -> bool {
     stem.is_some_and(|stem| is_of_segment || is_ours(stem))
 }
 
-/// The files that lie beside each other for one offset.
+/// The kinds of file that are named after an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Log,
@@ -66,8 +68,8 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// A segment's files. The log comes first when they go: what is left then belongs to nothing, and opening
-    /// drops it.
+    /// A segment's files in deletion order. The `.log` is first, because opening a log removes orphaned
+    /// indexes.
     pub(super) const SEGMENT: [Self; 4] =
         [Self::Log, Self::OffsetIndex, Self::TimeIndex, Self::TransactionIndex];
 
@@ -101,7 +103,7 @@ impl Kind {
     }
 }
 
-/// The offset in the name of that file.
+/// The offset in the name of a [`ROLLED`] file.
 pub(super) fn parse_rolled(name: &str) -> Option<Offset> {
     name.strip_prefix(ROLLED)?.parse().ok().map(Offset)
 }

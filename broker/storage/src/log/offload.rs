@@ -38,8 +38,8 @@ impl Log {
         self.save_start_offset(local_start).map(drop)
     }
 
-    /// Gives up the local records before `offset`, which remote storage has. Does nothing unless the last of
-    /// them is still of `epoch`. Their segments go with the next [`reclaim`](Self::reclaim).
+    /// Drops the local records before `offset`, which remote storage has. Does nothing unless the last of
+    /// them is still of `epoch`. Their segments are deleted by the next [`reclaim`](Self::reclaim).
     pub(crate) fn offload(&mut self, offset: Offset, epoch: LeaderEpoch) -> Result<(), FileError> {
         self.check_writable()?;
         let history = self.reader().history();
@@ -48,7 +48,7 @@ impl Log {
         }
         // The epochs of these records cannot be rebuilt from the log afterwards.
         self.save_or_remove_epochs()?;
-        // Nor can the state of their producers.
+        // The producer state cannot be rebuilt afterwards either.
         let first_kept = self.shared.read().segment_at(offset).0.base_offset;
         self.ensure_snapshot(first_kept)?;
         io::unless_full(self.flush().map(drop))?;
@@ -78,7 +78,7 @@ impl Log {
         producers.save(&self.dir, offset)?;
         self.sync_local_start()?;
 
-        // Behind damage, a later snapshot knows more than a replay.
+        // In a damaged log, a later snapshot is more complete than a replay.
         if self.has_forgotten_producers && self.reader().damage().is_empty() {
             let end = self.shared.read().end_offset;
             let transactions = self.reload_producers(offset, end)?;
@@ -106,14 +106,15 @@ impl Log {
         producers: &Producers,
         now_ms: i64,
     ) -> Result<(), FileError> {
-        // The newest records go first, or a crash would leave a log that takes its oldest ones for deleted.
+        // Delete the newest records first. Otherwise, after a crash, the oldest ones would appear deleted on
+        // purpose.
         let local_start = self.shared.read().start_offset;
         self.truncate_to(local_start, now_ms)?;
         // A crash before the last rename leaves a log without local records, which is restored again.
         if self.shared.read().offloaded_end().is_none() {
             self.truncate_fully_and_start_at(history.start, now_ms)?;
         }
-        // The records that this state follows from are not local, so the log must not go on without it.
+        // This state cannot be rebuilt from local records, so the snapshot must be written.
         producers.save(&self.dir, history.end)?;
         let mut restore = || {
             self.sync_snapshot(history.end)?;
@@ -152,7 +153,8 @@ impl Log {
 
     /// Gives the complete copy of a log the epochs and the remote records of its `source`.
     pub(crate) fn inherit_history(&mut self, source: &History) -> Result<(), FileError> {
-        // An epoch may begin with records that compaction has removed. Followers find their divergence by it.
+        // An epoch may begin with records that compaction has removed. Followers need its start offset to
+        // detect divergence.
         self.shared.write().epochs = Epochs::from_starts(&source.epochs);
         self.epochs_changed = true;
 

@@ -31,13 +31,13 @@ pub(crate) fn save(dir: &Path, topic_id: TopicId) -> Result<(), FileError> {
     io::replace(&dir.join(names::PARTITION_METADATA), content(topic_id).as_bytes())
 }
 
-/// Says whose a new directory is. That survives a crash after [`sync`]: thousands of partitions may be made
-/// at once, and each sync takes as long as the disk does.
+/// Writes the topic id of a new directory. It is durable only after [`sync`], because thousands of partitions
+/// may be created at once and fsync is slow.
 pub(super) fn begin(dir: &Path, topic_id: TopicId) -> Result<(), FileError> {
     io::write_new(&dir.join(names::PARTITION_METADATA), content(topic_id).as_bytes())
 }
 
-/// Makes a new directory survive a crash, with the name of its topic.
+/// Syncs a new directory and its topic id.
 pub(super) fn sync(dir: &Path) -> Result<(), FileError> {
     DiskFile::open(dir.join(names::PARTITION_METADATA))?.sync()?;
     io::sync_dir(dir)?;

@@ -1,5 +1,5 @@
-//! Tells at once in which directories files were deleted or renamed (inotify). Where the system has no more
-//! watches, or the filesystem tells nothing, the guard's regular comparison finds the same later.
+//! Detects deleted and renamed files with inotify. If watches run out or the filesystem sends no events, the
+//! file watcher's periodic scan finds them later.
 
 use std::collections::{HashMap, HashSet};
 use std::mem::MaybeUninit;
@@ -23,7 +23,7 @@ pub(super) struct ChangedPaths {
     pub(super) logs: HashSet<TopicPartition>,
     /// Files of the log directory itself, such as its checkpoints.
     pub(super) own_files: bool,
-    /// Anything may have been.
+    /// Any path may have changed.
     pub(super) all: bool,
 }
 
@@ -61,7 +61,7 @@ impl Watches {
         let Some(inotify) = &self.inotify else { return changed_paths };
         let mut buffer = [MaybeUninit::uninit(); 16 << 10];
         let mut events = Reader::new(inotify, &mut buffer);
-        // It ends with an error when there are no more.
+        // `next` fails when no events are left.
         while let Ok(event) = events.next() {
             let name = event.file_name().and_then(|name| name.to_str().ok());
             match (self.by_number.get(&event.wd()), name) {
@@ -74,13 +74,13 @@ impl Watches {
                 (None, _) if !event.events().contains(ReadFlags::QUEUE_OVERFLOW) => {}
                 _ => changed_paths.all = true,
             }
-            // A directory that has moved is another log's, or none's.
+            // A renamed directory no longer belongs to this log.
             if event.events().intersects(ReadFlags::IGNORED | ReadFlags::MOVE_SELF | ReadFlags::DELETE_SELF) {
                 gone.push(event.wd());
             }
         }
         for number in gone {
-            // It is gone by itself, if the directory is.
+            // The kernel has already removed the watch of a deleted directory.
             let _ = inotify::remove_watch(inotify, number);
             if let Some(log) = self.by_number.remove(&number) {
                 self.by_log.remove(&log);

@@ -1,4 +1,4 @@
-//! The offsets of a directory's logs, as its checkpoints are to have them.
+//! Collects the offsets of a directory's logs for its checkpoint files.
 
 use std::sync::Arc;
 
@@ -12,8 +12,8 @@ pub(super) fn write(directory: &Arc<LogDirectory>, logs: &Logs) -> Result<(), Di
     directory.attempt(Access::Administer, || directory.write_checkpoints(|| offsets(directory, logs)))
 }
 
-/// The offsets of all logs, also of those that a full disk has no room to open: what is known of them must
-/// not be forgotten.
+/// The offsets of all logs. Those that could not be opened on a full disk are included, so that they keep
+/// their checkpoints.
 pub(super) fn offsets(directory: &Arc<LogDirectory>, logs: &Logs) -> Checkpointed {
     // In this order a log that is opened meanwhile is not missed.
     let mut offsets: Checkpointed =

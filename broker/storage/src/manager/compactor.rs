@@ -32,7 +32,8 @@ pub(super) struct Compactor {
     pub(super) is_enabled: bool,
 }
 
-/// Logs that cannot be compacted until the next start, by the topic's identity: the name may go to another.
+/// Logs that cannot be compacted until the next start. The key has the topic id, because a name can be
+/// reused.
 type Refused = HashSet<(TopicId, TopicPartition)>;
 
 impl LogManager {
@@ -145,7 +146,7 @@ impl Compactor {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
     Compacted,
-    /// It came to nothing this time.
+    /// The compaction did not complete, and may be retried.
     Interrupted,
 }
 

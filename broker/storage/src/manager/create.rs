@@ -1,4 +1,4 @@
-//! Making a replica's log, and choosing where.
+//! Creates a replica's log and chooses its directory.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -32,7 +32,7 @@ pub struct Steering {
     pub reserved: HashMap<TopicPartition, DirectoryId>,
 }
 
-/// Why a log was not made.
+/// Why a log was not created.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CreateError {
     /// The directory that was asked for takes no new logs.
@@ -47,7 +47,7 @@ pub enum CreateError {
     /// The log exists, and its own files cannot be opened.
     #[error("{0}")]
     Unopenable(Arc<str>),
-    /// Another task is making it now.
+    /// Another task is creating it now.
     #[error("the log is being created")]
     InProgress,
     /// The manager has stopped.
@@ -61,11 +61,11 @@ const NEW_LOG_BYTES: u64 = 8192;
 /// Ids that stand for no directory.
 const RESERVED: [DirectoryId; 3] = [DirectoryId::UNASSIGNED, DirectoryId::LOST, DirectoryId::MIGRATING];
 
-/// The partitions whose logs are being made or moved: a directory has one writer.
+/// The partitions whose logs are being created or moved, which only one task may do at a time.
 #[derive(Clone, Debug, Default)]
 pub(super) struct InProgress(Arc<Mutex<HashSet<TopicPartition>>>);
 
-/// Held while a log is made or moved.
+/// Held while a log is created or moved.
 pub(super) struct Claim(InProgress, TopicPartition);
 
 impl InProgress {
@@ -87,7 +87,7 @@ impl LogManager {
         *self.moves.steering.lock() = steering;
     }
 
-    /// Makes a replica's log, or answers the one that is there, with new settings.
+    /// Creates a replica's log, or returns the existing one with the new config.
     ///
     /// # Errors
     /// When no directory takes it.
@@ -100,7 +100,7 @@ impl LogManager {
         let name = &partition.topic_partition;
         let claim = self.in_progress.claim(name);
         if let Some(log) = self.get(name) {
-            // A full or lost directory takes the settings when it is back.
+            // A saturated or offline directory applies the config when it is back online.
             let _ = log.configure(config).await;
             return Ok(log);
         }
@@ -129,8 +129,8 @@ impl LogManager {
         let target = Arc::clone(&directory);
         let logs = Arc::clone(&self.logs);
         let create = move || {
-            // They may have offsets of a deleted log with this name, which recovery would take for this
-            // one's.
+            // The checkpoints may have offsets of a deleted log with this name, which recovery would mistake
+            // for this one's.
             target.renew_checkpoints(|| checkpoints::offsets(&target, &logs))?;
             Log::create(&dir, topic_id, Offset(0), config.clone(), now_ms()).map_err(FileError::from)
         };

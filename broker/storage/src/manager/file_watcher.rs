@@ -1,5 +1,5 @@
-//! Notices when someone deletes or replaces files under the running broker. Writes to such a log end at once:
-//! what would be acknowledged from then on would be in files that nobody can open again.
+//! Notices when someone deletes or replaces files under the running broker. Writes to such a log stop at
+//! once, because records acknowledged afterwards would exist only in unlinked files.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -23,7 +23,7 @@ const TICK: Duration = Duration::from_millis(200);
 const ROUND: Duration = Duration::from_secs(2);
 /// The interval at which the ballast is resized and retention is applied to detached logs.
 const UPKEEP: Duration = Duration::from_secs(1);
-/// A comparison that takes long takes place less often: at most this part of the time.
+/// Slow scans run less often, so that they take at most `1 / SHARE` of the time.
 const SHARE: u32 = 50;
 /// The number of logs listed in a message.
 const NAMED: usize = 5;

@@ -20,7 +20,7 @@ use crate::{FileError, LogConfig, PartitionLog};
 #[derive(Debug, Default)]
 pub(super) struct Loaded {
     pub(super) logs: Vec<PartitionLog>,
-    /// Copies that were to take a log's place.
+    /// The future logs of interrupted moves.
     pub(super) futures: Vec<Unopened>,
     /// Logs that a full disk has no room to recover, yet.
     pub(super) unopened: Vec<Unopened>,
@@ -32,7 +32,7 @@ pub(super) struct Loaded {
     pub(super) broker_epoch: Option<BrokerEpoch>,
 }
 
-/// A log that is there, with all that is known of it before it is opened.
+/// A log that was found on disk but is not open yet.
 #[derive(Clone, Debug)]
 pub(super) struct Unopened {
     pub(super) partition: TopicPartition,
@@ -45,7 +45,7 @@ pub(super) struct Unopened {
     is_deleted: Arc<Mutex<bool>>,
 }
 
-/// Long work is told of this often.
+/// The interval between progress messages.
 const PROGRESS: Duration = Duration::from_secs(10);
 /// A directory that turns out to be full is tried again: its ballast has made room.
 const TRIES: usize = 2;
@@ -66,7 +66,7 @@ pub(super) fn load(directory: &Arc<LogDirectory>, defaults: &LogConfig, threads:
     loaded
 }
 
-/// Lists what there is, and whether the last stop was clean.
+/// Lists the directory's logs, and returns whether the last shutdown was clean.
 fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
     let path = &directory.path;
     let mut loaded = Loaded::default();
@@ -89,7 +89,7 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
         }
     }
     if !checkpointed.is_empty() {
-        // Of logs that are gone. New ones of the same name must not be taken for them.
+        // The checkpoints list deleted logs, whose offsets must not apply to new logs of the same name.
         directory.outdate_checkpoints();
     }
     loaded.vanished = checkpointed;

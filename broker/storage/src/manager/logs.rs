@@ -1,4 +1,4 @@
-//! Which logs there are.
+//! The broker's tables of logs.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,12 +16,12 @@ use crate::{LogConfig, PartitionLog};
 /// All logs of the broker, by partition.
 #[derive(Debug, Default)]
 pub(super) struct Logs {
-    /// Those that serve.
+    /// The logs that serve requests.
     pub(super) current: Table,
     pub(super) scrubbing: Scrubbing,
     /// The checkpointed offsets of partitions that had no directory at start-up.
     pub(super) vanished: Mutex<Checkpointed>,
-    /// Copies in other directories that will take their place.
+    /// The future logs of moves between directories.
     pub(super) future: Table,
     /// Those that the metadata does not account for.
     pub(super) strays: Strays,
@@ -74,8 +74,8 @@ impl Table {
         self.read().get(partition).cloned()
     }
 
-    /// Takes in what was found in a directory at start-up. Returns the logs that another directory has as
-    /// well: a move between them was interrupted at its last moment, and the longer log is the new one.
+    /// Adds the logs found in a directory at start-up. Returns the logs that another directory has as well: a
+    /// move between them was interrupted at its last moment, and the longer log is the new one.
     pub(super) fn add(&self, logs: Vec<PartitionLog>) -> Vec<PartitionLog> {
         let mut table = self.write();
         let mut duplicates = Vec::new();

@@ -113,7 +113,7 @@ impl MaintenanceWorker {
         self.mailbox.arrived.notify_all();
     }
 
-    /// Asks the threads to end.
+    /// Signals the threads to exit.
     pub(super) fn stop(&self) {
         self.directory.is_impaired.store(true, Ordering::Relaxed);
         self.directory.is_closing.store(true, Ordering::Relaxed);
@@ -121,7 +121,7 @@ impl MaintenanceWorker {
         self.mailbox.arrived.notify_all();
     }
 
-    /// Waits until they have.
+    /// Waits for the threads to exit.
     pub(super) fn join(&self) {
         let threads = std::mem::take(&mut *self.threads.lock());
         for thread in threads {
@@ -164,10 +164,10 @@ impl Mailbox {
     }
 }
 
-/// Something that is done every so often.
+/// The timer of a periodic task.
 struct Interval {
     every: Duration,
-    /// `every`, but for the first time.
+    /// The current delay, which equals `every` after the first run.
     wait: Duration,
     last: Instant,
 }
@@ -178,12 +178,12 @@ impl Interval {
         Self { every, wait: every, last: Instant::now() }
     }
 
-    /// Begins with a shorter one, so that a broker that is often restarted gets to it.
+    /// Shortens the first delay, so that the task also runs on a broker that restarts often.
     fn first_after(self, wait: Duration) -> Self {
         Self { wait: wait.min(self.every), ..self }
     }
 
-    /// Whether it is time again; if so, the next interval begins.
+    /// Whether the task is due; if so, the next interval begins.
     fn has_passed(&mut self) -> bool {
         let passed = self.last.elapsed() >= self.wait;
         if passed {
@@ -255,7 +255,7 @@ impl Work {
         } else if rounds.flush.has_passed() && self.directory.has_timed_flush.swap(false, Ordering::AcqRel) {
             self.current().iter().for_each(|log| drop(log.place().flush_if_due()));
         }
-        // DeleteRecords goes by the high watermarks, also after a restart of the full broker.
+        // DeleteRecords is limited by the high watermarks, so they must survive a restart on a full disk.
         if checkpoint || has_just_filled || self.directory.has_old_checkpoints() {
             // A failed write keeps the old checkpoints and is retried.
             let _ = checkpoints::write(&self.directory, &self.logs);
@@ -267,7 +267,7 @@ impl Work {
         self.logs.current.within(&self.directory)
     }
 
-    /// Uses a log on this thread; an error has had its consequence when this returns `None`.
+    /// Uses a log on this thread. `None` after an error, which the directory has already handled.
     fn with<T>(
         &self,
         log: &PartitionLog,
@@ -277,7 +277,7 @@ impl Work {
         place.with(place.log().as_mut(), Access::Administer, work).ok()
     }
 
-    /// Deletes what the topics' settings no longer keep.
+    /// Applies retention.
     fn retain(&self, state: State) {
         let delete_first = state == State::Saturated && self.config.roll_delete_first;
         for log in self.current().into_iter().filter(PartitionLog::is_configured) {
@@ -296,8 +296,8 @@ impl Work {
         }
     }
 
-    /// Removes the files of deleted segments whose time has come; in a full directory, all of them. It also
-    /// frees the committed records in the tail caches.
+    /// Removes the files of deleted segments whose delay has expired; in a full directory, all of them. It
+    /// also frees the committed records in the tail caches.
     fn sweep(&self, state: State) {
         self.logs.strays.refresh(&self.directory);
         for log in self.current() {
@@ -310,7 +310,7 @@ impl Work {
         }
     }
 
-    /// Removes the directories of deleted logs whose time has come; in a full directory, all of them.
+    /// Removes the directories of deleted logs whose delay has expired; in a full directory, all of them.
     fn remove(&self, deleted: &mut Vec<Deleted>, state: State) {
         let now = Instant::now();
         deleted.retain(|(dir, due)| {

@@ -155,8 +155,8 @@ impl LogManager {
         self.directory(directory)?.inodes()
     }
 
-    /// Saturates the directories whose ballast holds space that a write to `path` has lacked. It waits for their
-    /// disks. Returns whether any was online.
+    /// Saturates the directories that share their space with `path`, after a write to it ran out of space. It
+    /// waits for their disks. Returns whether any was online.
     pub fn release_ballast_for(&self, path: &Path, cause: &str) -> bool {
         let online = self.directories.iter().filter(|directory| directory.state() == State::Online);
         online
@@ -164,13 +164,13 @@ impl LogManager {
             .any(|directory| directory.saturate(cause))
     }
 
-    /// Whether full directories are kept from returning.
+    /// Whether full directories are kept from coming back online.
     #[must_use]
     pub fn is_return_held(&self) -> bool {
         self.directories.iter().any(|directory| directory.is_return_held.load(Ordering::Relaxed))
     }
 
-    /// Keeps full directories from returning although they have space, or lets them.
+    /// Sets whether saturated directories stay saturated even when they have space.
     pub fn hold_return(&self, held: bool) {
         for directory in &self.directories {
             directory.is_return_held.store(held, Ordering::Relaxed);

@@ -1,11 +1,11 @@
-//! Making sure of a directory's logs after its disk was full.
+//! Recovers a directory's logs after its disk was full.
 
 use crate::clock::now_ms;
 use crate::log::io::is_not_found;
 use crate::{FileError, PartitionLog};
 
-/// Opens those logs again whose files could not be put in order when a write failed, and syncs all others:
-/// what was acknowledged is on disk before new records come.
+/// Reopens the logs whose failed write could not be rolled back, and syncs all others, so that acknowledged
+/// records are durable before appends resume.
 pub(super) fn recover(logs: Vec<PartitionLog>) -> Result<(), FileError> {
     for log in logs {
         let place = log.place();

@@ -42,13 +42,13 @@ pub enum RelocateError {
     /// The new directory takes no records.
     #[error(transparent)]
     Unavailable(#[from] DirectoryUnavailable),
-    /// It is on its way already.
+    /// The log is already being moved.
     #[error("the log of {0} is already moving to another directory")]
     InProgress(TopicPartition),
     /// The manager has stopped.
     #[error("the log directories are closed")]
     Stopped,
-    /// The system gives no more threads.
+    /// A thread could not be spawned.
     #[error("cannot start a thread: {0}")]
     Thread(#[source] std::io::Error),
 }
@@ -93,7 +93,7 @@ pub(super) struct Moves {
 }
 
 impl Moves {
-    /// Lets them end where they are, and waits until they have.
+    /// Interrupts the moves and waits for their threads.
     pub(super) async fn stop(&self, timeout: Duration) {
         self.stopping.store(true, Ordering::Relaxed);
         let running = std::mem::take(&mut *self.running.lock());
@@ -102,7 +102,7 @@ impl Moves {
                 let _ = running.await;
             }
         };
-        // Of one that hangs, the copy is told from the log at the next start.
+        // If a move hangs, the next start-up resolves its future log.
         let _ = tokio::time::timeout(timeout, ended).await;
     }
 
@@ -114,7 +114,7 @@ impl Moves {
         running.retain_mut(|running| matches!(running.try_recv(), Err(TryRecvError::Empty)));
         let work = move || {
             relocation.run();
-            // Once its pace is gone the move counts as ended, and another may claim the partition.
+            // Once its `PaceGuard` is dropped, the move counts as ended, and another may claim the partition.
             drop(claim);
             drop(relocation);
         };
@@ -130,7 +130,7 @@ impl LogManager {
     /// next start.
     ///
     /// # Errors
-    /// When there is nothing to move, or no place for it.
+    /// When the log does not exist or the target directory cannot take it.
     pub fn relocate(&self, partition: &TopicPartition, to: DirectoryId) -> Result<(), RelocateError> {
         self.relocate_at(partition, to, Pace::Unlimited)
     }
@@ -157,7 +157,7 @@ impl LogManager {
     /// As [`relocate`](Self::relocate), at the given pace.
     ///
     /// # Errors
-    /// When there is nothing to move, or no place for it.
+    /// When the log does not exist or the target directory cannot take it.
     pub fn relocate_at(
         &self,
         partition: &TopicPartition,
@@ -211,7 +211,7 @@ impl LogManager {
         self.moves.start(relocation, claim)
     }
 
-    /// The copies that will take a log's place.
+    /// The future logs of moves in progress.
     #[must_use]
     pub fn futures(&self) -> Vec<PartitionLog> {
         self.logs.future.read().values().cloned().collect()
@@ -221,7 +221,7 @@ impl LogManager {
 struct Relocation {
     log: PartitionLog,
     target: Arc<LogDirectory>,
-    /// Of the new log, until it is complete.
+    /// The directory of the future log.
     dir: PathBuf,
     /// The checkpointed state of a future log from before the restart.
     begun: Option<LastStop>,
@@ -287,7 +287,7 @@ impl Relocation {
         self.target.path.join(self.log.topic_partition().to_string())
     }
 
-    /// A log beside those that serve: an empty one, or the copy that an interrupted move has left.
+    /// Creates an empty future log, or opens the one that an interrupted move has left.
     fn create(&self) -> Result<PartitionLog, MoveError> {
         let name = self.log.topic_partition();
         let config =
@@ -299,7 +299,7 @@ impl Relocation {
             let log = match self.begun {
                 Some(last_stop) => Log::open(&self.dir, config, last_stop, now_ms()),
                 None => {
-                    // They may have offsets of a deleted log with this name, as for any new log.
+                    // The checkpoints may have offsets of a deleted log with this name, as for any new log.
                     self.target.renew_checkpoints(|| checkpoints::offsets(&self.target, &self.logs))?;
                     Log::create(&self.dir, topic_id, start_offset, config, now_ms())
                 }
@@ -315,7 +315,7 @@ impl Relocation {
         Ok(future)
     }
 
-    /// Copies what `copy` does not have yet, and cuts from it what the log does not have any more.
+    /// Appends the records that `copy` lacks, and truncates those that the source no longer has.
     fn copy_until(&self, source: &Partition, copy: &Partition, until: Until) -> Result<(), MoveError> {
         loop {
             if self.stopping.load(Ordering::Relaxed) {
@@ -341,7 +341,7 @@ impl Relocation {
                 BatchHeader::parse(&batches).map_or(from, |first| first.base_offset.min(from)),
             )?;
             copy.with(copy.log().as_mut(), Access::Append, |log| {
-                // The leaders of all epochs have written what is there.
+                // Accept batches of any leader epoch, since the source log already has.
                 log.append_follower(batches.clone(), LeaderEpoch(i32::MAX), now_ms())
             })?;
             // Writes wait during the last step, so only the steps before it are paced.
@@ -385,18 +385,18 @@ impl Relocation {
         self.is_renamed.set(true);
         self.target.attempt(Access::Append, || io::sync_dir(&self.target.path))?;
         let known = source.reader().offsets();
-        // The copy was made before the last compaction, perhaps.
+        // The copy may predate the last compaction, so all of it is dirty.
         let offsets = Offsets { recovery_point, first_dirty: Offset(0), ..known };
         let last_stop = LastStop { clean: false, offsets };
         let open = || Log::open(&dir, config.clone(), last_stop, now_ms()).map_err(FileError::from);
         let mut log = self.target.attempt(Access::Append, open)?;
         log.inherit_producers(source.log().as_ref().ok_or(PartitionError::Closed)?);
-        // Its leader may have written nothing yet.
+        // The latest leader epoch may have no records yet.
         source.reader().latest_epoch().into_iter().for_each(|epoch| log.begin_epoch(epoch));
         Ok(Partition::new(Arc::clone(&self.target), log))
     }
 
-    /// Gives up the old log. Its directory is removed after the usual delay, in a full directory at once.
+    /// Deletes the old log. Its directory is removed after the usual delay, in a full directory at once.
     fn retire(&self, source: &Partition) -> Option<(PathBuf, Duration)> {
         let name = self.log.topic_partition();
         let delay_ms = source.close().map_or(0, |log| log.config().file_delete_delay_ms);
@@ -412,9 +412,9 @@ impl Relocation {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Until {
-    /// Little is left: a log that is written all the time has no end while it is.
+    /// Until the copy has nearly caught up. It cannot catch up fully while appends continue.
     Near,
-    /// Nothing is left.
+    /// Until the log end offset.
     End,
 }
 
@@ -427,7 +427,7 @@ fn begin_copy(source: &Partition, copy: &Partition, offset: Offset) -> Result<()
     copy.with(copy.log().as_mut(), Access::Append, |log| log.begin_copy(offset, &producers, now_ms()))
 }
 
-/// Cuts `copy` back to what it has in common with the log, as a follower does; returns its end.
+/// Truncates `copy` where it diverges from the log, as a follower does; returns its end.
 fn agree(source: &Partition, copy: &Partition) -> Result<Offset, PartitionError> {
     let ours = copy.reader();
     let theirs = source.reader();
@@ -439,7 +439,7 @@ fn agree(source: &Partition, copy: &Partition) -> Result<Offset, PartitionError>
         let common = divergence(ours, theirs);
         let start = theirs.start_offset();
         if common < start {
-            // Retention was faster, or the log was begun again.
+            // Retention has overtaken the copy, or the log was fully truncated.
             cut(|log, to| log.truncate_fully_and_start_at(to, now_ms()), start)?;
         } else if common < end {
             cut(|log, to| log.truncate_to(to, now_ms()).map(drop), common)?;
@@ -461,7 +461,7 @@ fn divergence(copy: &LogReader, log: &LogReader) -> Offset {
     }
 }
 
-/// Renames a log's directory permanently.
+/// Renames a log's directory durably.
 pub(super) fn rename_synced(from: &Path, to: &Path) -> Result<(), FileError> {
     io::rename(from, to)?;
     io::sync_dir(to.parent().unwrap_or(to))

@@ -1,4 +1,4 @@
-//! Puts files back that someone has deleted or replaced while the broker had them open.
+//! Restores files that someone has deleted or replaced while the broker had them open.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,13 +19,13 @@ pub struct RestoredDirectory {
     pub path: PathBuf,
     /// Why it could not be restored, if so.
     pub error: Option<RestoreError>,
-    /// Its logs that had lost files, with what became of them.
+    /// Its logs that had lost files, with the result for each.
     pub logs: Vec<(TopicPartition, Result<Restored, OpenError>)>,
 }
 
 impl LogManager {
-    /// Puts deleted files back under their names in every directory, all at the same time. Logs that have all
-    /// their records again take new ones at once; for others see [`PartitionLog::has_holes`].
+    /// Restores deleted files in all directories concurrently. Logs that have all their records again take
+    /// new ones at once; for others see [`PartitionLog::has_holes`].
     pub async fn restore(&self) -> Vec<RestoredDirectory> {
         let mut results = Vec::new();
         for directory in &self.directories {
@@ -70,8 +70,8 @@ fn restore(directory: &Arc<LogDirectory>, logs: Vec<PartitionLog>) -> RestoredDi
     result
 }
 
-/// Restores a log that has lost files. It is taken out of use meanwhile: this can take long, and nobody waits
-/// for it.
+/// Restores a log that has lost files. It is taken out of use meanwhile, so that requests do not block on a
+/// long restore.
 fn restore_log(log: &PartitionLog) -> Option<Result<Restored, OpenError>> {
     let place = log.place();
     let mut writer = {

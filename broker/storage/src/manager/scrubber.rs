@@ -61,7 +61,7 @@ impl LogManager {
 struct Debt(u64);
 
 impl Debt {
-    /// True if the debt is worth another tick of sleep, which it is then reduced by.
+    /// Subtracts one tick's worth of bytes, if that many are owed. True means that the scrubber must sleep.
     fn take_tick(&mut self, bytes_per_second: u64) -> bool {
         let per_tick = (bytes_per_second as f64 * TICK.as_secs_f64()).ceil() as u64;
         self.0.checked_sub(per_tick).map(|rest| self.0 = rest).is_some()
@@ -111,7 +111,7 @@ impl Scrubber {
         })
     }
 
-    /// `None` if the log is not available. An I/O error has had its consequence for the directory then.
+    /// `None` if the log is not available. The directory has then handled any I/O error.
     fn scrub(&self, log: &PartitionLog, debt: &mut Debt) -> Option<()> {
         let place = log.place();
         let config = place.log().as_ref()?.config().clone();
@@ -124,7 +124,8 @@ impl Scrubber {
                 self.logs.scrubbing.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
                 self.pace(debt, bytes)
             });
-            // The directory only judges the result: the sleeps above must not look like a stalled disk.
+            // Only the result goes through the directory, because the sleeps above must not look like a
+            // stalled disk.
             let mut result = Some(scrubbed).filter(|_| !place.is_closed());
             let mut scrubbed =
                 self.directory.attempt(Access::Append, || result.take().unwrap_or(Ok(None))).ok()??;

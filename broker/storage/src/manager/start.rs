@@ -1,4 +1,4 @@
-//! Starting up: every directory is taken into use before any log is looked at, and all at the same time.
+//! Start-up. All directories are opened concurrently before any log is loaded.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,25 +21,26 @@ pub enum StartError {
     /// No log directory is configured.
     #[error("log.dirs names no directory")]
     NoDirectories,
-    /// A directory cannot be used, and it is for a person to say what to do with it.
+    /// A directory cannot be used without an operator's intervention.
     #[error(transparent)]
     Directory(#[from] OpenDirectoryError),
     /// The disk of every directory failed.
     #[error("every log directory is offline: {0}")]
     AllOffline(String),
-    /// The system gives no more threads.
+    /// A thread could not be spawned.
     #[error("cannot start a thread: {0}")]
     Threads(#[from] std::io::Error),
-    /// A fault of the broker: its cause is on the log.
+    /// An internal error, whose cause has been logged.
     #[error("opening a log directory failed")]
     Failed,
 }
 
 impl LogManager {
-    /// Takes every log directory into use and opens its logs.
+    /// Opens every log directory and its logs.
     ///
     /// # Errors
-    /// When a directory belongs elsewhere or has no room for its ballast, or none can be used.
+    /// When a directory belongs to another node or cluster, or has no room for its ballast, or none can be
+    /// used.
     pub async fn start(config: StorageConfig) -> Result<Arc<Self>, StartError> {
         let failure = config.ballast_startup_failure;
         Self::start_with(config, failure).await
@@ -159,7 +160,7 @@ fn is_redundant(double: &PartitionLog, used: &PartitionLog) -> bool {
     double.topic_id() == used.topic_id() && (start == end || is_continued && !used.has_holes())
 }
 
-/// Removes a log that another directory has as well, if nothing is in it that the other does not have.
+/// Removes the duplicate of a log in another directory, if it has no records that `used` lacks.
 fn give_up(double: &PartitionLog, used: &PartitionLog, maintenance: &MaintenanceWorker, logs: &Logs) {
     let place = double.place();
     let dir = place.directory.path.join(double.topic_partition().to_string());

@@ -1,4 +1,4 @@
-//! Stopping: a clean stop spares the next start the recovery.
+//! Shutdown. A clean one lets the next start-up skip recovery.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -49,10 +49,11 @@ impl LogManager {
     }
 }
 
-/// Closing a log is waiting for syncs, and a filesystem does many of them in the time of one.
+/// The number of threads that close logs. Closing mostly waits for fsync, and filesystems batch concurrent
+/// syncs.
 const CLOSERS: usize = 32;
 
-/// Says whether all went well.
+/// Returns whether all logs closed cleanly.
 fn close_all(logs: &[PartitionLog]) -> bool {
     let next = AtomicUsize::new(0);
     let work = || {
@@ -60,7 +61,7 @@ fn close_all(logs: &[PartitionLog]) -> bool {
         while let Some(partition) = logs.get(next.fetch_add(1, Ordering::Relaxed)) {
             let place = partition.place();
             let mut log = place.close();
-            // Closing takes the log: there is no second attempt, and none is needed.
+            // Closing consumes the log, so it is not retried.
             let close = || log.take().map(Log::close).transpose();
             is_clean &= matches!(place.directory.attempt(Access::Administer, close), Ok(Some(_)));
         }
@@ -75,8 +76,8 @@ fn close_all(logs: &[PartitionLog]) -> bool {
     })
 }
 
-/// Closes a directory's logs, and marks it if nothing went wrong and there are no others: a log that was not
-/// opened since a crash is yet to be recovered.
+/// Closes a directory's logs. The clean shutdown marker is written only if all of them closed, and no
+/// unopened log still needs recovery.
 fn close(directory: &Arc<LogDirectory>, all: &Logs, epoch: Option<BrokerEpoch>) {
     for io_pool in [&directory.writes, &directory.reads] {
         io_pool.close();

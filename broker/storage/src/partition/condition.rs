@@ -20,7 +20,7 @@ use crate::directory::{Access, State};
 pub(crate) enum Condition {
     #[default]
     Whole,
-    /// Says which files.
+    /// Carries a description of the missing files.
     Detached(Arc<str>),
     Behind,
 }
@@ -36,7 +36,7 @@ impl Kept {
 }
 
 impl Partition {
-    /// Lets an operation begin, or tells why it cannot.
+    /// Checks that the log and its directory allow `access`.
     pub(crate) fn admit(&self, access: Access) -> Result<(), DirectoryUnavailable> {
         self.directory.admit(access)?;
         match &*self.condition.lock() {
@@ -75,8 +75,8 @@ impl PartitionLog {
         }
     }
 
-    /// The directory as the controller is to know it: a log without its files is in none, so that it cannot
-    /// lead.
+    /// The directory id to report to the controller. A log with missing files is reported as lost, so that it
+    /// cannot lead.
     #[must_use]
     pub fn dependable_directory(&self) -> DirectoryId {
         let place = self.at();

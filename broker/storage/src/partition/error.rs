@@ -1,11 +1,11 @@
-//! Why a log did not do what was asked.
+//! The errors of operations on a partition's log.
 
 use kafka_protocol::ResponseError;
 
 use crate::log::{AppendError, OpenError, ReadError};
 use crate::{DirectoryUnavailable, FileError};
 
-/// Why a partition's log did not do what was asked.
+/// Why an operation on a partition's log failed.
 #[derive(Debug, thiserror::Error)]
 pub enum PartitionError {
     /// Its directory is full or lost: the controller moves the leadership, and the client tries again.
@@ -14,7 +14,7 @@ pub enum PartitionError {
     /// It was deleted or moved meanwhile: the caller looks it up again.
     #[error("the log is closed")]
     Closed,
-    /// A fault of the broker, whose cause is on its log. Whether anything was done is not known.
+    /// An internal error, whose cause has been logged. The operation may or may not have taken effect.
     #[error("internal error")]
     Internal,
     /// The batches are refused.
@@ -43,11 +43,11 @@ impl PartitionError {
     }
 }
 
-/// An error of a log, by who deals with it.
+/// A log error, classified by who handles it.
 pub(crate) enum LogError {
-    /// The directory.
+    /// An I/O error, which the directory handles.
     Disk(FileError),
-    /// The caller.
+    /// An error that is returned to the caller.
     Refused(PartitionError),
 }
 
@@ -81,7 +81,7 @@ impl From<OpenError> for LogError {
     }
 }
 
-/// Damage that no repair is safe for is a failure of the disk.
+/// Corruption that cannot be repaired safely counts as a disk failure.
 impl From<OpenError> for FileError {
     fn from(error: OpenError) -> Self {
         match error {

@@ -57,17 +57,17 @@ struct Handle {
     name: TopicPartition,
     topic_id: RwLock<TopicId>,
     place: RwLock<Arc<Partition>>,
-    /// Held for reading by every write on its way. The last step of a move holds it for writing.
+    /// Held for reading by every in-flight write. The last step of a move holds it for writing.
     gate: Arc<Gate<()>>,
-    /// The topic's own settings are known: nothing may be deleted by defaults.
+    /// Whether the topic's config is known. Retention must never run with the defaults.
     is_configured: AtomicBool,
     /// The topic's latest settings, also while the log cannot take them.
     config: RwLock<Option<LogConfig>>,
 }
 
 impl PartitionLog {
-    /// Takes an open log into use. Until [`configure`](Self::configure) is called, nothing is deleted from
-    /// one that is not `configured`.
+    /// Wraps an open log. Until [`configure`](Self::configure) is called, nothing is deleted from one that is
+    /// not `configured`.
     pub(crate) fn new(
         name: TopicPartition,
         directory: Arc<LogDirectory>,
@@ -87,7 +87,7 @@ impl PartitionLog {
         }))
     }
 
-    /// The log where it lies now.
+    /// The log in its current directory.
     pub(crate) fn place(&self) -> Arc<Partition> {
         Arc::clone(&self.at())
     }
@@ -106,7 +106,7 @@ impl PartitionLog {
         self.0.place.read()
     }
 
-    /// Takes the log to another place while nothing writes to it; `work` gives the new one.
+    /// Blocks writes while `work` produces the log in its new directory, then switches to it.
     pub(crate) fn relocate<E>(
         &self,
         work: impl FnOnce(&Partition) -> Result<Arc<Partition>, E>,
@@ -167,8 +167,8 @@ impl PartitionLog {
         self.queue(access, work, |_| {}).await?.await
     }
 
-    /// Queues work that changes the log. What is queued from then on is done after it; its result follows.
-    /// `then` sees it first, on the directory's thread, whether or not anybody waits.
+    /// Queues work that changes the log, in FIFO order, and returns a future for its result. `then` gets the
+    /// result first, on the I/O thread, even if the future is dropped.
     async fn queue<T, E>(
         &self,
         access: Access,
@@ -193,7 +193,7 @@ impl PartitionLog {
             }
             drop((slot, move_guard));
             then(&result);
-            // A caller that has gone does not want to know.
+            // The caller may have stopped waiting.
             let _ = sender.send(result);
         }));
         Ok(Queued(receiver))
@@ -214,7 +214,7 @@ impl PartitionLog {
         let place = self.place();
         let result = Self::read_at(&place, work.clone()).await;
         if matches!(result, Err(PartitionError::Closed)) {
-            // It may be on its way to another directory.
+            // The log may be moving to another directory.
             let _arrived = self.0.gate.read().await;
             let now = self.place();
             if !Arc::ptr_eq(&place, &now) {
@@ -259,12 +259,11 @@ impl PartitionLog {
         self.queue_leader(batches, epoch, origin, |_| {}).await?.await
     }
 
-    /// As [`append_leader`](Self::append_leader), but returns as soon as the batches have their place in the
-    /// log's queue: what is appended from then on comes behind them. `then` sees what became of them before
-    /// anybody else, on the directory's thread: it must not block.
+    /// As [`append_leader`](Self::append_leader), but returns once the batches are queued, which fixes their
+    /// order. `then` gets the result first, on the I/O thread, and must not block.
     ///
     /// # Errors
-    /// When the directory takes no appends. The result that follows has the other errors.
+    /// When the directory takes no appends. The returned future has the other errors.
     pub async fn queue_leader(
         &self,
         batches: impl Into<Incoming>,
@@ -278,7 +277,7 @@ impl PartitionLog {
         self.queue(access, append, then).await
     }
 
-    /// Notes that this replica leads in `epoch`: what an earlier leader wrote ends here.
+    /// Starts leader epoch `epoch` at the log end offset.
     ///
     /// # Errors
     /// When its directory is offline.
@@ -302,8 +301,8 @@ impl PartitionLog {
         self.write(Access::Append, move |log| log.append_follower(batches.clone(), epoch, now_ms())).await
     }
 
-    /// Whole batches from the one that holds `from`, up to `upto` and at most `max_bytes`. A first batch that
-    /// is larger comes anyway with `at_least_one`, so that a reader always gets on.
+    /// Whole batches from the one that holds `from`, up to `upto` and at most `max_bytes`. With
+    /// `at_least_one`, an oversized first batch is returned too, so that a reader always makes progress.
     ///
     /// # Errors
     /// When `from` is not in the log, or it cannot be read.
@@ -322,7 +321,7 @@ impl PartitionLog {
         .await
     }
 
-    /// As [`read`](Self::read), but many records stay where they are, to be [sent](Transfer) from there.
+    /// As [`read`](Self::read), but large results stay in the file, to be [sent](Transfer) from there.
     ///
     /// # Errors
     /// As [`read`](Self::read).
@@ -333,7 +332,7 @@ impl PartitionLog {
         upto: Offset,
         at_least_one: bool,
     ) -> Result<StoredRecords, PartitionError> {
-        // Below that, one more turn on the directory's threads costs more than the copy.
+        // Below this size, copying costs less than another hand-off to an I/O thread.
         const READ_MAX: usize = 64 << 10;
         let place = self.place();
         place.admit(Access::Administer)?;
@@ -367,7 +366,7 @@ impl PartitionLog {
         self.read_with(move |reader| reader.offset_for_timestamp(timestamp_ms)).await
     }
 
-    /// The record with the latest time.
+    /// The record with the largest timestamp.
     ///
     /// # Errors
     /// When the log cannot be read.
@@ -413,7 +412,7 @@ impl PartitionLog {
         self.write(Access::Administer, move |log| Ok::<_, LogError>(producers(log))).await
     }
 
-    /// Cuts the log so that it ends at `offset`, or at the batch before it.
+    /// Truncates the log so that it ends at `offset`, or at the batch before it.
     ///
     /// # Errors
     /// When its directory is offline.
@@ -433,8 +432,8 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Moves the log's start, at most to the high watermark; returns where it is now. What lies before it can
-    /// no longer be read, and goes with the next retention run; nor does a crash bring it back.
+    /// Durably advances the log start offset, at most to the high watermark, and returns the new value.
+    /// Earlier records become unreadable, and the next retention run deletes them.
     ///
     /// # Errors
     /// When its directory is offline.
@@ -445,7 +444,7 @@ impl PartitionLog {
         Ok(start_offset)
     }
 
-    /// Applies the topic's settings. Retention begins with them.
+    /// Applies the topic's config, which also enables retention.
     ///
     /// # Errors
     /// When its directory is offline.
@@ -460,7 +459,7 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Makes everything up to the log's end survive a crash; returns the end.
+    /// Syncs the log, and returns its end offset.
     ///
     /// # Errors
     /// When its directory is offline, as it is after a sync that failed.

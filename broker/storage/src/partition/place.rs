@@ -15,18 +15,18 @@ use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, PlacementGuard};
 use crate::log::{Log, LogReader, ReadError};
 
-/// The log where it lies now.
+/// A log in its current directory.
 #[derive(Debug)]
 pub(crate) struct Partition {
     pub(crate) directory: Arc<LogDirectory>,
-    /// Given up with the log, for a handle may outlive it.
+    /// Released when the log closes, because a handle may outlive it.
     placement_guard: Mutex<Option<PlacementGuard>>,
     pub(super) reader: LogReader,
     /// `None` once it is deleted, moved or closed. Locked by the directory's own threads only.
     log: Mutex<Option<Log>>,
     pub(super) queue: Queue,
     pub(super) condition: Kept,
-    /// Set before the files go, so that a reader who misses one knows why.
+    /// Set before the files are removed, so that a reader can tell why one is missing.
     is_closed: AtomicBool,
     /// A copy that can be read without the log's lock.
     pub(super) producer_count: AtomicUsize,
@@ -71,9 +71,8 @@ impl Partition {
         self.log().take()
     }
 
-    /// Uses the log on the current thread, which is one of its directory's. A log whose files are not in
-    /// order is opened again first, as after a crash: an error could not be undone, or an internal one left
-    /// it half-way.
+    /// Uses the log on the current thread, which is one of its directory's. A log that a failed rollback or a
+    /// panic has poisoned is recovered first.
     pub(crate) fn with<T, E: Into<LogError>>(
         &self,
         log: Option<&mut Log>,
@@ -155,7 +154,7 @@ fn note_timed_flush(directory: &LogDirectory, log: &Log) {
     }
 }
 
-/// Sorts a log's errors: the outer ones are the directory's.
+/// Separates I/O errors (outer), which the directory handles, from the caller's errors (inner).
 fn sort<T, E: Into<LogError>>(result: Result<T, E>) -> Result<Result<T, PartitionError>, crate::FileError> {
     match result.map_err(Into::into) {
         Ok(done) => Ok(Ok(done)),

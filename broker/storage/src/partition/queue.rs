@@ -12,15 +12,15 @@ use crate::log::Log;
 /// One operation. It gets no log when that was deleted or moved before its turn.
 pub(super) type Task = Box<dyn FnOnce(&Partition, Option<&mut Log>) + Send>;
 
-/// A log's operations wait here rather than with its directory's threads, so that they keep their order, no
-/// thread waits for another's log, and those that wait together are done together.
+/// Operations are queued per log rather than in the thread pool. That keeps their order, avoids contention
+/// for the log's lock, and lets one job run several.
 #[derive(Default)]
 pub(super) struct Queue(Mutex<State>);
 
 #[derive(Default)]
 struct State {
     waiting: VecDeque<Task>,
-    /// Whether a thread has been asked to come by.
+    /// Whether a job to drain the queue has been submitted.
     scheduled: bool,
 }
 
@@ -55,13 +55,13 @@ impl Partition {
         }
     }
 
-    /// Does what waits now. What comes meanwhile is done after the other logs that wait.
+    /// Runs the operations queued so far. Later ones get a new job, so that other logs are not starved.
     fn work(self: &Arc<Self>) {
         let tasks = std::mem::take(&mut self.queue.lock().waiting);
         let mut log = self.log();
         for task in tasks {
-            // The log itself is looked after; this is about what follows for others. The rest of the queue
-            // must not wait for it.
+            // A panic inside the log is handled elsewhere. This catches one in a callback, which must not
+            // stall the queue.
             let work = AssertUnwindSafe(|| task(self, log.as_mut()));
             if std::panic::catch_unwind(work).is_err() {
                 tracing::error!(path = %self.directory.path.display(), "the callback of a log operation panicked");

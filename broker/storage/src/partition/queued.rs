@@ -15,7 +15,7 @@ impl<T> Future for Queued<T> {
     type Output = Result<T, PartitionError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        // Work is dropped undone when its directory closes.
+        // Queued work is dropped without running when its directory closes.
         Poll::Ready(ready!(Pin::new(&mut self.0).poll(context)).unwrap_or(Err(PartitionError::Closed)))
     }
 }

@@ -32,10 +32,10 @@ impl Records {
     }
 }
 
-/// Batches that are still where they are stored. The last one may be cut off, which clients know.
+/// Batches in memory or in a file. The last one may be incomplete, as the Fetch protocol allows.
 #[derive(Clone, Debug)]
 pub enum StoredRecords {
-    /// In memory: they are the last ones, or were so few that they were read at once.
+    /// In memory: from the tail cache, or small enough to be read at once.
     Read(Vec<Bytes>),
     /// A part of a file.
     Slice(Slice, PartitionLog),

@@ -1,4 +1,4 @@
-//! A log's service while its directory is saturated.
+//! The operations that a log supports while its directory is saturated.
 
 use bytes::Bytes;
 use wire::batch::Batches;

@@ -23,12 +23,13 @@ impl Partition {
         }
     }
 
-    /// Changes the log. A failure has had its consequence when this returns `None`.
+    /// Changes the log. `None` after a failure, which has already been handled.
     pub(crate) fn change<T>(&self, work: impl FnMut(&mut Log) -> Result<T, FileError>) -> Option<T> {
         self.with(self.log().as_mut(), Access::Administer, work).ok()
     }
 
-    /// Works beside the log's writer. A failure has had its consequence when this returns `None`.
+    /// Runs `work` concurrently with the log's writer. `None` after a failure, which has already been
+    /// handled.
     pub(crate) fn prepare_step<T>(&self, work: impl FnOnce() -> Result<T, CompactionError>) -> Option<T> {
         let result = self.beside_writer(Access::Administer, work);
         self.announce_damage();
@@ -53,8 +54,9 @@ impl Partition {
         installed?.then_some(())
     }
 
-    /// Reads the log and writes new segments beside it. `None` when the directory takes no more, or the log was
-    /// deleted or moved meanwhile: its files are gone then, and no disk has failed. An error is damage.
+    /// Reads the log and writes new segments beside it. `None` when the directory is unavailable, or the log
+    /// was deleted or moved meanwhile: its files are gone then, and no disk has failed. An error means that
+    /// the log is damaged.
     pub(crate) fn beside_writer<T>(
         &self,
         access: Access,

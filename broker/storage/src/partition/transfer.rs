@@ -1,4 +1,4 @@
-//! Records on their way from the page cache to a socket, with what is in memory between them.
+//! Sends a response to a socket: file slices from the page cache, interleaved with buffers in memory.
 
 use std::io::IoSlice;
 use std::os::fd::OwnedFd;
@@ -47,9 +47,9 @@ pub struct Transfer {
 /// The position of a transfer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Cursor {
-    /// Pieces that were sent whole.
+    /// The number of pieces that were sent completely.
     pieces: usize,
-    /// Of the next one.
+    /// The bytes already sent of the next piece.
     sent_bytes: usize,
 }
 
@@ -73,11 +73,11 @@ impl Transfer {
         self.cursor.pieces == self.pieces.len()
     }
 
-    /// Sends until the socket takes no more for now, or the next records are in another directory: all that
-    /// one directory has goes in one turn of its threads, for each turn wakes two threads.
+    /// Sends until the socket would block or the next slice is in another directory. Consecutive slices of
+    /// one directory are sent in one job, because each job wakes two threads.
     ///
     /// # Errors
-    /// When a file cannot be read; inside, when the socket is gone or a log has become shorter.
+    /// When a file cannot be read; the inner error, when the socket failed or a log was truncated.
     pub async fn go_on(&mut self, socket: &Arc<OwnedFd>) -> Result<Result<(), SendError>, PartitionError> {
         let rest = self.pieces.get(self.cursor.pieces..).unwrap_or_default();
         let Some(log) = rest.iter().find_map(Piece::log).cloned() else {
@@ -97,7 +97,7 @@ impl Transfer {
                 }
                 let place = log.place();
                 let is_here = Arc::ptr_eq(&place.directory, &directory);
-                // An error of another log is told when that is the next.
+                // Another log's error is reported by the call that starts with its slice.
                 let send = || place.read(|_| Ok(slice.send(&socket, sent_bytes)?)).ok();
                 Ok(is_here.then(send).flatten())
             });
@@ -120,8 +120,8 @@ impl Transfer {
         }))
     }
 
-    /// Sends on the current thread. `send_stored` sends a part of a log from so many bytes on, or leaves it
-    /// to another one.
+    /// Sends on the current thread. `send_stored` sends a slice from a given position, or defers it to
+    /// another thread.
     fn send(
         &mut self,
         socket: &OwnedFd,
@@ -170,7 +170,7 @@ impl PartitionLog {
     }
 }
 
-/// Writes `bytes` from `sent` on until the socket takes no more for now. Says how much it took.
+/// Writes `bytes` after the first `sent` until the socket would block, and returns the number written.
 fn write(socket: &OwnedFd, bytes: &[Bytes], sent: usize) -> Result<usize, SendError> {
     let mut slices: Vec<_> = bytes.iter().map(|bytes| IoSlice::new(bytes)).collect();
     let mut left = slices.as_mut_slice();
@@ -235,7 +235,7 @@ mod tests {
         for partition in 0..6 {
             logs.push(stored(&manager, partition).await);
         }
-        // They are in the two directories alternately; now some neighbours share one.
+        // The logs alternate between two directories. The swap makes some adjacent ones share a directory.
         logs.swap(1, 2);
         let mut pieces = Vec::new();
         let mut expected = Vec::new();

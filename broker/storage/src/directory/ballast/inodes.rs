@@ -8,10 +8,10 @@ use crate::FileError;
 use crate::directory::space::Space;
 use crate::log::io::{self, DiskFile};
 
-/// A roll takes four, and so does a step of a compaction.
+/// A segment roll needs four inodes, and so does a compaction step.
 const COUNT: u64 = 64;
 
-/// The operation in the error for a filesystem that has too few.
+/// The operation name in the error for a lack of inodes.
 pub(in crate::directory) const RESERVE_INODE: &str = "reserve an inode with";
 
 impl Ballast {
@@ -32,10 +32,10 @@ impl Ballast {
         for file in (0..COUNT).map(|index| self.inode_file(index)).filter(|file| !file.exists()) {
             if let Err(error) = DiskFile::create(file) {
                 let space = Space::of(&self.directory)?;
-                // The next release removes those that stay.
+                // The next release removes any leftover files.
                 let _ = self.release_inodes();
                 let operation = if space.lacks_inodes() { RESERVE_INODE } else { error.operation };
-                // With the others given back, the filesystem no longer looks full.
+                // With these inodes released, the filesystem no longer looks full.
                 let needed_bytes = if space.lacks(0) { u64::MAX } else { error.needed_bytes };
                 return Err(FileError { operation, needed_bytes, ..error });
             }

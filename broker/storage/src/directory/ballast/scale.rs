@@ -1,4 +1,5 @@
-//! A ballast that follows the number of logs, each of which may need space when a full directory is relieved.
+//! Scales the ballast with the number of logs, since each may need space to delete its segments on a full
+//! disk.
 
 use std::sync::atomic::Ordering;
 
@@ -54,7 +55,7 @@ impl LogDirectory {
         }
         let room_bytes = Space::of(&self.path)?.writable_bytes.saturating_sub(SPARE_BYTES);
         let size_bytes = wanted_bytes.min(held_bytes.saturating_add(room_bytes));
-        // Without a descriptor it waits for the next time: that is no fault of the disk.
+        // Running out of descriptors is not a disk failure, so retry in the next round.
         let Ok(file) = DiskFile::open(self.ballast.path()) else { return Ok(()) };
         match size_bytes.cmp(&held_bytes) {
             std::cmp::Ordering::Less => file.truncate(size_bytes),

@@ -13,7 +13,7 @@ use crate::log::io::{self, DiskFile};
 
 /// Exists beside the saturation marker.
 const FILE: &str = ".plimsoll_no_ballast";
-/// The file's size after loading. A larger reserve is protected by its levels.
+/// The file's size after loading. A larger reserve is protected by its free space thresholds.
 pub(in crate::directory) const KEPT_BYTES_MAX: u64 = 256 << 10;
 const BLOCK_BYTES: u64 = 4096;
 
@@ -68,7 +68,7 @@ impl Ballast {
         file.sync()
     }
 
-    /// Frees what an append of `bytes` lacks, if the file holds anything.
+    /// Shrinks the file by the additional space that an append of `bytes` needs.
     pub(in crate::directory) fn make_room(&self, bytes: u64, free_bytes: u64) -> Result<(), FileError> {
         match (self.substitute_bytes(), (bytes + BLOCK_BYTES).saturating_sub(free_bytes)) {
             (0, _) | (_, 0) => Ok(()),

@@ -11,11 +11,11 @@ use super::transactions::Transactions;
 use crate::log::segment::records::{INFLATED_BYTES_MAX, marker};
 use crate::log::segment::transaction_index::AbortedTransaction;
 
-/// The last record of each active producer: its batch stays, even empty, for the sequence and the epoch that
-/// it has.
+/// The epoch and last offset of each active producer. Its last batch is retained, even if empty, to preserve
+/// its sequence and epoch.
 pub(super) type LastOfProducers = HashMap<ProducerId, (ProducerEpoch, Option<Offset>)>;
 
-/// Decides batch by batch, in the log's order.
+/// Filters batches in log order.
 #[derive(Debug)]
 pub(super) struct Filter<'a> {
     pub(super) keys: &'a Keys,
@@ -23,7 +23,7 @@ pub(super) struct Filter<'a> {
     pub(super) last_of_producers: &'a LastOfProducers,
     /// The producers whose markers stay, because a recovery may have to replay them.
     pub(super) open_in_snapshots: &'a BTreeSet<ProducerId>,
-    /// The keys are those of the records before this offset; what comes later stays.
+    /// The key map covers the records before this offset. Later records are retained.
     pub(super) end_offset: Offset,
     pub(super) now_ms: i64,
     /// Whether tombstones and markers stay beyond their delete horizon.
@@ -31,7 +31,7 @@ pub(super) struct Filter<'a> {
     pub(super) delete_retention_ms: i64,
 }
 
-/// A batch, or nothing, and the aborted transaction that a marker keeps in the index.
+/// The retained batch, if any, and the transaction index entry of a retained abort marker.
 pub(super) type Kept = (Option<Bytes>, Option<AbortedTransaction>);
 
 impl Filter<'_> {
@@ -55,8 +55,8 @@ impl Filter<'_> {
         }
     }
 
-    /// The batch with those records that stay; `None` when none does. They pass one by one: a batch may hold
-    /// many.
+    /// The batch with only its retained records; `None` if there are none. Records are streamed, because a
+    /// batch may hold many.
     fn filter(&self, batch: &Batch) -> Result<Option<Bytes>, RecordError> {
         let header = &batch.header;
         let expired = self.is_past_horizon(header);
@@ -108,7 +108,7 @@ impl Filter<'_> {
         if header.delete_horizon_ms().is_some() {
             return (Some(batch.bytes.clone()), None);
         }
-        // Readers that are behind may still need it: the time that they have begins now.
+        // Lagging consumers may still need the marker, so set its delete horizon instead of removing it.
         let Ok(records) = batch.records(INFLATED_BYTES_MAX) else { return (Some(batch.bytes.clone()), None) };
         let horizon_ms = self.now_ms.saturating_add(self.delete_retention_ms);
         let mut builder = BatchBuilder::like(header).delete_horizon_ms(horizon_ms);
@@ -128,8 +128,8 @@ impl Filter<'_> {
             && header.delete_horizon_ms().is_some_and(|horizon_ms| horizon_ms <= self.now_ms)
     }
 
-    /// Whether the batch says something beside its records: a producer's last sequence, or where the
-    /// compacted part ends.
+    /// Whether the batch is needed even if empty: it has a producer's last sequence, or ends the compacted
+    /// range.
     fn must_stay(&self, header: &BatchHeader) -> bool {
         let last = self.last_of_producers.get(&header.producer_id);
         let is_last_of_producer = last.is_some_and(|(epoch, offset)| match offset {

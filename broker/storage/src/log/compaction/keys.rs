@@ -12,8 +12,7 @@ const SLOT_BYTES: usize = 26;
 /// A table that grows needs its old and its new memory at once. With several tables, only one of them does.
 const TABLES: usize = 16;
 
-/// Keys are kept as two hashes with random secrets: that two of them collide is less likely than a disk's
-/// error.
+/// Keys are stored as two randomly keyed hashes. A collision is less likely than a disk error.
 #[derive(Debug)]
 pub(in crate::log) struct Keys {
     secrets: [RandomState; 2],
@@ -38,7 +37,7 @@ impl Keys {
         self.tables.get(table_of(hash))?.get(&hash).copied()
     }
 
-    /// Notes a record.
+    /// Records `offset` as the key's latest offset.
     pub(in crate::log) fn insert(&mut self, key: &[u8], offset: Offset) {
         let hash = self.hash(key);
         if let Some(table) = self.tables.get_mut(table_of(hash)) {
@@ -46,7 +45,7 @@ impl Keys {
         }
     }
 
-    /// Notes a record unless a later one has its key.
+    /// Records `offset` unless the key already has a higher one.
     pub(in crate::log) fn raise(&mut self, key: &[u8], offset: Offset) {
         if !self.supersedes(key, offset) {
             self.insert(key, offset);
@@ -57,14 +56,13 @@ impl Keys {
         self.get(key).is_some()
     }
 
-    /// Whether there is no room for `more` keys. For those of one batch there always is, or there would be no
-    /// progress.
+    /// Whether there is no room for `more` keys. The first batch always fits, which guarantees progress.
     pub(in crate::log) fn is_full_with(&self, more: usize) -> bool {
         let count: usize = self.tables.iter().map(HashMap::len).sum();
         count > 0 && count.saturating_add(more) > self.entries_max
     }
 
-    /// Whether a younger record has the key.
+    /// Whether a later record has the key.
     pub(in crate::log) fn supersedes(&self, key: &[u8], offset: Offset) -> bool {
         self.get(key).is_some_and(|latest| latest > offset)
     }

@@ -1,4 +1,5 @@
-//! Compaction: of each key the last record stays, and tombstones and transaction markers for a while.
+//! Log compaction retains the last record of each key, and tombstones and transaction markers until their
+//! delete horizon.
 //!
 //! It has three steps, so that the log is written and read meanwhile: [`Log::plan_compaction`] finds what can
 //! be compacted, [`Compaction::run`] writes new segments beside the old ones, and [`Log::install`] puts them
@@ -54,7 +55,7 @@ pub struct Compaction {
     end_offset: Offset,
     /// The offset up to which it can make every key unique.
     clean_end: Offset,
-    /// The open transactions that it passes.
+    /// The open transactions within the compacted range.
     open: Open,
     last_of_producers: LastOfProducers,
     aborted: Vec<AbortedTransaction>,
@@ -78,12 +79,12 @@ enum Extent {
     WholeSegments,
     /// The last stable offset. The rest of its segment is copied unchanged.
     UpToStable,
-    /// As that, but the records of open transactions are passed and kept. A `read_committed` consumer could then
+    /// Continues past open transactions, whose records are retained. A `read_committed` consumer could then
     /// miss a key for a while, so this is only for a coordinator's log, which is replayed to its end.
     PastOpenTransactions,
 }
 
-/// A new segment, and those that it takes the place of.
+/// A new segment and the segments that it replaces.
 #[derive(Debug)]
 struct Group {
     base_offset: Offset,
@@ -102,10 +103,10 @@ pub struct Compacted {
     damage_count: u64,
 }
 
-/// Why a compaction ended early. Nothing of it is left, and the log is as it was.
+/// Why a compaction ended early. Its output is removed and the log is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum CompactionError {
-    /// The disk: the directory decides what follows.
+    /// An I/O error, which may change the state of the log directory.
     #[error(transparent)]
     File(#[from] FileError),
     /// The log has a corrupt batch. Compaction would hide the damage or drop the records after it.
@@ -113,7 +114,7 @@ pub enum CompactionError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// Where in it.
+        /// The byte position in the file.
         position: u64,
         /// The problem.
         reason: BatchError,
@@ -121,7 +122,7 @@ pub enum CompactionError {
     /// Records are missing or out of place.
     #[error(transparent)]
     Inconsistent(Damage),
-    /// It was told to.
+    /// It was cancelled.
     #[error("compaction was aborted")]
     Stopped,
 }
@@ -136,7 +137,7 @@ impl From<Damage> for CompactionError {
 }
 
 impl Log {
-    /// Finds what can be compacted: whole segments behind the last stable offset, older than
+    /// Finds what can be compacted: whole segments below the last stable offset, older than
     /// `min.compaction.lag.ms`.
     ///
     /// # Errors
@@ -254,7 +255,8 @@ impl Log {
             return Ok(false);
         }
         self.allow_gaps_until(compacted.end_offset)?;
-        // Damage before the log's start goes with its segment, and must not be taken for the cause of a gap.
+        // Damage below the log start offset is dropped with its segment, and must not be mistaken for the
+        // cause of a gap.
         {
             let mut view = self.shared.write();
             view.damage = view.current_damage();
@@ -295,8 +297,8 @@ impl Log {
 }
 
 impl Compaction {
-    /// Writes the compacted segments, with `memory_bytes` for the keys: what has no room is left for the next
-    /// time. Needs as much space as the result takes. Ends early when `stop` is set.
+    /// Writes the compacted segments, with `memory_bytes` for the keys: records whose keys do not fit wait
+    /// for the next run. Needs as much space as the result takes. Ends early when `stop` is set.
     ///
     /// # Errors
     /// When it was stopped, or the disk fails or is full. What was written is removed again.
@@ -304,13 +306,13 @@ impl Compaction {
         let dir = self.dir.clone();
         let bases: Vec<_> = self.segments.iter().map(|segment| segment.base_offset).collect();
         self.write(memory_bytes, stop).inspect_err(|_| {
-            // Opening the log removes what stays anyway.
+            // Leftover files are removed when the log is next opened.
             let _ = swap::discard(&dir, bases);
         })
     }
 
     fn write(mut self, memory_bytes: usize, stop: &AtomicBool) -> Result<Compacted, CompactionError> {
-        // Lowered where there is no room for all keys.
+        // `end_offset` is lowered if not all keys fit into memory.
         let next_offset = self.end_offset;
         self.read_transactions(next_offset)?;
         let keys = self.read_keys(memory_bytes, stop)?;
@@ -361,7 +363,7 @@ impl Compaction {
         }
     }
 
-    /// Notes the latest offset of each key in the dirty part. The part ends where there is no more room.
+    /// Builds the map of each key's latest offset in the dirty range. The range ends early if the map fills.
     fn read_keys(&mut self, memory_bytes: usize, stop: &AtomicBool) -> Result<Keys, CompactionError> {
         let mut keys = Keys::new(memory_bytes);
         let mut transactions = Transactions::new(&self.aborted, &self.open);
@@ -398,8 +400,7 @@ impl Compaction {
     }
 }
 
-/// Does `work` with each batch of a segment, as long as it wants more. Ends with an error at the first that
-/// is not whole.
+/// Calls `work` for each batch of a segment until it breaks. Fails at the first corrupt batch.
 fn for_each_batch<T>(
     shared: &Shared,
     segment: &Arc<Segment>,
@@ -439,7 +440,7 @@ fn bytes_before(segment: &Segment, offset: Offset) -> Result<u64, FileError> {
     Ok(segment.find(offset)?.map_or(segment.size_bytes(), |found| found.position))
 }
 
-/// Neighbours that together are no larger than one segment may be; `next_offset` follows the last.
+/// Groups adjacent segments that fit into one. `next_offset` is the end of the last segment.
 fn group<'a>(
     segments: &'a [Arc<Segment>],
     next_offset: Offset,

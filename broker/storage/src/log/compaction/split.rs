@@ -32,7 +32,7 @@ pub(crate) struct Split {
     config: LogConfig,
     shared: Arc<Shared>,
     base_offset: Offset,
-    /// The batches that end before this offset stay together in the old file, and no others with them.
+    /// The old file keeps exactly the batches that end before this offset.
     boundary: Offset,
     /// The space that is freed once the segment is split. `None` for a split that prepares a repair, in which
     /// case a hole ends at the boundary.
@@ -54,7 +54,7 @@ pub(crate) struct Piece {
     cut: Cut,
     /// The aborted transactions that end before the cut, and those that end behind it.
     aborted: [Vec<AbortedTransaction>; 2],
-    /// Whether no damage has kept any of those from being known.
+    /// False if damage may have hidden an aborted transaction.
     is_intact: bool,
 }
 
@@ -80,7 +80,7 @@ impl Log {
         }
     }
 
-    /// Makes a piece a segment, and takes its batches from their old one. False if the log has changed.
+    /// Installs a piece as a new segment, and truncates the old one. False if the log has changed.
     pub(crate) fn install_piece(&mut self, piece: Piece, now_ms: i64) -> Result<bool, FileError> {
         self.check_writable()?;
         let is_current = {
@@ -163,7 +163,7 @@ impl Split {
         }
         let behind = self.aborted.split_off(self.aborted.partition_point(|it| it.last_offset < cut.offset));
         self.copy(&source, &cut, &behind, stop).inspect_err(|_| {
-            // Opening the log removes what stays anyway.
+            // Leftover files are removed when the log is next opened.
             let _ = swap::discard(&self.dir, [cut.offset]);
         })?;
         Ok(Some(Piece {

@@ -17,7 +17,7 @@ use crate::log::segment::output::Output;
 use crate::log::segment::tail::fits_index;
 use crate::log::segment::{Segment, swap};
 
-/// A compaction whose keys are read.
+/// A compaction whose key map has been built.
 #[derive(Debug)]
 pub(crate) struct Steps {
     /// Without its segments, whose open files would keep their space.
@@ -48,7 +48,7 @@ pub(crate) struct Oversized {
     /// The size of the records that compaction would remove from it.
     pub(crate) gain_bytes: u64,
     next_offset: Offset,
-    /// The state behind it.
+    /// The transaction state at the end of the segment.
     transactions: Transactions,
 }
 
@@ -56,7 +56,7 @@ pub(crate) struct Oversized {
 struct Estimate {
     size_bytes: u64,
     is_changed: bool,
-    /// The state behind the segment.
+    /// The transaction state at the end of the segment.
     transactions: Transactions,
 }
 
@@ -85,7 +85,7 @@ impl Compaction {
 }
 
 impl Steps {
-    /// Compacts as many of the next segments as leave at most `bytes_max` into one.
+    /// Compacts the next segments into one of at most `bytes_max`.
     pub(crate) fn next(&mut self, bytes_max: u64, stop: &AtomicBool) -> Result<Step, CompactionError> {
         let base_offset = self.next_offset;
         if base_offset >= self.plan.end_offset {
@@ -105,7 +105,7 @@ impl Steps {
             }
         }
         let group = self.write_group(bytes_max, stop).inspect_err(|_| {
-            // Opening the log removes what stays anyway.
+            // Leftover files are removed when the log is next opened.
             let _ = swap::discard(&self.plan.dir, [base_offset]);
         })?;
         debug_assert!(self.next_offset > base_offset, "a compaction step makes no progress");

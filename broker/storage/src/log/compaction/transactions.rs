@@ -16,7 +16,7 @@ use crate::log::state::producers::Producers;
 /// The first offset of each producer's open transaction.
 pub(super) type Open = BTreeMap<ProducerId, Offset>;
 
-/// Follows the transactions while the batches of a log pass by in order.
+/// Tracks transactions during an in-order scan of a log.
 #[derive(Clone, Debug)]
 pub(super) struct Transactions {
     /// By the offset of the marker.
@@ -48,7 +48,8 @@ impl Transactions {
         later.any(|t| t.producer_id == header.producer_id && t.first_offset <= header.base_offset)
     }
 
-    /// Whether the marker still ends something: then it stays, and an aborted transaction stays in the index.
+    /// Handles a marker. If its transaction still has records, returns true and, for an abort, the index
+    /// entry to retain.
     pub(super) fn end(&mut self, header: &BatchHeader, marker: Marker) -> (bool, Option<AbortedTransaction>) {
         let had_records = self.with_records.remove(&header.producer_id);
         let aborted = self.aborted.remove(&header.base_offset);

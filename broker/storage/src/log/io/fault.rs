@@ -24,7 +24,7 @@ thread_local! {
     static PLAN: Cell<Option<Plan>> = const { Cell::new(None) };
 }
 
-/// Counts calls from now on and makes number `fail_at`, from 0, go wrong.
+/// Resets the call count, and makes the call with the zero-based index `fail_at` fail.
 pub(crate) fn inject(fail_at: u64, fault: Fault) {
     PLAN.set(Some(Plan { calls: 0, fail_at, fault }));
 }

@@ -19,12 +19,12 @@ use crate::log::segment::read_buffer::ReadBuffer;
 /// A power loss leaves unwritten blocks as zeros. Records themselves rarely end with this many.
 const ZEROS_MIN: usize = 16;
 
-/// The witnesses of a log's end.
+/// The evidence of a log's former end offset.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EndEvidence {
-    /// No crash tears what lies before this offset.
+    /// Records before this offset were synced, so a crash cannot have torn them.
     pub(crate) synced: Offset,
-    /// The highest offset that a second file vouches for.
+    /// The highest offset that a second file confirms.
     witnessed: Offset,
     /// The end of damage that was found earlier.
     pub(crate) damaged: Offset,
@@ -56,8 +56,9 @@ impl EndEvidence {
     }
 }
 
-/// The offset after the batch at the start of `hole`, if that batch fills it and was written completely: it is
-/// then damaged, not torn. With `has_witness` of the end, a last offset that nothing confirms is not believed.
+/// The offset after the batch at the start of `hole`, if that batch fills it and was written completely: it
+/// is then damaged, not torn. If another file records the log's end (`has_witness`), an unconfirmed last
+/// offset is ignored.
 pub(crate) fn complete_batch_end(
     file: &DiskFile,
     hole: &Hole,

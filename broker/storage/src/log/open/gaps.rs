@@ -17,8 +17,8 @@ use crate::log::segment::listing::Listing;
 use crate::log::state::damage::DamageList;
 use crate::log::{Log, io};
 
-/// Whether nothing says that the segment before `base_offset` once reached it. After a crash, an unsynced one
-/// may have lost its end.
+/// Whether there is no evidence that the previous segment once extended to `base_offset`. After a crash, an
+/// unsynced one may have lost its end.
 pub(crate) fn is_unverified(listing: &Listing, last_stop: LastStop, base_offset: Offset) -> bool {
     listing.rolled() < Some(base_offset)
         && (last_stop.clean || base_offset <= last_stop.offsets.recovery_point)
@@ -54,7 +54,8 @@ pub(crate) fn last_foreign(
 }
 
 impl Log {
-    /// Takes over the segments that others have rolled, so that a later loss among them is noticed.
+    /// Records segments that another program rolled as this broker's own, so that a later loss among them is
+    /// detected.
     pub(in crate::log) fn adopt_segments(&mut self, has_foreign_gaps: bool) -> Result<(), FileError> {
         let (base_offset, gaps_until) = {
             let view = self.shared.read();

@@ -10,7 +10,7 @@ use crate::log::segment::batches::Hole;
 /// The size of every disk's blocks is a multiple of this.
 const BLOCK_BYTES: u64 = 128;
 
-/// So many zeros in a row are taken for a block that was never written.
+/// A run of this many zeros counts as a block that was never written.
 const ZEROS_MIN: usize = 64;
 const READ_BYTES: usize = 1 << 20;
 

@@ -1,5 +1,5 @@
-//! Whether a log's files still go by their names. Someone may delete or replace them while the broker runs:
-//! writes would then go to files that nobody can open again.
+//! Detects log files that were deleted or replaced while the broker runs. Further writes would go to unlinked
+//! files and be lost.
 
 use std::collections::HashMap;
 use std::os::unix::fs::DirEntryExt as _;
@@ -12,12 +12,12 @@ use crate::log::segment::file::SegmentFile;
 use crate::log::segment::{Segment, indexer};
 use crate::log::{Log, io, partition_metadata};
 
-/// The files of a log that are not where they were.
+/// The files of a log that were deleted or replaced.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Missing {
-    /// Those with records: their names are gone, or stand for other files.
+    /// The `.log` files.
     pub(crate) records: Vec<PathBuf>,
-    /// All others follow from the records, or from memory.
+    /// The files that can be rebuilt from the records or from memory.
     pub(crate) others: Vec<PathBuf>,
 }
 
@@ -37,8 +37,7 @@ fn names(dir: &Path) -> Result<Names, FileError> {
 }
 
 impl SegmentFile {
-    /// Whether its name stands for the file that is open here; for one that is not open, whether there is
-    /// any.
+    /// Whether its path still refers to the open file or, if it is not open, exists.
     fn is_in_place(&self, names: &Names) -> Result<bool, FileError> {
         let path = self.path();
         let Some(inode) = path.file_name().and_then(|name| names.get(&*name.to_string_lossy())) else {
@@ -46,7 +45,7 @@ impl SegmentFile {
         };
         let Some(open) = self.opened() else { return Ok(true) };
         let open = Identity::of(open, &path)?;
-        // Some filesystems list other inodes than they stat.
+        // On some filesystems, `readdir` and `stat` report different inode numbers.
         Ok(open.inode == *inode || Identity::named(&path)? == Some(open))
     }
 
@@ -59,7 +58,7 @@ impl SegmentFile {
 }
 
 impl Segment {
-    /// Whether a file that nobody has open cannot be the segment's.
+    /// Whether the segment's file is not open and is shorter than expected.
     fn is_shorter_on_disk(&self) -> Result<bool, FileError> {
         Ok(self.log.opened().is_none() && io::size_bytes(&self.log.path())? < self.size_bytes())
     }
@@ -75,7 +74,7 @@ impl Log {
         let has_epochs = view.epochs.latest().is_some() && !self.epochs_changed;
         drop(view);
         for segment in segments {
-            // An error half-way through a change of names is repaired by opening the log again.
+            // An error partway through a series of renames is repaired by reopening the log.
             let is_renamed = !self.is_writable() && segment.log.has_name(&names)?;
             if !is_renamed && (!segment.log.is_in_place(&names)? || segment.is_shorter_on_disk()?) {
                 missing.records.push(segment.log.path());
@@ -99,7 +98,7 @@ impl Log {
         Ok(missing)
     }
 
-    /// Writes everything again that follows from the records or from memory, where it is missing.
+    /// Rebuilds the missing files that can be derived from the records or from memory.
     ///
     /// # Errors
     /// When a file cannot be written.
@@ -125,20 +124,20 @@ impl Log {
         Ok(())
     }
 
-    /// Puts a segment with indexes of its own in the place of one that writes to files without a name.
+    /// Replaces a segment whose index files were unlinked with one that has rebuilt indexes.
     fn renew(&self, old: &std::sync::Arc<Segment>) -> Result<(), FileError> {
         let has_aborted =
             Identity::named(&Kind::TransactionIndex.path(&self.dir, old.base_offset))?.is_some();
         let segment = Segment::open(&self.dir, old.base_offset, has_aborted)?;
         // If the indexes were deleted, the segments may be next.
         segment.log.share(&old.log)?;
-        // The file may be longer: room that was taken beforehand.
+        // The file may be longer because of preallocation.
         segment.publish(old.size_bytes());
         indexer::rebuild_indexes(&segment, &self.config)?;
         segment.transactions.inherit(&old.transactions)?;
         segment.latest_time()?;
         self.shared.write().exchange(old, segment.into());
-        // A later cut is told to the new one only.
+        // Invalidate the old segment's slices, because later truncations update only the new segment.
         old.withdraw(old.size_bytes());
         Ok(())
     }

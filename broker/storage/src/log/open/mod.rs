@@ -1,5 +1,4 @@
-//! Opening a log: quick after a clean stop; after any other, what was not synced is checked, and a torn end
-//! cut off.
+//! Opens a log. After an unclean shutdown, unsynced batches are verified and a torn tail is truncated.
 
 pub(super) mod evidence;
 pub(super) mod gaps;
@@ -43,15 +42,15 @@ pub struct LastStop {
 /// Why a log cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The disk: the directory decides what follows.
+    /// An I/O error, which may change the state of the log directory.
     #[error(transparent)]
     File(#[from] FileError),
-    /// A file is not what it should be, and no repair is safe: someone has to look at it.
+    /// A file is corrupt and cannot be repaired safely without an operator.
     #[error("{} is damaged at byte {position}: {reason}", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// Where in it.
+        /// The byte position in the file.
         position: u64,
         /// The problem.
         reason: String,
@@ -76,11 +75,11 @@ pub(super) enum Purpose {
 }
 
 impl Log {
-    /// Makes a log in a new directory, or opens the one that is there. A log of another topic is renamed
+    /// Creates a log in a new directory, or opens the existing one. A log of another topic is renamed
     /// `-stray`.
     ///
     /// # Errors
-    /// When a file cannot be made; what was made stays and is used next time.
+    /// When a file cannot be created. A retry reuses the files created so far.
     pub fn create(
         dir: &Path,
         topic_id: TopicId,
@@ -191,7 +190,7 @@ impl Log {
         };
         log.adopt_segments(has_foreign_gaps)?;
         log.skip_to_offset(end_offset, now_ms)?;
-        // New records must not get offsets that the file calls offloaded.
+        // New records must not get offsets that the local start file marks as offloaded.
         log.save_local_start()?;
         log.save_damage()?;
         log.reader().damage().iter().for_each(Damage::log);
@@ -212,8 +211,7 @@ impl Log {
     /// Opens the log again in place, as after a crash; its readers continue.
     ///
     /// # Errors
-    /// As [`open`](Self::open), and when someone has deleted files, which are still open here; the log is as
-    /// it was.
+    /// As [`open`](Self::open), and when open files were deleted externally. The log is then unchanged.
     pub fn reopen(&mut self, now_ms: i64) -> Result<(), OpenError> {
         if let Some(path) = self.missing()?.records.first() {
             return Err(FileError::of("open", path)(std::io::ErrorKind::NotFound.into()).into());
@@ -275,7 +273,7 @@ impl Opening<'_> {
         Ok(())
     }
 
-    /// Returns whether there are any that are not recorded yet.
+    /// Returns whether another program has left gaps that are not recorded yet.
     fn accept_foreign_gaps(&mut self) -> Result<bool, FileError> {
         let known = self.gaps_until.max(self.last_stop.offsets.first_dirty);
         let found = gaps::last_foreign(self.dir, &self.listing, self.last_stop, &self.damage, known)?;
@@ -326,7 +324,7 @@ impl Opening<'_> {
         let resumed = if last_stop.clean && lacking.is_none() { recovery.resume(&segments)? } else { None };
         let from = lacking.map_or(evidence.synced, |lacking| lacking.plus(-1).min(evidence.synced));
         let found = resumed.map_or_else(|| recovery.recover(&mut segments, from, &mut self.epochs), Ok)?;
-        // Each clean stop leaves one. Only those at a segment's start go with their segment.
+        // Each clean shutdown leaves a snapshot, and retention deletes only those at a segment's base offset.
         for &snapshot in snapshots.difference(&listing.segments) {
             if found.state.snapshot != Some(snapshot) {
                 io::remove(&Kind::Snapshot.path(dir, snapshot))?;
@@ -339,8 +337,8 @@ impl Opening<'_> {
         let Offsets { start, high_watermark, recovery_point, first_dirty } = self.last_stop.offsets;
         let end = found.end_offset.max(self.damage.end_offset());
         epoch_rebuild::verify(&mut self.epochs, &segments, start..found.end_offset)?;
-        // A log that retention has emptied keeps the epoch of its last record: a leader tells by it whether
-        // it has diverged.
+        // A log that retention has emptied keeps the epoch of its last record, so that a leader can detect
+        // divergence.
         let log_start = self.remote_start.unwrap_or(start);
         self.epochs.truncate(end.max(log_start.plus(1)));
         self.epochs.advance_start(log_start);

@@ -23,7 +23,7 @@ use crate::log::state::damage::{Damage, DamageList};
 use crate::log::state::epoch_rebuild::EpochRuns;
 use crate::log::state::replay::{State, replay};
 
-/// An old message up to this size is told from garbage, and not cut off.
+/// A legacy message up to this size is recognized, rather than truncated as garbage.
 const LEGACY_BYTES_MAX: usize = 16 << 20;
 
 /// The result of recovery.
@@ -60,7 +60,7 @@ enum Diagnosis {
 }
 
 impl Recovery<'_> {
-    /// Checks only the end of a log that was closed. `None` if it does not look like that.
+    /// Checks only the tail of a cleanly closed log. `None` if it needs full recovery.
     pub(crate) fn resume(&mut self, segments: &[Arc<Segment>]) -> Result<Option<Found>, FileError> {
         let Some(active) = segments.last() else { return Ok(None) };
         let (position, end_offset) = active.intact_end_before(Offset(i64::MAX))?;
@@ -94,7 +94,7 @@ impl Recovery<'_> {
             if !self.check(segment, later, &mut found, &mut runs)? {
                 break;
             }
-            // A snapshot behind damage knows the records that are missing.
+            // A snapshot after the damage includes the state of the missing records.
             let end =
                 later.first().map_or(found.end_offset.max(self.damage.end_offset()), |it| it.base_offset);
             if self.damage.find(&(segment.base_offset..end)).is_some()
@@ -240,7 +240,7 @@ impl Recovery<'_> {
             }
         }
         if !segments.is_empty() {
-            // Or another crash would bring them back among what is written from now on.
+            // Otherwise another crash could bring the removed segments back among new records.
             io::sync_dir(self.dir)?;
         }
         let mut snapshots = self.snapshots.range(end_offset.plus(1)..);

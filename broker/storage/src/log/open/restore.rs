@@ -1,9 +1,8 @@
-//! Puts a log's files back under their names, from where they are still open.
+//! Restores a log's deleted files from their open descriptors.
 //!
-//! A file that has another name still is linked. One that has none cannot be: the system gives no name to a
-//! file that lost its last. It is cloned where the filesystem shares blocks, else moved piece by piece, each
-//! piece leaving its old place once it is on disk in the new one, so that a full disk has room for the
-//! largest log.
+//! A file that still has a hard link is linked again. Linux cannot link a file whose link count is zero, so
+//! it is cloned if the filesystem supports reflinks. Otherwise it is copied in chunks, and each is punched
+//! out of the source once it is synced, so that even a large log needs little free space.
 
 use std::io::IoSlice;
 use std::ops::Range;
@@ -30,30 +29,30 @@ const PIECE_BYTES: usize = 4 << 20;
 /// The result of restoring a log's deleted or replaced files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Restored {
-    /// The size of the files that have their names again.
+    /// The size of the restored files.
     pub bytes: u64,
     /// The offsets whose records are gone: their files were not open.
     pub lost: Vec<Range<Offset>>,
-    /// Other files that had the names, under those that they have now.
+    /// The new paths of foreign files that had taken the segments' names.
     pub put_aside: Vec<PathBuf>,
 }
 
 /// The result for one segment.
 pub(crate) enum SegmentOutcome {
-    /// Its file was there.
+    /// Its file was not missing.
     InPlace,
-    /// Its file is there again.
+    /// Its file was restored.
     Back,
     /// Its file was not open, and is gone.
     Gone,
 }
 
 impl Log {
-    /// Puts the log's files back, and opens it again as after a crash: every record that was put back is
-    /// checked, and indexes, epochs and producers follow from them.
+    /// Restores the log's files and runs crash recovery, which verifies the restored records and rebuilds
+    /// indexes, leader epochs and producer state.
     ///
     /// # Errors
-    /// When a file cannot be written or linked. What is back stays, and another attempt continues from there.
+    /// When a file cannot be written or linked. A retry resumes where this attempt stopped.
     pub(crate) fn restore(&mut self, now_ms: i64) -> Result<Restored, OpenError> {
         let mut restored = Restored::default();
         io::create_dir(&self.dir)?;
@@ -62,7 +61,7 @@ impl Log {
         self.rebuild(restored, put_back, now_ms)
     }
 
-    /// Lets `reconcile` handle the file of each segment, told whether it is the last, and reopens the log.
+    /// Calls `reconcile` for each segment, with a flag for the last one, and reopens the log.
     pub(in crate::log) fn rebuild(
         &mut self,
         mut restored: Restored,
@@ -120,7 +119,7 @@ impl Log {
         Ok(restored)
     }
 
-    /// Continues with the file that has the segment's name now, so that the space of the old one is free.
+    /// Reopens the segment by its path, which frees the space of the unlinked file.
     fn reopen_segment(&self, segment: &Arc<Segment>) -> Result<(), FileError> {
         let restored = Segment::open(&self.dir, segment.base_offset, false)?;
         restored.log.get()?;
@@ -128,8 +127,8 @@ impl Log {
         Ok(())
     }
 
-    /// Gives other names to the files of another log, if the directory has none of the files that are open
-    /// here. Those with the name of a segment are left to be compared with it.
+    /// Renames another log's files out of the way if the directory has none of this log's open files. Files
+    /// named like one of its segments are left for comparison.
     fn move_foreign_files_aside(
         &self,
         segments: &[Arc<Segment>],
@@ -158,8 +157,8 @@ impl Log {
     }
 }
 
-/// Sees to it that the segment's file has its name. Another file that has the name keeps it only if its
-/// batches go further, which those of a segment that is no longer written cannot.
+/// Restores the segment's file at its path. A different file at that path is kept only if its batches reach
+/// further, which is possible only for the active segment.
 fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result<SegmentOutcome, FileError> {
     let path = segment.log.path();
     let named = Identity::named(&path)?;
@@ -195,7 +194,7 @@ fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result
 struct Content {
     epoch: LeaderEpoch,
     end_offset: Offset,
-    /// Of all checksums, in order.
+    /// A hash of all batch CRCs, in order.
     digest: u64,
 }
 
@@ -212,13 +211,13 @@ impl Content {
         Ok(content)
     }
 
-    /// As leaders and followers compare their logs: a later epoch counts more than more records.
+    /// Compares as replicas do: by leader epoch first, then by length.
     fn goes_further_than(&self, other: &Self) -> bool {
         (self.epoch, self.end_offset) > (other.epoch, other.end_offset)
     }
 }
 
-/// Gives a file a name that nobody looks for, and says which.
+/// Renames a file so that it is ignored, and returns its new path.
 pub(crate) fn put_aside(path: &Path) -> Result<PathBuf, FileError> {
     let aside = free_name(path)?;
     io::rename(path, &aside)?;
@@ -237,7 +236,7 @@ pub(crate) fn free_name(path: &Path) -> Result<PathBuf, FileError> {
     }
 }
 
-/// Gives the records of a segment, which are open as `file`, the name `path`.
+/// Restores the segment's open `file` at `path`.
 fn bring(segment: &Segment, file: &DiskFile, path: &Path) -> Result<(), FileError> {
     let descriptor = format!("/proc/self/fd/{}", file.as_fd().as_raw_fd());
     if rustix::fs::linkat(CWD, descriptor, CWD, path, AtFlags::SYMLINK_FOLLOW).is_ok() {
@@ -249,7 +248,7 @@ fn bring(segment: &Segment, file: &DiskFile, path: &Path) -> Result<(), FileErro
     let size_bytes = segment.size_bytes();
     let copy = match segment.moved_bytes() {
         0 => DiskFile::create(partial.clone())?,
-        // The pieces that were moved are nowhere else.
+        // The partial file has the only copy of the chunks moved so far.
         _ => DiskFile::open(partial.clone())?,
     };
     if segment.moved_bytes() == 0 && rustix::fs::ioctl_ficlone(&copy, file).is_ok() {
@@ -267,7 +266,7 @@ fn move_pieces(
     copy: &DiskFile,
     size_bytes: u64,
 ) -> Result<(), FileError> {
-    // Nobody reads what is taken away.
+    // Invalidate readers' slices before holes are punched.
     segment.withdraw(size_bytes);
     while segment.moved_bytes() < size_bytes {
         let position = segment.moved_bytes();

@@ -1,5 +1,5 @@
-//! Messages from before Kafka 0.11: the segments that hold them are rewritten, in today's format, when their
-//! log is opened. Nobody else then has to know the old ones.
+//! Converts segments in the message formats from before Kafka 0.11 when their log is opened, so that no other
+//! code has to handle them.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::log::segment::swap;
 const CHUNK_BYTES: usize = 1 << 20;
 const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
-/// Writes those of a log's segments again that begin with old messages. They are its oldest.
+/// Rewrites the segments that begin with legacy messages. They are the log's oldest.
 pub(in crate::log) fn upgrade(
     dir: &Arc<Path>,
     segments: impl IntoIterator<Item = Offset>,
@@ -43,13 +43,13 @@ pub(in crate::log) fn upgrade(
     Ok(())
 }
 
-/// Whether a file begins with an old message, and not with something that only looks like one.
+/// Whether a file begins with a valid legacy message.
 fn is_old(file: &DiskFile) -> Result<bool, FileError> {
     Ok(legacy::is_legacy(&file.read_at(0, HEADER_BYTES)?)
         && legacy::take_batch(&mut file.read_at(0, MESSAGE_BYTES_MAX)?.into(), INFLATED_BYTES_MAX).is_ok())
 }
 
-/// Does `work` with all that a file holds, as batches. A message that its end cuts off is left out.
+/// Calls `work` with the file's content, converted to batches. A truncated last message is skipped.
 fn for_each_batch(
     file: &DiskFile,
     mut work: impl FnMut(&Bytes) -> Result<(), OpenError>,

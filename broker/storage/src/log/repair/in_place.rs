@@ -47,12 +47,12 @@ impl Patch {
         self.position - self.prefix_bytes()
     }
 
-    /// The space that the log takes in addition once it has the patch.
+    /// The number of bytes by which the patch grows the log.
     pub(crate) fn growth_bytes(&self) -> u64 {
         self.size_bytes().saturating_sub(self.hole.bytes.end - self.hole.bytes.start)
     }
 
-    /// Gives readers copies of the old segment from now on. True once it can be truncated without harm to them.
+    /// Disables `sendfile` for the old segment. True once it can be truncated without corrupting a response.
     pub(crate) fn stop_sending(&self) -> bool {
         self.old.segment.sending.stop()
     }

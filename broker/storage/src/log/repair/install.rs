@@ -185,7 +185,8 @@ impl Log {
         self.save_damage()
     }
 
-    /// These files are the witnesses of aborts in later damage, so they must not keep entries from a wrong state.
+    /// These files are the evidence of aborts in later damage, so they must not keep entries from a wrong
+    /// state.
     fn rebuild_transaction_indexes(&self, from: Offset) -> Result<(), FileError> {
         for view in self.shared.views_from(from).filter(|view| view.segment.transactions.file().is_some()) {
             if self.shared.read().damage.find(&(from..view.bounds.offsets.end)).is_some() {

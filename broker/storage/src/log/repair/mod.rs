@@ -64,7 +64,7 @@ pub(crate) struct Patch {
     /// Whether compaction has removed records from one of the source's batches.
     has_compacted_batch: bool,
     is_source_confirmed: bool,
-    /// Whether records are given up.
+    /// Whether records are dropped.
     has_dropped: bool,
     has_transactional_batch: bool,
     /// False if it only rewrites a segment, whose damage stays.
@@ -281,7 +281,7 @@ impl Patch {
         for_each_batch(&self.file, self.prefix_bytes()..self.position, self.hole.offsets.start, work)
     }
 
-    /// Writes the batches so far again, each as `change` has it or, for `None`, as it is.
+    /// Rewrites the batches so far with `change`, which returns `None` to keep a batch unchanged.
     fn rewrite(&mut self, change: impl Fn(&Self, &Batch) -> Option<Bytes>) -> Result<(), FileError> {
         let new = temporary_file(self.old.segment.log.folder(), self.base_offset)?;
         let old = std::mem::replace(&mut self.file, new);

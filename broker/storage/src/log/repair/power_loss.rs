@@ -25,7 +25,7 @@ const COPY_BYTES: usize = 1 << 20;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Truncated {
-    /// Its offsets, which new records get again.
+    /// Its offsets, which new records will reuse.
     pub offsets: Range<Offset>,
     /// The file that keeps its bytes, if there was room for one.
     pub kept_in: Option<PathBuf>,

@@ -33,7 +33,7 @@ impl Remaining {
         Self { offsets, kept: Vec::new(), emptied: HashSet::new() }
     }
 
-    /// Takes in the replica's next batch.
+    /// Processes the replica's next batch.
     pub(crate) fn add(&mut self, batch: &Batch) {
         let header = &batch.header;
         if header.record_count == 0 && header.attributes.is_transactional() {
@@ -47,7 +47,7 @@ impl Remaining {
         }
     }
 
-    /// Notes the next offsets that the replica has, or of which it cannot tell.
+    /// Marks the next offsets as retained: the replica has them, or their state there is unknown.
     pub(crate) fn keep(&mut self, offsets: Range<Offset>) {
         match self.kept.last_mut() {
             Some(last) if last.end >= offsets.start => last.end = last.end.max(offsets.end),
@@ -61,7 +61,7 @@ impl Remaining {
     }
 
     /// The batch without the records that are gone; `None` if it stays as it is. Markers and plain tombstones
-    /// stay, since the records that they apply to may be among those of which the replica cannot tell.
+    /// stay, since the records that they apply to may be in a range whose state on the replica is unknown.
     fn apply(&self, batch: &Batch) -> Option<Bytes> {
         let header: &BatchHeader = &batch.header;
         let is_transactional = header.attributes.is_transactional();

@@ -20,7 +20,7 @@ pub(crate) struct Scrubbed {
     view: SegmentView,
     /// The right indexes, if the stored ones are wrong.
     indexer: Option<Indexer>,
-    /// The producers at its end; `None` if the scrub was interrupted.
+    /// The producer state at its end; `None` if the scrub was interrupted.
     producers: Option<Producers>,
 }
 

@@ -41,7 +41,7 @@ impl Superseded {
         offset < self.cleaned_end || !self.uncommitted.is_empty() || !self.undecided.is_empty()
     }
 
-    /// Takes in the next batch of a replica.
+    /// Processes the next batch of a replica.
     pub(crate) fn add(&mut self, batch: &Batch) {
         let header = &batch.header;
         if filler::is_dropped(header) {
@@ -70,7 +70,7 @@ impl Superseded {
         }
     }
 
-    /// Notes that batches cannot be read, among which markers may be.
+    /// Records an unreadable range, which may contain markers.
     pub(crate) fn interrupt(&mut self) {
         self.uncommitted.clear();
         self.undecided.clear();

@@ -1,4 +1,4 @@
-//! Which segments go: by time, by size, and below the log's start.
+//! Retention deletes segments by age, by size, and below the log start offset.
 
 mod removed;
 mod usage;
@@ -19,7 +19,8 @@ pub struct Reclaimed {
 }
 
 impl Log {
-    /// Records that the segments before `offset` go. If they were offloaded, the log's start stays.
+    /// Records that the segments before `offset` are being deleted. If they were offloaded, the log's start
+    /// stays.
     fn save_first_kept(&mut self, offset: Offset) -> Result<(), FileError> {
         let view = self.shared.read();
         let start_offset = if offset > view.start_offset { offset } else { view.log_start() };
@@ -27,10 +28,9 @@ impl Log {
         self.save_start_offset(start_offset).map(drop)
     }
 
-    /// Moves the log's start past the segments that no setting keeps, committed or not. For a log in a full
-    /// directory: it neither leads nor follows, so its high watermark stalls, mostly within the last segment,
-    /// which could never go. Records that a later leader does not have are told by the last epoch, which
-    /// stays.
+    /// Advances the log start offset past all expired segments, committed or not. A replica in a full
+    /// directory neither leads nor follows, so its high watermark stalls, usually in the last segment, which
+    /// could then never be deleted. The last leader epoch is kept so that divergence can still be detected.
     ///
     /// # Errors
     /// When a segment's time cannot be read.
@@ -46,8 +46,8 @@ impl Log {
 
     /// Deletes the segments that retention allows, up to the high watermark, and expires inactive producers.
     ///
-    /// When none is left, a new one must be made. `delete_first` turns the order round and takes no space at
-    /// all, for a disk that has none (`log.roll.delete.first`).
+    /// If all segments are deleted, a new one is rolled first. `delete_first` (`log.roll.delete.first`)
+    /// reverses that order, and needs no free space.
     ///
     /// # Errors
     /// When a file cannot be renamed or made.
@@ -90,7 +90,7 @@ impl Log {
         Ok(reclaimed)
     }
 
-    /// The number of segments at the front that may go, of those that end by `upto`.
+    /// The number of leading segments that are deletable and end at or before `upto`.
     fn deletable_segments(&self, now_ms: i64, upto: Offset) -> Result<usize, FileError> {
         let (segments, start_offset, end_offset) = {
             let view = self.shared.read();
@@ -167,7 +167,7 @@ impl Log {
             oldest
         };
         self.discard(&oldest, now_ms).inspect_err(|_| {
-            // It is there still, and is tried again next time.
+            // The segment still exists, so the next run retries.
             self.shared.write().older.insert(0, oldest);
         })
     }

@@ -36,7 +36,7 @@ impl Missing {
 }
 
 impl Log {
-    /// Applies retention to a log that lacks files. Segments that retention keeps stay restorable.
+    /// Applies retention to a log with missing files. Unexpired segments stay restorable.
     pub(crate) fn reclaim_detached(
         &mut self,
         missing: &Missing,

@@ -5,7 +5,7 @@ use wire::batch::{BatchError, BatchHeader, HEADER_BYTES};
 use crate::FileError;
 use crate::log::io::DiskFile;
 
-/// A batch's header and place.
+/// A batch's header and position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LocatedHeader {
     pub(crate) position: u64,
@@ -21,7 +21,7 @@ impl LocatedHeader {
 
 const WINDOW_BYTES: usize = 4096;
 
-/// The headers of whole batches, in order; ends at `end` or at the first thing that is none.
+/// Iterates over the headers of complete batches, up to `end` or the first invalid header.
 #[derive(Debug)]
 pub(crate) struct HeaderIter<'a> {
     file: &'a DiskFile,

@@ -26,7 +26,7 @@ pub(crate) trait Entry: Copy + PartialEq + std::fmt::Debug {
     fn read(entry: &[u8]) -> Self;
 }
 
-/// Where a batch lies: in `.index`.
+/// An entry of the offset index (`.index`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OffsetEntry {
     /// The batch's last offset, less the segment's base offset.
@@ -35,7 +35,7 @@ pub(crate) struct OffsetEntry {
     pub(crate) position: u32,
 }
 
-/// The latest time up to a batch: in `.timeindex`.
+/// An entry of the time index (`.timeindex`): the largest timestamp up to a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TimeEntry {
     pub(crate) timestamp_ms: i64,
@@ -82,30 +82,29 @@ impl Entry for TimeEntry {
 /// The size of one read. A search near the end, as for a tailing consumer, needs only one.
 const WINDOW_BYTES: usize = 8192;
 
-/// Not counted yet: the file's size tells.
+/// The entry count before it is computed from the file size.
 const UNKNOWN: u32 = u32::MAX;
 
-/// Entries that wait for each other: a write of 8 bytes takes half as long as one of 16 KiB.
+/// The number of entries that are buffered, since writing 8 bytes takes half as long as writing 16 KiB.
 const PENDING_MAX: usize = 128;
 
-/// An index file. The last entries of the one that is written are in memory only, until there are enough for
-/// a write.
+/// An index file. The active segment's newest entries are buffered in memory.
 #[derive(Debug)]
 pub(crate) struct Index<E> {
     file: SegmentFile,
-    /// Those in the file. Changes together with `pending`.
+    /// The number of entries in the file. Changes together with `pending`.
     written: AtomicU32,
     pending: RwLock<Vec<E>>,
 }
 
 impl<E: Entry> Index<E> {
-    /// An index that is there.
+    /// An existing index.
     pub(crate) const fn new(dir: Arc<Path>, base_offset: Offset) -> Self {
         let file = SegmentFile::new(dir, base_offset, E::KIND);
         Self { file, written: AtomicU32::new(UNKNOWN), pending: RwLock::new(Vec::new()) }
     }
 
-    /// Makes an empty one.
+    /// Creates an empty index.
     pub(crate) fn create(dir: Arc<Path>, base_offset: Offset) -> Result<Self, FileError> {
         let file = SegmentFile::create(dir, base_offset, E::KIND)?;
         Ok(Self { file, written: AtomicU32::new(0), pending: RwLock::new(Vec::new()) })
@@ -115,8 +114,8 @@ impl<E: Entry> Index<E> {
         &self.file
     }
 
-    /// The last entries, with the number of those before them. Only the log's writer changes them, and never
-    /// while it waits for the disk.
+    /// The number of written entries, and the buffered ones. Only the log's writer changes them, and it never
+    /// holds the lock during I/O.
     fn pending(&self) -> Result<(u32, RwLockReadGuard<'_, Vec<E>>), FileError> {
         self.count()?;
         let pending = self.pending.read();
@@ -135,12 +134,12 @@ impl<E: Entry> Index<E> {
         };
         let counted = size_bytes / E::SIZE_BYTES as u64;
         let counted = u32::try_from(counted).unwrap_or(UNKNOWN - 1);
-        // Only an append counts on, and it comes here first.
+        // If another thread has set the count, keep it: an append may already have raised it.
         let _ = self.written.compare_exchange(UNKNOWN, counted, Ordering::AcqRel, Ordering::Acquire);
         Ok(())
     }
 
-    /// Changes which entries are in the file, and which wait.
+    /// Sets the number of written entries and the buffered entries together.
     fn settle(&self, written: u32, pending: Vec<E>) {
         let mut guard = self.pending.write();
         self.written.store(written, Ordering::Release);
@@ -157,7 +156,7 @@ impl<E: Entry> Index<E> {
         Ok(u64::from(self.len()?) * E::SIZE_BYTES as u64)
     }
 
-    /// Adds entries at the end; after an error [`truncate`](Self::truncate) makes the index whole again.
+    /// Adds entries at the end; after an error [`truncate`](Self::truncate) removes a partial write.
     pub(crate) fn append(&self, entries: &[E]) -> Result<(), FileError> {
         if entries.is_empty() {
             return Ok(());
@@ -170,7 +169,7 @@ impl<E: Entry> Index<E> {
         if is_enough { self.write_pending() } else { Ok(()) }
     }
 
-    /// Writes what waits; after an error it still does.
+    /// Writes the buffered entries. They stay buffered after an error.
     pub(crate) fn write_pending(&self) -> Result<(), FileError> {
         let (written, pending) = self.pending()?;
         if pending.is_empty() {
@@ -184,8 +183,8 @@ impl<E: Entry> Index<E> {
         Ok(())
     }
 
-    /// Puts `entries` in place of all; only what differs is written. What a full disk has no room for is left
-    /// out: the way to a batch is longer then, but right.
+    /// Replaces all entries, writing only those that differ. Entries that do not fit on a full disk are
+    /// omitted, which only slows lookups.
     pub(crate) fn rewrite(&self, entries: &[E]) -> Result<(), FileError> {
         let written = self.pending()?.0;
         // Kafka leaves the active segment's indexes with 10 MiB of zeros.
@@ -211,7 +210,7 @@ impl<E: Entry> Index<E> {
     pub(crate) fn truncate(&self, entries: u32) -> Result<(), FileError> {
         let (written, mut pending) = self.pending().map(|(written, pending)| (written, pending.clone()))?;
         let kept = written.min(entries);
-        // Also when all in it stay: a write that failed may have left a part of itself.
+        // Truncate even if all written entries stay, because a failed write may have left partial data.
         match self.file.get() {
             Err(error) if is_not_found(&error) => {}
             file => file?.truncate(u64::from(kept) * E::SIZE_BYTES as u64)?,
@@ -267,7 +266,7 @@ impl<E: Entry> Index<E> {
         let window = (WINDOW_BYTES / E::SIZE_BYTES) as u32;
         let mut low = 0;
         let mut high = written;
-        // The end comes first: that is where most searches find what they want.
+        // Search the end first, because most lookups are for recent offsets.
         let mut from = high.saturating_sub(window);
         while low < high {
             let content = self.read_raw(from, (high - from).min(window))?;
@@ -306,7 +305,7 @@ impl<E: Entry> Index<E> {
         }
     }
 
-    /// Makes what is in the file survive a crash.
+    /// Syncs the entries that have been written.
     pub(crate) fn sync(&self) -> Result<(), FileError> {
         match self.file.with(DiskFile::sync) {
             Err(error) if is_not_found(&error) => Ok(()),
@@ -315,7 +314,7 @@ impl<E: Entry> Index<E> {
     }
 }
 
-/// As [`slice::partition_point`], over `count` entries as they are in the file: few of them are read.
+/// As [`slice::partition_point`], over `count` encoded entries, decoding only those that it probes.
 fn partition_point<E: Entry>(content: &[u8], count: u32, before: impl Fn(E) -> bool) -> u32 {
     let mut low = 0;
     let mut high = count;
@@ -331,7 +330,7 @@ fn partition_point<E: Entry>(content: &[u8], count: u32, before: impl Fn(E) -> b
     low
 }
 
-/// The entries as they are in the file.
+/// Encodes entries in the file format.
 pub(crate) fn encode<E: Entry>(entries: &[E]) -> Vec<u8> {
     let mut content = Vec::with_capacity(entries.len() * E::SIZE_BYTES);
     entries.iter().for_each(|entry| entry.write(&mut content));
@@ -350,7 +349,7 @@ mod tests {
             let entries: Vec<_> =
                 (0..count).map(|i| OffsetEntry { relative_offset: i * 3 + 3, position: i }).collect();
             index.append(&entries).unwrap();
-            // The last ones of few are not written yet; then all are.
+            // The first pass may have buffered entries. In the second, all are written.
             for _ in 0..2 {
                 for key in
                     (0..20).chain(3060..3090).chain(i64::from(count) * 3 - 10..i64::from(count) * 3 + 10)

@@ -50,7 +50,8 @@ impl Indexer {
     }
 
     pub(crate) fn write(&mut self, segment: &Segment) -> Result<(), FileError> {
-        // A closed segment has its latest time in the index; for the active one this is no harm.
+        // A closed segment's time index ends with its largest timestamp. The entry is harmless in the active
+        // segment.
         self.times.extend(self.tail.time_entry());
         segment.offsets.rewrite(&self.offsets)?;
         segment.times.rewrite(&self.times)

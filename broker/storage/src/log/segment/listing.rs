@@ -44,7 +44,7 @@ impl Listing {
             listing = Self::read(dir)?;
         }
         for name in &listing.others {
-            // The deleted file that it was copied from went with the last process.
+            // The unlinked source of this partial restore was lost when the last process exited.
             if let Some((offset, Kind::Log)) = name.strip_suffix(PARTIAL).and_then(Kind::parse)
                 && listing.segments.insert(offset)
             {

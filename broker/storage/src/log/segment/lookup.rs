@@ -101,8 +101,8 @@ impl Segment {
         })
     }
 
-    /// Reads the latest timestamp from the batches. Retention goes by it, so the time index only says where
-    /// to start.
+    /// Reads the latest timestamp from the batches. Retention depends on it, so the time index only says
+    /// where to start.
     pub(crate) fn read_latest_time(&self) -> Result<Option<TimeEntry>, FileError> {
         let indexed = self.times.last()?;
         let bounds = self.bounds();

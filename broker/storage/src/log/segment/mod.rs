@@ -1,4 +1,4 @@
-//! A segment: the batches from one base offset on, and what finds them.
+//! A log segment: its batches and their indexes.
 
 pub(super) mod batches;
 pub(super) mod descriptors;
@@ -59,7 +59,7 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    /// A segment that is there; `has_aborted` says whether it has an index of aborted transactions.
+    /// Opens an existing segment; `has_aborted` says whether it has an index of aborted transactions.
     pub(super) fn open(dir: &Arc<Path>, base_offset: Offset, has_aborted: bool) -> Result<Self, FileError> {
         Self::with_log(dir, SegmentFile::new(dir.clone(), base_offset, Kind::Log), base_offset, has_aborted)
     }
@@ -100,8 +100,7 @@ impl Segment {
         })
     }
 
-    /// Makes an empty one, with the files that Kafka expects of every segment. After an error none of them is
-    /// there.
+    /// Creates an empty segment with the files that Kafka expects. They are removed again after an error.
     pub(super) fn create(
         dir: &Arc<Path>,
         base_offset: Offset,
@@ -142,30 +141,31 @@ impl Segment {
         self.size_bytes.load(Ordering::Acquire)
     }
 
-    /// Shows readers more, or less.
+    /// Sets the size that is visible to readers.
     pub(super) fn publish(&self, size_bytes: u64) {
         self.size_bytes.store(size_bytes, Ordering::Release);
     }
 
-    /// Shows readers no more than `size_bytes`, before the file is cut there.
+    /// Limits readers to `size_bytes` and invalidates their slices, before the file is truncated.
     pub(super) fn withdraw(&self, size_bytes: u64) {
         self.publish(size_bytes);
         self.cuts.fetch_add(1, Ordering::AcqRel);
         drop(self.reading.write());
     }
 
-    /// To be asked before [`size_bytes`](Self::size_bytes), for [`unless_cut`](Self::unless_cut).
+    /// The truncation count. Read it before [`size_bytes`](Self::size_bytes), for
+    /// [`unless_cut`](Self::unless_cut).
     pub(super) fn cuts(&self) -> u64 {
         self.cuts.load(Ordering::Acquire) + self.log.replacements()
     }
 
-    /// Reads what was found when there were so many `cuts`; `None` if there are more now.
+    /// Runs `read` unless the segment was truncated since `cuts` was taken.
     pub(super) fn unless_cut<T>(&self, cuts: u64, read: impl FnOnce() -> T) -> Option<T> {
         let _reading = self.reading.read();
         (self.cuts() == cuts).then(read)
     }
 
-    /// The offset as its indexes have it.
+    /// The offset relative to the base offset, as indexes store it.
     pub(super) const fn relative(&self, offset: Offset) -> u32 {
         (offset.0 - self.base_offset.0) as u32
     }
@@ -183,7 +183,7 @@ impl Segment {
         if let Some(entry) = entry
             && first.as_ref().is_none_or(|found| !self.is_entry_of(entry, &found.header))
         {
-            // The index is not this log's: without it the way is longer, but right.
+            // The index does not match the log, so scan from the start.
             tracing::warn!(path = %self.log.path().display(), position = entry.position, "the offset index has a corrupt entry");
             scan = HeaderIter::new(&file, 0, self.size_bytes());
             first = scan.next().transpose()?;
@@ -201,7 +201,7 @@ impl Segment {
     }
 
     /// The last index entry up to `offset` whose batch readers may see: a writer indexes a batch before it
-    /// shows it.
+    /// publishes it.
     pub(super) fn entry_up_to(&self, offset: Offset) -> Result<Option<OffsetEntry>, FileError> {
         let shown_bytes = self.size_bytes();
         let mut relative = offset.0.saturating_sub(self.base_offset.0);
@@ -219,7 +219,7 @@ impl Segment {
         self.relative(header.last_offset()) == entry.relative_offset
     }
 
-    /// The latest time in the segment, with the offset that has it.
+    /// The largest timestamp in the segment, with the offset that has it.
     pub(super) fn latest_time(&self) -> Result<Option<TimeEntry>, FileError> {
         let latest = || self.latest.lock();
         if let Some(known) = *latest() {
@@ -229,7 +229,7 @@ impl Segment {
         Ok(*latest().get_or_insert(read))
     }
 
-    /// The latest time of its records; where they have none, that of its last write.
+    /// The largest record timestamp, or the file's modification time if there is none.
     pub(super) fn latest_ms(&self) -> Result<i64, FileError> {
         match self.latest_time()? {
             Some(latest) if latest.timestamp_ms != NO_TIMESTAMP => Ok(latest.timestamp_ms),
@@ -237,7 +237,7 @@ impl Segment {
         }
     }
 
-    /// The time of its first batch, if that has one.
+    /// The timestamp of its first batch, if that has one.
     pub(super) fn first_ms(&self) -> Result<Option<i64>, FileError> {
         let first = self.log.with(|file| HeaderIter::new(file, 0, self.size_bytes()).next().transpose())?;
         Ok(first.map(|first| first.header.max_timestamp_ms).filter(|time| *time != NO_TIMESTAMP))
@@ -264,12 +264,12 @@ impl Segment {
         self.moved_bytes.store(bytes, Ordering::Release);
     }
 
-    /// The files beside its records that belong there.
+    /// The index files that the segment should have.
     pub(super) fn indexes(&self) -> impl Iterator<Item = &SegmentFile> {
         [self.offsets.file(), self.times.file()].into_iter().chain(self.transactions.file())
     }
 
-    /// Opens every file, before any of them gets another name: readers continue with them.
+    /// Opens every file before any is renamed, so that current readers can continue.
     pub(super) fn hold_open(&self) -> Result<(), FileError> {
         self.log.hold_open()?;
         self.offsets.hold_open()?;
@@ -277,7 +277,7 @@ impl Segment {
         self.transactions.hold_open()
     }
 
-    /// Makes all of it survive a crash.
+    /// Syncs the segment and its indexes.
     pub(super) fn sync(&self) -> Result<(), FileError> {
         self.log.with(DiskFile::sync)?;
         self.sync_indexes()

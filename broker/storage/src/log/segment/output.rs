@@ -22,7 +22,7 @@ pub(crate) struct Output {
     base_offset: Offset,
     log: DiskFile,
     size_bytes: u64,
-    /// Batches that are not written yet: many are small.
+    /// A write buffer, because many batches are small.
     pending: Vec<u8>,
     interval_bytes: u64,
     tail: Tail,
@@ -85,7 +85,7 @@ impl Output {
         Ok(())
     }
 
-    /// Makes the log and its indexes survive a crash. True when there are aborted transactions.
+    /// Syncs the segment and its indexes. True when there are aborted transactions.
     pub(crate) fn finish(mut self) -> Result<bool, FileError> {
         self.write_pending()?;
         self.log.sync()?;

@@ -2,7 +2,7 @@
 
 use wire::batch::{Batch, Marker, RecordError};
 
-/// The most that a batch may inflate to; a larger one stays as it is.
+/// The limit on a batch's decompressed size. A larger batch is left unchanged.
 pub(crate) const INFLATED_BYTES_MAX: usize = 128 << 20;
 
 /// The transaction marker in a control batch.

@@ -30,7 +30,7 @@ impl Sending {
         !state.is_stopped
     }
 
-    /// Gives readers copies from now on. True once the last slice has had time to be received.
+    /// Disables `sendfile` for the segment. True once the last slice has had time to be received.
     pub(crate) fn stop(&self) -> bool {
         let mut state = self.0.lock();
         state.is_stopped = true;

@@ -1,8 +1,8 @@
 //! Puts a compacted segment in the place of others, so that a crash at any point leaves the old ones or the
 //! new one.
 //!
-//! `.cleaned` files are not valid yet. Once the log is called `.swap` it is: the old segments go, and the new
-//! one gets its name, now or when the log is opened again.
+//! `.cleaned` files are not valid yet. Renaming the `.log` file to `.swap` commits the new segment. The old
+//! segments are then deleted and the new one gets its final name, now or when the log is opened again.
 
 use std::path::Path;
 
@@ -14,15 +14,15 @@ use crate::FileError;
 use crate::log::io::{self, DiskFile, is_not_found};
 use crate::log::names::{CLEANED, Kind, SWAP};
 
-/// The indexes come first, and the log last: it makes the others count.
+/// The `.log` file is renamed last, because its rename is the commit point.
 const ORDER: [Kind; 4] = [Kind::TransactionIndex, Kind::TimeIndex, Kind::OffsetIndex, Kind::Log];
 
-/// Makes the new segment valid.
+/// Commits the new segment by renaming it to `.swap`.
 pub(crate) fn announce(dir: &Path, base_offset: Offset) -> Result<(), FileError> {
     rename(dir, base_offset, CLEANED, SWAP)
 }
 
-/// Gives the new segment its name, once the old ones have none any more.
+/// Gives the new segment its final name, after the old ones are removed.
 pub(crate) fn complete(dir: &Path, base_offset: Offset) -> Result<(), FileError> {
     rename(dir, base_offset, SWAP, "")
 }
@@ -32,7 +32,7 @@ fn rename(dir: &Path, base_offset: Offset, from: &str, to: &str) -> Result<(), F
         let from = kind.path_with(dir, base_offset, from);
         let to = kind.path_with(dir, base_offset, to);
         match io::rename(&from, &to) {
-            // Without aborted transactions there is no index of them; and an interrupted swap is done again.
+            // The transaction index is optional, and an interrupted swap may already have renamed an index.
             Err(error) if kind != Kind::Log && is_not_found(&error) => {}
             result => result?,
         }
@@ -50,8 +50,8 @@ pub(crate) fn discard(dir: &Path, bases: impl IntoIterator<Item = Offset>) -> Re
     Ok(())
 }
 
-/// Completes a swap that a crash interrupted, and removes the rest of one that had not begun. `names` are the
-/// directory's.
+/// Completes a swap that a crash interrupted, and removes the files of an uncommitted one. `names` lists the
+/// directory.
 pub(crate) fn finish_interrupted(dir: &Path, names: &[String]) -> Result<(), FileError> {
     let swapped = names.iter().filter_map(|name| Kind::parse(name.strip_suffix(SWAP)?));
     let (logs, others): (Vec<_>, Vec<_>) = swapped.partition(|(_, kind)| *kind == Kind::Log);

@@ -15,7 +15,7 @@ use crate::log::LogConfig;
 pub(crate) struct Tail {
     /// The bytes since the last entry of the offset index.
     pub(crate) unindexed_bytes: u64,
-    /// The latest time so far.
+    /// The largest timestamp so far.
     pub(crate) latest: Option<TimeEntry>,
     /// The time of the last entry of the time index.
     pub(crate) indexed_timestamp_ms: i64,
@@ -41,8 +41,8 @@ impl Tail {
         }
     }
 
-    /// Takes in a batch that lies at `position` of the segment at `base_offset`; returns the index entries
-    /// that are due.
+    /// Accounts for a batch at `position` of the segment at `base_offset`; returns the index entries that are
+    /// due.
     pub(crate) fn add(
         &mut self,
         base_offset: Offset,
@@ -68,7 +68,7 @@ impl Tail {
         }
     }
 
-    /// The time index's next entry, if there is a later time than in the last one.
+    /// The next time index entry, if the largest timestamp has grown since the last one.
     pub(crate) fn time_entry(&mut self) -> Option<TimeEntry> {
         let entry = self.latest.filter(|latest| latest.timestamp_ms > self.indexed_timestamp_ms)?;
         self.indexed_timestamp_ms = entry.timestamp_ms;
@@ -77,14 +77,14 @@ impl Tail {
 
     pub(crate) fn age_ms(&self, now_ms: i64, timestamp_ms: i64) -> i64 {
         match self.first_timestamp_ms {
-            // Records without times, or with times of another world, age by the clock.
+            // Fall back to the wall clock if timestamps are missing or negative.
             Some(first) if first >= 0 && timestamp_ms >= 0 => timestamp_ms.saturating_sub(first),
             _ => now_ms.saturating_sub(self.created_ms),
         }
     }
 }
 
-/// Whether a segment's indexes can count from its first offset to `offset`.
+/// Whether `offset` fits into an index entry, relative to `base_offset`.
 pub(crate) const fn fits_index(base_offset: Offset, offset: Offset) -> bool {
     offset.0 - base_offset.0 <= i32::MAX as i64
 }

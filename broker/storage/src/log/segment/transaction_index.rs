@@ -1,4 +1,4 @@
-//! The aborted transactions of a segment, in `.txnindex`: readers of committed records leave them out.
+//! The aborted transactions of a segment, in `.txnindex`, which `read_committed` consumers skip.
 
 use std::collections::BTreeMap;
 use std::io::IoSlice;
@@ -22,11 +22,11 @@ use crate::log::names::Kind;
 pub struct AbortedTransaction {
     /// The producer id.
     pub producer_id: ProducerId,
-    /// Its first record.
+    /// The offset of its first record.
     pub first_offset: Offset,
-    /// Its marker.
+    /// The offset of its abort marker.
     pub last_offset: Offset,
-    /// Where the last stable offset lay once it was over: no later segment has a transaction from before.
+    /// The last stable offset after the abort. No later segment aborts a transaction that began before it.
     pub last_stable_offset: Offset,
 }
 
@@ -36,7 +36,8 @@ pub(crate) const ENTRY_BYTES: usize = 34;
 #[derive(Debug)]
 pub(crate) struct TransactionIndex {
     file: SegmentFile,
-    /// Whether it is there: most are not, and every reader of committed records asks.
+    /// Whether the file exists. Cached, because most segments have none and every `read_committed` fetch
+    /// checks.
     exists: AtomicBool,
     known: Mutex<Known>,
 }
@@ -106,7 +107,7 @@ impl TransactionIndex {
         Aborts { entries: known.entries.clone(), is_complete: known.is_complete && known.from == Offset(0) }
     }
 
-    /// Has the entries derived again on their next use.
+    /// Drops the cached entries, so that their next use derives them again.
     pub(crate) fn invalidate(&self) {
         let mut known = self.known();
         *known = Known { entries: std::mem::take(&mut known.entries), ..Known::NOTHING };
@@ -172,7 +173,7 @@ impl TransactionIndex {
         }
     }
 
-    /// Adds transactions at the end; after an error [`truncate`](Self::truncate) makes the file whole again.
+    /// Adds transactions at the end; after an error [`truncate`](Self::truncate) removes a partial write.
     pub(crate) fn append(&self, transactions: &[AbortedTransaction]) -> Result<(), FileError> {
         self.write(transactions)?;
         self.known().entries.extend(transactions);
@@ -247,7 +248,7 @@ impl TransactionIndex {
     }
 }
 
-/// The transactions as they are in the file.
+/// Encodes transactions in the file format.
 pub(crate) fn encode(transactions: &[AbortedTransaction]) -> Vec<u8> {
     let mut content = Vec::with_capacity(transactions.len() * ENTRY_BYTES);
     for transaction in transactions {
@@ -283,7 +284,7 @@ pub(crate) struct Aborts {
     pub(crate) is_complete: bool,
 }
 
-/// Completes the entries of a damaged segment from its index file, the only witness of markers in the damage.
+/// Completes the entries of a damaged segment from its index file, the only record of markers in the damage.
 pub(crate) fn merge(
     derived: Vec<AbortedTransaction>,
     stored: Vec<AbortedTransaction>,

@@ -63,7 +63,7 @@ pub(crate) fn truncate_records(
         result => result?,
     }
     segment.publish(position);
-    // Kafka takes the last entry of a closed segment's time index for its latest time.
+    // Kafka takes the last entry of a closed segment's time index for its largest timestamp.
     let indexed_ms = segment.times.last()?.map(|entry| entry.timestamp_ms);
     let latest = segment.read_latest_time()?.filter(|latest| Some(latest.timestamp_ms) > indexed_ms);
     io::unless_full(segment.times.append(latest.as_slice()).and_then(|()| segment.times.write_pending()))?;

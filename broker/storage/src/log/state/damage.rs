@@ -13,7 +13,7 @@ use crate::log::names::{DAMAGE, Kind};
 use crate::log::segment::batches::{Fault, Hole, overlap};
 
 const VERSION: &str = "0";
-/// Begins the reason of damage that a power loss explains, which is thereby saved with it.
+/// The prefix of `reason` for damage that a power loss explains. It persists that classification.
 const UNSYNCED: &str = "not synced before an unclean stop: ";
 
 /// A range of offsets whose records are unreadable or missing in this replica.
@@ -31,7 +31,7 @@ pub struct Damage {
     pub offsets: Range<Offset>,
     /// The check that failed.
     pub reason: String,
-    /// That check, if it was one of a single batch.
+    /// The batch error, if a single batch failed the check.
     pub(in crate::log) batch_error: Option<BatchError>,
     /// Whether the last attempt at a repair found no replica with these records.
     pub is_unrepairable: bool,

@@ -14,7 +14,7 @@ pub enum Origin {
 }
 
 impl Origin {
-    /// That of a transaction's marker; by newer protocols it is of the producer's next epoch (KIP-890).
+    /// The origin of a transaction marker. With KIP-890, a marker has the producer's next epoch.
     #[must_use]
     pub const fn of_marker(is_of_next_epoch: bool) -> Self {
         if is_of_next_epoch { Self::NextEpoch } else { Self::Coordinator }

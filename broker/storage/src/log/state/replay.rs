@@ -42,7 +42,7 @@ impl State {
         Self { producers, transactions, snapshot: Some(offset) }
     }
 
-    /// Takes in the next batch; returns the transaction that it aborts.
+    /// Applies the next batch; returns the transaction that it aborts.
     pub(crate) fn add(&mut self, batch: &Batch) -> Option<AbortedTransaction> {
         if batch.header.producer_id == ProducerId::NONE {
             return None;

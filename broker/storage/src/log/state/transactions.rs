@@ -8,7 +8,7 @@ use wire::ids::Offset;
 use super::producers::Ended;
 use crate::log::segment::transaction_index::AbortedTransaction;
 
-/// By first offset; the marker's offset once it is written.
+/// Maps each transaction's first offset to the offset of its marker, once that is written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Transactions(BTreeMap<Offset, Option<Offset>>);
 
@@ -17,7 +17,7 @@ impl Transactions {
         self.0.entry(first_offset).or_insert(None);
     }
 
-    /// Ends a transaction. Gives what the index must keep of it, if it was aborted.
+    /// Ends a transaction, and returns its index entry if it was aborted.
     pub(crate) fn end(&mut self, ended: &Ended) -> Option<AbortedTransaction> {
         self.0.insert(ended.first_offset, Some(ended.marker_offset));
         let open = self.0.iter().find(|(_, marker)| marker.is_none());

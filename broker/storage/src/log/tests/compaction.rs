@@ -21,14 +21,14 @@ fn compact(log: &mut Log, now_ms: i64) -> Result<bool, CompactionError> {
     Ok(log.install(compacted, now_ms)?)
 }
 
-/// Everything up to the log's end may be compacted.
+/// Makes the whole log eligible for compaction.
 pub(super) fn settle(log: &mut Log) {
     log.roll(NOW_MS).unwrap();
     let reader = log.reader();
     reader.set_high_watermark(reader.end_offset());
 }
 
-/// The records that a reader of committed ones gets.
+/// The records that a `read_committed` consumer gets.
 pub(super) fn committed(log: &Log) -> Vec<Record> {
     let reader = log.reader();
     let end_offset = reader.end_offset();
@@ -163,7 +163,7 @@ fn tombstones_and_markers_expire() {
     assert!(tombstones(&log) > 0);
     let sizes: Vec<_> = [500, 1_001, 2_002]
         .map(|after_ms| {
-            // Something new makes the log worth another look.
+            // A new record makes the log dirty again.
             append(&mut log, &["x"]);
             settle(&mut log);
             assert!(compact(&mut log, NOW_MS + after_ms).unwrap());

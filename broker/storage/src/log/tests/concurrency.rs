@@ -11,7 +11,7 @@ fn read_until(reader: &LogReader, stop: &AtomicBool) -> usize {
         while from < upto {
             let slice = match reader.read(from, 700, upto) {
                 Ok(slice) => slice,
-                // Retention was faster.
+                // Retention deleted these records first.
                 Err(ReadError::OutOfRange { start_offset, .. }) => {
                     from = start_offset;
                     continue;

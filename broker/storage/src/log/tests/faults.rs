@@ -6,7 +6,7 @@ use rustix::io::Errno;
 use super::model::{Model, Step, step};
 use crate::log::io::fault::{self, Fault};
 
-/// A run that comes by every operation.
+/// A sequence that covers every operation.
 fn steps() -> Vec<Step> {
     let append = Step::Append { records: 2 };
     let [write, other] = [0, 1].map(|producer| Step::Write { producer });

@@ -130,7 +130,7 @@ impl Model {
         }
     }
 
-    /// Takes the step in the log, and if that says so, in the model.
+    /// Applies the step to the log and, if it succeeds, to the model.
     pub(super) fn take(&mut self, step: &Step) -> Result<(), AppendError> {
         let end = self.end;
         match *step {
@@ -234,12 +234,12 @@ impl Model {
         Ok(())
     }
 
-    /// Forgets what lies from `end` on.
+    /// Truncates the model at `end`.
     fn cut(&mut self, end: Offset) {
         self.end = end;
         self.records.split_off(&end);
         self.aborted.retain(|(_, marker)| *marker < end);
-        // The test's producers cannot go back: what they wrote since is another life's.
+        // The model cannot roll its producers back, so it rebuilds them from the log.
         let log = self.log.as_ref().unwrap();
         let before = std::mem::take(&mut self.producers);
         self.producers = log
@@ -270,8 +270,8 @@ impl Model {
         Ok(())
     }
 
-    /// Opens the log again after an error that left open what is on disk: a last batch that nobody was told
-    /// of, or a part of what was to be cut off.
+    /// Reopens the log after an error that left the disk state uncertain. It may have an unacknowledged last
+    /// batch, or be partly truncated.
     pub(super) fn recover(&mut self) {
         if let Some(log) = self.log.take() {
             self.recovery_point = log.recovery_point();
@@ -286,7 +286,7 @@ impl Model {
         self.uncertain = found;
     }
 
-    /// Holds the log against the model.
+    /// Compares the log with the model.
     pub(super) fn check(&self) {
         let log = self.log.as_ref().unwrap();
         let reader = log.reader();
@@ -305,7 +305,7 @@ impl Model {
         }
         for (id, writer) in &self.producers {
             let Some(producer) = log.producers.get(ProducerId(*id)) else {
-                // Without room for a snapshot, a producer goes with its last record.
+                // Without room for a snapshot, a producer's state is deleted with its last record.
                 assert!(writer.last_offset < self.start, "{id}: {writer:?}");
                 continue;
             };

@@ -26,7 +26,7 @@ fn segments(log: &Log) -> Vec<PathBuf> {
     names.into_iter().map(|name| log.folder().join(name)).collect()
 }
 
-/// Everything is there, also for a broker that starts again.
+/// Checks that all records are present, also after a restart.
 fn check(mut log: Log, mut expected: Vec<String>) {
     assert_eq!(log.missing().unwrap(), Default::default());
     assert_eq!(records(&log, 0), expected);
@@ -172,7 +172,7 @@ fn a_restore_needs_no_space_for_a_second_copy() {
         append(&mut log, &[&value]);
     }
     std::fs::remove_dir_all(log.folder()).unwrap();
-    // Not even for one piece: what is there stays, and the next attempt has it.
+    // Without room for even one chunk the restore fails, but a retry loses nothing.
     std::fs::write(disk.path().join("filler"), vec![1; 32 * MIB as usize]).unwrap_err();
     log.restore(NOW_MS).unwrap_err();
     std::fs::remove_file(disk.path().join("filler")).unwrap();

@@ -1,4 +1,4 @@
-//! Appending: what is checked before, how it is written, and how it is undone.
+//! Appends batches, and rolls back failed writes.
 
 use std::io::IoSlice;
 use std::time::Instant;
@@ -29,17 +29,17 @@ pub struct Appended {
     pub last_offset: Offset,
     /// The log's start.
     pub log_start_offset: Offset,
-    /// The time that was stamped, where the topic uses `LogAppendTime`; else -1.
+    /// The append timestamp, where the topic uses `LogAppendTime`; else -1.
     pub append_time_ms: i64,
 }
 
 /// Why nothing was appended.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
-    /// The disk: the directory decides what follows.
+    /// An I/O error, which may change the state of the log directory.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The bytes are no whole batches, or not those that were sent.
+    /// A batch is incomplete or corrupt.
     #[error("corrupt batch: {0}")]
     Corrupt(#[from] BatchError),
     /// A batch is larger than `max.message.bytes`.
@@ -69,13 +69,13 @@ pub enum AppendError {
     /// A batch breaks a rule of the protocol or of the topic.
     #[error("invalid batch: {0}")]
     Invalid(&'static str),
-    /// Records without a key, for a compacted topic: their places in the batch.
+    /// Records without a key, for a compacted topic: their indexes in the batch.
     #[error("a compacted topic does not accept records without a key")]
     Keyless(Vec<i32>),
-    /// The records cannot be read, where they must be.
+    /// The records cannot be decoded.
     #[error("invalid batch: {0}")]
     Records(#[from] wire::batch::RecordError),
-    /// A duplicate, a gap or a zombie.
+    /// A batch conflicts with the producer state, such as a sequence gap or a fenced epoch.
     #[error(transparent)]
     Producer(#[from] ProducerError),
     /// A follower's batch starts before the log's end.
@@ -169,7 +169,8 @@ impl Log {
     }
 
     /// Appends batches fetched from the leader of `epoch`, as they are. A partial batch at the end is left
-    /// out, and so are batches of later epochs: their leader must be asked first.
+    /// out, and so are batches of later epochs: the follower must first check for divergence with the new
+    /// leader.
     ///
     /// # Errors
     /// When a batch is damaged or does not follow the log, or cannot be written. Then nothing of it is in the
@@ -224,8 +225,7 @@ impl Log {
         let first_offset = whole.first().map_or(end_offset, |batch| batch.header.base_offset);
         let mut rest = whole.as_slice();
         while let Some(first) = rest.first() {
-            // Compaction may have left so few that a segment's indexes cannot count from the first to the
-            // last.
+            // After compaction, the batches may span more offsets than one segment's index can represent.
             let base_offset = first.header.base_offset;
             let near = rest.partition_point(|batch| fits_index(base_offset, batch.header.last_offset()));
             let (together, later) = rest.split_at(near.max(1));
@@ -273,7 +273,8 @@ impl Log {
         if view.recovery_point == view.end_offset {
             self.unsynced_ms = now_ms;
         }
-        // Together with the end offset: who reads up to the end gets nothing from behind it.
+        // Publish the size under the same lock as the end offset, so that no reader gets records past the
+        // end.
         view.active.publish(size_bytes);
         view.transactions = staged.transactions;
         for batch in batches {
@@ -294,8 +295,8 @@ impl Log {
         let (changes, ended) = staged.finish();
         let mut transactions = self.shared.read().transactions.clone();
         changes.open_transactions().for_each(|first_offset| transactions.begin(first_offset));
-        // One that begins and ends within these batches holds back the stable offset of those that end before
-        // it.
+        // A transaction that begins and ends within these batches still holds back the last stable offset of
+        // those that end earlier.
         ended.iter().for_each(|ended| transactions.begin(ended.first_offset));
         let aborted = ended.iter().filter_map(|ended: &Ended| transactions.end(ended)).collect();
         debug_assert!(

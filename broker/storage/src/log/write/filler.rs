@@ -86,7 +86,8 @@ impl Markers {
     /// log ends among the dropped ones gets them too. `open` has the first offsets of the transactions that
     /// no later marker ends.
     pub(crate) fn plan(mut transactions: Vec<Interrupted>, open: &[Offset], dropped: &Range<Offset>) -> Self {
-        // The last ones may get no offset. Without a marker, those show no record wrongly for now, or ever.
+        // There may be too few offsets for all markers, so sort last the transactions for which a missing
+        // marker exposes no record wrongly.
         transactions.sort_by_key(|it| match it.outcome {
             Outcome::Unknown if open.contains(&it.first_offset) => 2,
             Outcome::Unknown => 1,

@@ -11,7 +11,7 @@ use crate::log::segment::Segment;
 use crate::log::{Log, partition_metadata};
 
 impl Log {
-    /// Whether more is not synced yet than `flush.messages` and `flush.ms` allow.
+    /// Whether `flush.messages` or `flush.ms` requires a flush.
     #[must_use]
     pub fn is_flush_due(&self, now_ms: i64) -> bool {
         let unsynced = self.unsynced_records();
@@ -30,7 +30,7 @@ impl Log {
         view.end_offset.0 - view.recovery_point.0
     }
 
-    /// Makes everything survive a crash, and returns the offset up to which it does.
+    /// Syncs the log, and returns the new recovery point.
     ///
     /// # Errors
     /// When a sync fails. It is not tried again: the log takes no more writes.
@@ -42,7 +42,7 @@ impl Log {
             (view.segments_from(view.recovery_point.plus(-1)), view.recovery_point, view.end_offset)
         };
         if end_offset > recovery_point {
-            // The epochs first: recovery finds only those again that lie behind the recovery point.
+            // Save the leader epochs first, because recovery rebuilds only those after the recovery point.
             self.save_epochs()?;
             self.save_unsynced_damage()?;
             if self.is_new {
@@ -62,12 +62,12 @@ impl Log {
         let Some((active, older)) = segments.split_last() else { return Ok(()) };
         older.iter().try_for_each(|segment| segment.sync())?;
         segments.iter().skip(1).try_for_each(|segment| self.sync_snapshot(segment.base_offset))?;
-        // Recovery writes the indexes of the segment again that the recovery point is in.
+        // The active segment's indexes need no sync, because recovery rebuilds them.
         active.log.get()?.sync()?;
         if active.base_offset >= recovery_point { io::sync_dir(&self.dir) } else { Ok(()) }
     }
 
-    /// Rolling leaves that to the next flush, so that no append waits for it.
+    /// Syncs a producer snapshot. A roll defers this to the next flush, so that appends do not wait for it.
     pub(in crate::log) fn sync_snapshot(&self, offset: Offset) -> Result<(), FileError> {
         match DiskFile::open(Kind::Snapshot.path(&self.dir, offset)).and_then(|file| file.sync()) {
             Err(error) if io::is_not_found(&error) => Ok(()),
@@ -79,7 +79,7 @@ impl Log {
     /// stop clean.
     ///
     /// # Errors
-    /// When something cannot be written; the log is whole anyway, and is recovered when it is opened.
+    /// When something cannot be written; the log is still consistent, and is recovered when it is opened.
     pub fn close(mut self) -> Result<Offset, FileError> {
         let end_offset = self.flush()?;
         self.save_local_start()?;
@@ -87,7 +87,7 @@ impl Log {
             return Ok(end_offset);
         }
         self.save_epochs()?;
-        // With a snapshot of its end, the log is as the last clean stop left it.
+        // A snapshot at the end offset shows that the log is unchanged since the last clean shutdown.
         let is_indexed =
             self.tail.latest.is_none_or(|latest| latest.timestamp_ms <= self.tail.indexed_timestamp_ms);
         if self.snapshot != Some(end_offset) || !is_indexed {

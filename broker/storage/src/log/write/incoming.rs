@@ -11,7 +11,7 @@ use super::validate::RejectedRecord;
 #[derive(Clone, Debug)]
 pub struct Incoming {
     pub(in crate::log) batches: Bytes,
-    /// The memory that they keep: all of the request.
+    /// The size of the request buffer that the batches keep allocated.
     pub(in crate::log) held_bytes: usize,
     pub(in crate::log) request_batches: usize,
     pub(in crate::log) first_sequence_max: Option<i32>,
@@ -66,7 +66,7 @@ impl Incoming {
     }
 }
 
-/// Batches that have their memory for themselves.
+/// Batches that do not share their buffer.
 impl From<Bytes> for Incoming {
     fn from(batches: Bytes) -> Self {
         let held_bytes = batches.len();
@@ -81,7 +81,7 @@ impl Incoming {
         self.batches.len()
     }
 
-    /// Whether they are a transaction marker, or are [said](Self::freeing_space) to free space.
+    /// Whether they are a transaction marker, or are [marked](Self::freeing_space) as freeing space.
     pub(crate) fn frees_space(&self) -> bool {
         self.frees_space
             || BatchHeader::parse(&self.batches).is_ok_and(|header| header.attributes.is_control())

@@ -1,5 +1,4 @@
-//! What holds of a log between any two of its operations. Debug builds check it where segments, offsets or
-//! producers change as a whole.
+//! A log's invariants. Debug builds check them where segments, offsets or producers change as a whole.
 
 use std::collections::BTreeSet;
 

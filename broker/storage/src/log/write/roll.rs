@@ -31,7 +31,7 @@ impl Log {
             || index_bytes + 12 > self.config.segment_index_bytes)
     }
 
-    /// Ends the active segment and begins a new one at the log's end. An empty one stays.
+    /// Closes the active segment, unless it is empty, and starts a new one at the log end offset.
     ///
     /// # Errors
     /// When a file cannot be made; the log continues in the old segment.
@@ -90,8 +90,8 @@ impl Log {
         Ok(())
     }
 
-    /// Gives the time index the segment's latest time, which retention and searches by time go by, and writes
-    /// what waits of both indexes.
+    /// Appends the segment's largest timestamp to the time index, for retention and lookups, and writes the
+    /// buffered entries of both indexes.
     pub(in crate::log) fn finish_indexes(&mut self) -> Result<(), FileError> {
         let active = self.shared.read().active.clone();
         let mut tail = self.tail;
@@ -112,7 +112,7 @@ impl Log {
         Ok(())
     }
 
-    /// Offsets are never given twice, also when the last records are gone.
+    /// Skips ahead so that offsets are never reused, even if the last records were lost.
     pub(in crate::log) fn skip_to_offset(
         &mut self,
         end_offset: Offset,

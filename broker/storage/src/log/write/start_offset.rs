@@ -10,8 +10,9 @@ use crate::log::io::{self, DiskFile};
 use crate::log::names::{LOCAL_START, parse_local_start};
 
 impl Log {
-    /// Moves the log's start up to `offset`, at most to the high watermark; returns where it is now. Records
-    /// before it cannot be read any more, and whole segments go with the next [`reclaim`](Self::reclaim).
+    /// Advances the log start offset to `offset`, at most to the high watermark; returns the new value.
+    /// Records before it cannot be read any more, and whole segments are deleted by the next
+    /// [`reclaim`](Self::reclaim).
     pub fn set_start_offset(&mut self, offset: Offset) -> Offset {
         let mut view = self.shared.write();
         let start_offset = offset.min(view.high_watermark).max(view.log_start());

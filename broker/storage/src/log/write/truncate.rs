@@ -1,4 +1,4 @@
-//! Cutting a log: its end, when the leader says that what lies there never counted, or all of it.
+//! Truncates a log's divergent tail, or the whole log.
 
 use std::sync::Arc;
 
@@ -18,11 +18,12 @@ use crate::log::state::transactions::Transactions;
 use crate::log::{Log, io};
 
 impl Log {
-    /// Cuts the log so that it ends at `offset`, or before it where `offset` lies inside of a batch; returns
-    /// the end. Takes no space, unless committed records directly before `offset` are damaged: those stay damage.
+    /// Truncates the log so that it ends at `offset`, or before it where `offset` lies inside of a batch;
+    /// returns the end. Needs no free space, unless committed records directly before `offset` are damaged:
+    /// those stay damage.
     ///
     /// # Errors
-    /// When a file cannot be cut. The log then takes no more writes until it is opened again.
+    /// When a file cannot be truncated. The log then takes no more writes until it is opened again.
     pub fn truncate_to(&mut self, offset: Offset, now_ms: i64) -> Result<Offset, FileError> {
         self.check_writable()?;
         let (end_offset, first_offset) = {
@@ -30,8 +31,7 @@ impl Log {
             (view.end_offset, view.segments().next().map(|segment| segment.base_offset))
         };
         if offset >= end_offset {
-            // A leader that was replaced before it wrote anything has begun an epoch that nobody else knows
-            // of.
+            // Drop the epoch of a leader that was replaced before it wrote anything. No other replica has it.
             self.epochs_changed |= self.shared.write().epochs.truncate(end_offset);
             return Ok(end_offset);
         }
@@ -77,14 +77,14 @@ impl Log {
         debug_assert!(end_offset <= offset, "a truncation keeps records from {offset} on");
         self.note_truncation(end_offset)?;
         self.shared.write().begin_truncation();
-        // Readers stop at the new end before the files do. The newest segment goes first: what is left has no
-        // hole.
+        // Update the readers' view before the files. Delete the newest segment first, so that a crash leaves
+        // no gap.
         let dropped = self.shared.write().keep_up_to(offset);
         for segment in dropped.iter().rev() {
             self.discard(segment, now_ms)?;
         }
         if !dropped.is_empty() {
-            // After a crash they must not follow what is written from now on.
+            // Otherwise a crash could bring the deleted segments back after new records.
             io::sync_dir(&self.dir)?;
         }
         let active = self.shared.read().active.clone();
@@ -95,7 +95,8 @@ impl Log {
         active.transactions.truncate(end_offset)?;
         let file = active.log.get()?;
         file.truncate(position)?;
-        // Or a power loss could bring old batches back behind new ones, where recovery would keep them.
+        // Otherwise a power loss could bring old batches back behind new ones, where recovery would keep
+        // them.
         file.sync()?;
 
         self.tail = read_tail(&active, &self.config, now_ms)?;
@@ -110,11 +111,12 @@ impl Log {
         Ok(end_offset)
     }
 
-    /// Drops all records, and all that is known of them, and continues at `offset`. Takes no space. If
-    /// `offset` is among the remote records, those before it stay.
+    /// Drops all records and their derived state, and continues at `offset`. Needs no free space. If `offset`
+    /// is among the remote records, those before it stay.
     ///
     /// # Errors
-    /// When a file cannot be renamed or cut. The log then takes no more writes until it is opened again.
+    /// When a file cannot be renamed or truncated. The log then takes no more writes until it is opened
+    /// again.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
         self.check_writable()?;
         let (log_start, offloaded_end) = {
@@ -126,7 +128,8 @@ impl Log {
             self.save_start_offset(end)?;
         }
         if !keeps_remote {
-            // After a crash it would say that the log began before its first segment. A missing one is rebuilt.
+            // After a crash the epoch checkpoint would imply that the log began before its first segment. A
+            // missing one is rebuilt.
             io::remove(&self.dir.join(EPOCHS))?;
             self.epochs_changed = true;
         }
@@ -145,8 +148,8 @@ impl Log {
         self.save_local_start().inspect_err(|error| self.poison_after(error))
     }
 
-    /// Drops all segments and continues at `offset`, with the files of the active one used again: no space is
-    /// taken.
+    /// Drops all segments and continues at `offset`. It reuses the active segment's files, so it needs no
+    /// free space.
     pub(in crate::log) fn drop_segments(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
         self.drop_segments_keeping(None, offset, now_ms).inspect_err(|error| self.poison_after(error))
     }
@@ -180,8 +183,8 @@ impl Log {
         if offset < active.base_offset {
             io::truncate(&Kind::Log.path(&self.dir, active.base_offset))?;
         }
-        // The log comes first. After a crash its name says where it continues, and recovery drops what is
-        // from before.
+        // Rename the `.log` file first. After a crash its name gives the new base offset, and recovery drops
+        // the older batches in it.
         if offset != active.base_offset {
             io::rename(&Kind::Log.path(&self.dir, active.base_offset), &log)?;
         }
@@ -205,13 +208,13 @@ impl Log {
         self.save_damage()
     }
 
-    /// Renames a segment's files and the snapshot at its start: they wait for their removal.
+    /// Renames a segment's files and its producer snapshot for delayed deletion.
     pub(in crate::log) fn discard(&mut self, segment: &Segment, now_ms: i64) -> Result<(), FileError> {
         self.discard_segment(segment, now_ms)?;
         self.discard_file(Kind::Snapshot, segment.base_offset, now_ms)
     }
 
-    /// Renames a segment's files: they are no part of the log any more, and wait for their removal.
+    /// Renames a segment's files for delayed deletion.
     pub(in crate::log) fn discard_segment(
         &mut self,
         segment: &Segment,

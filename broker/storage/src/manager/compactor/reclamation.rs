@@ -34,7 +34,8 @@ impl Compactor {
         }
     }
 
-    /// Relieves `logs`, or with `only_one` the first that has any work. Returns whether it stopped early.
+    /// Frees space in `logs`, or with `only_one` in the first that has any work. Returns whether it stopped
+    /// early.
     fn reclaim_from<'a>(
         &self,
         logs: &mut impl Iterator<Item = &'a PartitionLog>,

@@ -1,4 +1,4 @@
-//! A directory's background work in a [simulation](crate::simulation), which calls for each round of it.
+//! A directory's background work in a [simulation](crate::simulation), which triggers each round.
 
 use std::time::Duration;
 

@@ -16,7 +16,7 @@ use crate::partition::Repair;
 enum Part {
     /// Intact batches of this log's history. The source has nothing else before their end.
     Batches(Vec<Batch>),
-    /// Offsets of which the source cannot tell.
+    /// Offsets whose state at the source is unknown.
     Unknown(Range<Offset>),
 }
 

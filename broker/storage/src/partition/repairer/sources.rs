@@ -19,13 +19,13 @@ pub enum Supply {
     Batches(Bytes, Offset),
     /// The offset is damaged there, or not within its log.
     Lacking,
-    /// It cannot tell.
+    /// It is unknown whether the source has the offset.
     Unreachable,
 }
 
 /// The other copies of a log: replicas, or an object store.
 pub trait Sources {
-    /// Their number. Each is named by its index.
+    /// The number of sources. Each is identified by its index.
     fn count(&self) -> usize;
 
     /// Reads at least one batch of a source, and otherwise at most `max_bytes`.

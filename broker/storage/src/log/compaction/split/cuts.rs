@@ -17,7 +17,7 @@ use crate::log::state::replay::State;
 
 /// The records and the two indexes of a piece each end in a partly used block.
 const FILES_PER_PIECE: u64 = 3;
-/// Large producer snapshots are so many times their size apart.
+/// The bytes of records between two large producer snapshots, per byte of snapshot.
 const BYTES_PER_SNAPSHOT_BYTE: u64 = 256;
 
 /// The limits of a split.
@@ -127,7 +127,8 @@ impl Split {
         Ok(found.is_continue())
     }
 
-    /// Whether the old file goes with the last step. The snapshot of the first piece then replaces its own.
+    /// Whether the old file is deleted in the last step. The snapshot of the first piece then replaces its
+    /// own.
     fn is_front_deleted(&self) -> bool {
         self.cuts.first().is_some_and(|cut| cut.offset <= self.shared.read().start_offset)
     }

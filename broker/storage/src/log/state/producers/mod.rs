@@ -9,8 +9,7 @@ use wire::ids::{Offset, ProducerEpoch, ProducerId};
 
 use super::origin::Origin;
 
-/// The batches of a producer that a repeated request can still be recognised by: as many as a client has in
-/// flight.
+/// The number of batches kept per producer to detect duplicates: a client's maximum of in-flight requests.
 const REMEMBERED_BATCHES: usize = 5;
 const NO_EPOCH: ProducerEpoch = ProducerEpoch(-1);
 /// A producer snapshot up to this size takes one block, as every file does.
@@ -21,9 +20,9 @@ pub(crate) const SMALL_SNAPSHOT_BYTES: u64 = 4096;
 pub struct Producer {
     /// The current producer epoch.
     pub epoch: ProducerEpoch,
-    /// The coordinator that last ended one of its transactions, or -1.
+    /// The coordinator epoch of its last transaction marker, or -1.
     pub coordinator_epoch: i32,
-    /// The time of what it last wrote.
+    /// The timestamp of its last write.
     pub last_timestamp_ms: i64,
     /// The first record of its open transaction.
     pub transaction_start: Option<Offset>,
@@ -62,7 +61,7 @@ impl Producer {
         self.batches.last().map_or(NO_SEQUENCE, |batch| batch.last_sequence)
     }
 
-    /// The offset of its last record that is no marker, while it is remembered.
+    /// The offset of its last data record, if known.
     pub(in crate::log) fn last_offset(&self) -> Option<Offset> {
         self.batches.last().map(|batch| batch.last_offset)
     }
@@ -89,7 +88,7 @@ impl Producer {
         } else {
             0
         };
-        // Of a producer whose records were all deleted nothing is known: any sequence goes.
+        // A producer whose records were all deleted has no state, so any sequence is accepted.
         if self.epoch == NO_EPOCH || next == expected {
             return Ok(());
         }
@@ -117,22 +116,22 @@ pub enum ProducerError {
         id: ProducerId,
         /// The current epoch.
         current: ProducerEpoch,
-        /// The one that wrote the batch.
+        /// The batch's producer epoch.
         found: ProducerEpoch,
     },
     /// A batch outside of the producer's open transaction.
     #[error("producer {0} has an open transaction, and the batch is not in it")]
     OutsideTransaction(ProducerId),
-    /// A marker of a coordinator that was replaced.
+    /// A marker from a fenced coordinator.
     #[error(
         "coordinator epoch {current} ended a transaction of producer {id} before, this marker is of {found}"
     )]
     OldCoordinator {
         /// The producer id.
         id: ProducerId,
-        /// The coordinator that is known.
+        /// The current coordinator epoch.
         current: i32,
-        /// The one that wrote the marker.
+        /// The marker's coordinator epoch.
         found: i32,
     },
 }
@@ -163,7 +162,7 @@ impl Producers {
         self.0.get(&id)
     }
 
-    /// Those that have an open transaction.
+    /// The producers that have an open transaction.
     pub(in crate::log) fn in_transactions(&self) -> Self {
         let open = self.0.iter().filter(|(_, producer)| producer.transaction_start.is_some());
         Self(open.map(|(id, producer)| (*id, producer.clone())).collect())
@@ -207,7 +206,7 @@ impl Producers {
         Staged { producers: self, changed: HashMap::new(), ended: Vec::new() }
     }
 
-    /// Makes staged changes count, once their batches are written.
+    /// Applies staged changes after their batches are written.
     pub(in crate::log) fn commit(&mut self, changes: Changes) {
         self.0.extend(changes.0);
     }
@@ -224,8 +223,7 @@ impl Changes {
     }
 }
 
-/// Checks batches against the producers, each after the ones before it, and changes nothing until they are
-/// written.
+/// Validates a sequence of batches against the producer state, and stages the changes until they are written.
 #[derive(Debug)]
 pub(crate) struct Staged<'a> {
     producers: &'a Producers,
@@ -234,9 +232,9 @@ pub(crate) struct Staged<'a> {
 }
 
 impl Staged<'_> {
-    /// Takes in the batch with this header; `marker` is what its control record says.
+    /// Validates and stages one batch. `marker` is its transaction marker, if any.
     ///
-    /// A follower takes what its leader checked.
+    /// Replicated batches are not validated, because the leader has done that.
     pub(crate) fn add(
         &mut self,
         header: &BatchHeader,
@@ -249,8 +247,8 @@ impl Staged<'_> {
         }
         let known = || self.producers.get(id).cloned().unwrap_or(const { Producer::new() });
         let producer = self.changed.entry(id).or_insert_with(known);
-        // A marker that comes a second time must not end the transaction that has begun since. No
-        // transaction begins in the last epoch.
+        // A duplicate marker must not end the transaction that has begun since. No transaction begins in the
+        // maximum producer epoch.
         let ends_another = origin == Origin::NextEpoch
             && header.producer_epoch == producer.epoch
             && header.producer_epoch.0 != i16::MAX

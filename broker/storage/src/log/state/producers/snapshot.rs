@@ -1,4 +1,4 @@
-//! The producers as of an offset, in `.snapshot`: opening a log reads only what was written after it.
+//! Producer state snapshots (`.snapshot`). Opening a log replays only the batches after the latest one.
 
 use std::io::IoSlice;
 use std::path::Path;
@@ -19,8 +19,8 @@ const ENTRY_BYTES: usize = 46;
 const NO_OFFSET: i64 = -1;
 
 impl Producers {
-    /// Writes the state that the log has at `offset`. It need not survive a crash: its CRC tells, and an
-    /// older one is taken.
+    /// Writes the state at `offset` without syncing. After a crash, a torn snapshot fails its CRC and an
+    /// older one is used.
     pub(in crate::log) fn save(&self, dir: &Path, offset: Offset) -> Result<(), FileError> {
         let path = Kind::Snapshot.path(dir, offset);
         let written = DiskFile::create(path.clone())

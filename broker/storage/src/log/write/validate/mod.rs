@@ -112,7 +112,8 @@ fn check_records(
     }
     check_size(batch.bytes.len(), config)?;
     if config.message_timestamp_type == TimestampType::CreateTime {
-        // Retention, the time index and producer expiry go by the header, which some clients leave at -1.
+        // Retention, the time index and producer expiry use the header's maximum timestamp, which some
+        // clients leave at -1.
         batch.set_create_time(max_timestamp_ms);
     }
     Ok(batch)
