@@ -104,7 +104,7 @@ async fn a_killed_rebalance_is_resumed_and_a_broker_is_drained() {
     until("the leaders are even", async || of_brokers(&cluster, "leaders").await == [2, 2, 2]).await;
     check_no_throttle(&cluster, "broker/1,broker/2,broker/3,topic/a,topic/b,topic/e,topic/f").await;
 
-    // A rate that the operator has set returns after the moves.
+    // A rate that the operator has set is restored after the moves.
     cluster.configure((4, "1"), "leader.replication.throttled.rate", "77777777").await;
     run(&cluster, "broker drain 2 --yes").await.unwrap();
     assert_eq!(of_brokers(&cluster, "replicas").await, [6, 0, 6]);
@@ -159,7 +159,7 @@ async fn a_move_is_cancelled_when_its_target_reaches_the_low_watermark() {
         .await
         .unwrap()
         .unwrap();
-    // Of the disk, an eighth is free: less than the low watermark leaves, and more than the high one does.
+    // With an eighth free, disk usage is between the low and the high disk watermark.
     let used_bytes = cluster.member(2).disk.status().unwrap().mount.used_bytes;
     cluster.member(2).leave_free(used_bytes / 7);
 

@@ -1,5 +1,5 @@
-//! Controllers that only know each other by `plimsoll format --initial-controllers` found one quorum, and
-//! another one joins when it is added, not before. One that moves is found again.
+//! Controllers that only know each other by `plimsoll format --initial-controllers` form one quorum, and
+//! another one joins when it is added, not before. One that changes its address is found again.
 
 use std::path::Path;
 use std::process::Command;

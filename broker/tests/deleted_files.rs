@@ -11,7 +11,7 @@ async fn in_sync(cluster: &Cluster, replicas: usize) {
     .await;
 }
 
-/// The replica steps out, the others continue, and it is back once its files are, without a restart.
+/// The replica leaves the ISR, the others continue, and it is back once its files are, without a restart.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_without_files_leaves_the_isr_until_they_are_restored() {
     let mut cluster = Cluster::start(3).await;
@@ -29,7 +29,7 @@ async fn a_replica_without_files_leaves_the_isr_until_they_are_restored() {
     let logs = &answer.read().unwrap().directories[0].logs;
     assert!(logs.len() == 1 && logs[0].error.is_none() && logs[0].lost_offsets.is_empty(), "{logs:?}");
     in_sync(&cluster, 3).await;
-    // It can lead with all there is.
+    // The restored replica can lead, and has all records.
     for id in 1..=3 {
         if id != leader && id != 1 {
             cluster.stop_member(id).await;
@@ -39,7 +39,7 @@ async fn a_replica_without_files_leaves_the_isr_until_they_are_restored() {
     cluster.stop().await;
 }
 
-/// A log that lacks records says so until it has them again from another replica, or nobody has them.
+/// A log reports missing records until it has copied them from another replica, or no replica has them.
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_records_are_copied_from_another_replica_if_there_is_one() {
     for replicas in [2, 1] {

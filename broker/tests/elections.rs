@@ -16,7 +16,7 @@ async fn leadership_goes_back_to_the_preferred_replica_by_itself() {
     cluster.stop().await;
 }
 
-/// The replica that had more cuts it off when it is back.
+/// The replica with the longer log truncates it when it returns.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_lacks_records_leads_only_once_that_is_allowed() {
     let mut cluster = Cluster::start(3).await;

@@ -40,14 +40,13 @@ fn topic() -> TopicName {
 }
 
 impl Caller {
-    /// Sends what `request` makes for each served version, over a connection of its own: one that is closed
-    /// instead of answered is noted.
+    /// Sends `request` at each supported version on a new connection, and records those that get no response.
     async fn each<R: Request>(&mut self, request: impl Fn(i16) -> R) {
         let api = Broker::APIS.iter().find(|api| api.key == R::KEY).unwrap();
         for version in api.versions.min..=api.versions.max {
             let client = Client::connect(self.address, "test").await.unwrap();
             match client.call_at(request(version), version).await {
-                // A default that this version cannot carry says nothing of the broker.
+                // A default value that this version cannot encode is not a broker failure.
                 Ok(_) | Err(CallError::Codec(CodecError::Unwritable { .. })) => {}
                 Err(error) => self.failed.push(format!("{} version {version}: {error}", api.name())),
             }

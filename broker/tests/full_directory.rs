@@ -39,10 +39,10 @@ async fn another_replica_leads_until_there_is_space_again() {
     cluster.stop().await;
 }
 
-/// Without another replica, the producer is told whose disk is full and what to do. Deleting a topic does it,
-/// with no restart, also of the broker that is the only controller.
+/// Without another replica, the producer is told whose disk is full and what to do. Deleting a topic frees
+/// space without a restart, even if the broker is the only controller.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lone_broker_says_what_to_do_and_goes_on_after_it() {
+async fn a_single_full_broker_names_the_remedy_and_recovers_after_it() {
     let mut cluster = Cluster::start(1).await;
     for (topic, batches) in [("kept", 1), ("deleted", 20)] {
         cluster.create_topic(topic, 1).await;

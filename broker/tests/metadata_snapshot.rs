@@ -5,7 +5,7 @@ use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use wire::client::Client;
 
-/// Whether whoever asks for the log from its beginning is sent to a snapshot.
+/// Whether a fetch from the start of the metadata log is redirected to a snapshot.
 async fn is_cut(cluster: &Cluster) -> bool {
     let topic = FetchTopic::default().with_partitions(vec![FetchPartition::default()]);
     let controller = Client::connect(cluster.controller.as_str(), "test").await.unwrap();

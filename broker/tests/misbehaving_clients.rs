@@ -1,5 +1,5 @@
-//! Thousands of clients that are silent, slow, half gone or hostile take little memory, and a good one
-//! notices nothing.
+//! Thousands of clients that are silent, slow, half-closed or hostile take little memory, and do not affect a
+//! well-behaved one.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -26,7 +26,7 @@ const CROWD: usize = 10_000;
 const OWN_FILES: usize = 200;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// `plimsoll dev`, in a process whose memory is nobody else's.
+/// `plimsoll dev` in its own process, so that its memory can be measured.
 struct Broker {
     process: Child,
     address: SocketAddr,
@@ -65,7 +65,7 @@ impl Broker {
 impl Drop for Broker {
     fn drop(&mut self) {
         let id = rustix::process::Pid::from_child(&self.process);
-        // In good order, so that its directory goes too.
+        // A clean shutdown also removes its data directory.
         rustix::process::kill_process(id, rustix::process::Signal::TERM).unwrap();
         self.process.wait().unwrap();
     }
@@ -74,7 +74,7 @@ impl Drop for Broker {
 /// ApiVersions, version 0.
 const QUESTION: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
 
-/// One of the crowd, each fifth of its own kind.
+/// Opens a connection that misbehaves in one of five ways, chosen by `number`.
 fn join_crowd(address: SocketAddr, number: usize) -> TcpStream {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -153,7 +153,7 @@ async fn a_good_client_notices_nothing_of_ten_thousand_bad_ones() {
     for _ in 0..100 {
         assert_eq!(produce(&client, "good", batch().build()).await, None);
     }
-    // 32 KiB for each, be it an unoptimized build: nobody got what they announced.
+    // At most 32 KiB per connection, even in a debug build: the announced request sizes were not allocated.
     let crowded_mib = broker.memory_mib("VmRSS:");
     assert!(crowded_mib < crowd.len() as u64 / 32, "{crowded_mib} MiB for {} connections", crowd.len());
 
@@ -189,7 +189,7 @@ async fn no_claimed_length_aborts_a_broker_under_an_address_space_limit() {
             }
         }
     }
-    // Metadata of 10 million empty names, which are all there.
+    // A well-formed Metadata request with 10 million empty topic names.
     let names = [&10_000_000_u32.to_be_bytes()[..], &vec![0; 20_000_000]].concat();
     assert!(!is_answered(broker.address, 3, 1, &names));
 

@@ -1,5 +1,4 @@
-//! Copies of a partition on several brokers: who may be read, how copying is held back, and what a dead
-//! broker costs.
+//! Replication: follower fetching, throttling, and failover from a dead broker.
 
 use crate::cluster::{Cluster, until};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
@@ -67,8 +66,7 @@ async fn a_throttled_replica_catches_up_once_it_may() {
     cluster.stop().await;
 }
 
-/// The sessions of brokers last for an hour here: the controller finds out by itself that nobody listens any
-/// more.
+/// Broker sessions last an hour here, so the controller must detect that the broker's port is closed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_broker_is_replaced_before_its_session_ends() {
     let hour = || vec![("broker.session.timeout.ms", "3600000".to_owned())];

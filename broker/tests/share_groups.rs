@@ -1,5 +1,5 @@
-//! Members of a share group on a running node: what one finishes, releases, rejects or leaves behind, and
-//! what is known of it after a restart.
+//! Share groups on a running node: accepted, released, rejected and abandoned records, and their state after
+//! a restart.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -33,7 +33,7 @@ const RENEW: i8 = 4;
 
 async fn configure(client: &Client) {
     let set = |(key, value)| AlterableConfig::default().with_name(text(key)).with_value(Some(text(value)));
-    // However loaded the machine is, no member is too slow.
+    // A long lock duration keeps locks from expiring on a loaded machine.
     let settings = [("share.auto.offset.reset", "earliest"), ("share.record.lock.duration.ms", "600000")];
     let resource = AlterConfigsResource::default()
         .with_resource_type(GROUP_CONFIG)
@@ -53,7 +53,7 @@ async fn configure(client: &Client) {
     ask(client, request, is_missing).await;
 }
 
-/// Each record in a batch of its own, as it is dealt out by batches.
+/// One record per batch, because records are acquired in whole batches.
 async fn produce(client: &Client, records: usize) {
     let now_ms = i64::try_from(UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap();
     for _ in 0..records {
@@ -76,7 +76,7 @@ struct Member {
 }
 
 impl Member {
-    /// Joins by a connection of its own.
+    /// Joins over a new connection.
     async fn join(node: &Node, id: &'static str) -> Self {
         let client = Client::connect(node.addresses()[0].1, id).await.unwrap();
         let request = ShareGroupHeartbeatRequest::default()
@@ -88,8 +88,8 @@ impl Member {
         Self { client, id, topic_id, session_epoch: 0 }
     }
 
-    /// Says what became of records, and takes up to `max` others: the offset of each, and how often it was
-    /// delivered.
+    /// Sends acknowledgements and acquires up to `max` records. Returns the offset and delivery count of
+    /// each.
     async fn fetch(&mut self, max: i32, said: &[(i64, i8)]) -> Vec<(i64, i16)> {
         let batch = |(offset, kind): &(i64, i8)| {
             AcknowledgementBatch::default()
@@ -126,7 +126,7 @@ impl Member {
         acquired
     }
 
-    /// Fetches until there is something.
+    /// Fetches until it acquires records.
     async fn await_records(&mut self, max: i32) -> Vec<(i64, i16)> {
         let waited = async {
             loop {
@@ -187,7 +187,7 @@ async fn records_go_to_one_member_until_they_are_finished() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operator_says_where_a_new_group_begins() {
+async fn an_operator_sets_the_start_offset_of_a_new_group() {
     let directory = tempfile::tempdir().unwrap();
     format(directory.path());
     let (node, client) = start(directory.path()).await;

@@ -12,7 +12,7 @@ use storage::MetaProperties;
 use tempfile::TempDir;
 use wire::ids::random_uuid;
 
-/// The broker that is asked. It was told of controller 1 only.
+/// The broker that gets the requests. It is configured with controller 1 only.
 const VIA: i32 = 2;
 
 /// A controller that waits to be added.
@@ -55,7 +55,7 @@ async fn add(cluster: &Cluster, request: &AddRaftVoterRequest) -> Option<Respons
 async fn remove(cluster: &Cluster, id: i32) -> Option<ResponseError> {
     let request = RemoveRaftVoterRequest::default().with_voter_id(id);
     let mut error = None;
-    // As Kafka's admin client does: a leader that is to go resigns first.
+    // Retry as Kafka's admin client does, because a leader that is being removed resigns first.
     until("a controller decides", async || {
         let response = cluster.client(VIA).await.call(request.clone()).await.unwrap();
         error = ResponseError::try_from_code(response.error_code);
@@ -65,8 +65,7 @@ async fn remove(cluster: &Cluster, id: i32) -> Option<ResponseError> {
     error
 }
 
-/// With a second voter that does not answer, the only controller could never decide again, not even to remove
-/// it.
+/// With an unreachable second voter, the quorum could never commit again, not even that voter's removal.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_controller_that_is_named_and_runs_is_added() {
     let cluster = Cluster::start(2).await;
@@ -93,7 +92,7 @@ async fn only_the_controller_that_is_named_and_runs_is_added() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_voter_stays_without_which_no_majority_would_answer() {
+async fn a_voter_needed_for_a_live_majority_is_not_removed() {
     let cluster = Cluster::start(2).await;
     let (living, dead) = (newcomer(&id_of(&cluster), 7).await, newcomer(&id_of(&cluster), 8).await);
     assert_eq!((add(&cluster, &living.request).await, add(&cluster, &dead.request).await), (None, None));

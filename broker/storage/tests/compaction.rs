@@ -1,4 +1,4 @@
-//! Logs with `cleanup.policy=compact` are compacted by themselves.
+//! Logs with `cleanup.policy=compact` are compacted automatically.
 
 use std::collections::BTreeMap;
 

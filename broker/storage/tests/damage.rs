@@ -1,4 +1,4 @@
-//! Damage as the log manager meets it: in the scrubber, in a move between directories, and at start-up.
+//! How the log manager handles damage: in the scrubber, in a move between directories, and at start-up.
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;

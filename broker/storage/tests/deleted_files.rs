@@ -32,7 +32,7 @@ async fn restore(manager: &LogManager) {
     }
 }
 
-/// After a restart all is there that was there before.
+/// Restarts, and checks that no record was lost.
 async fn restart(manager: &LogManager, directory: &Path, expected: &[(&str, u64)]) {
     manager.stop(None).await;
     let manager = start(&[directory]).await;

@@ -1,4 +1,4 @@
-//! Where the log differs from Kafka's, the cases in which the assumption behind that is false.
+//! Edge cases that break the assumptions behind the log's deviations from Kafka.
 
 use quotafs::QuotaDir;
 use storage::{LogConfig, Origin, State};

@@ -1,4 +1,4 @@
-//! Errors that are no lack of space take a directory offline, and only that one.
+//! Errors other than a lack of space take a directory offline, and only that one.
 
 use std::time::Duration;
 

@@ -53,7 +53,7 @@ async fn shorter_retention_relieves_a_full_directory_with_no_byte_free() {
     let log = create(&manager, "topic", LogConfig { segment_bytes: 2 * MIB, ..LogConfig::default() }).await;
     let count = fill(&log, 0).await;
     wait_for(&manager, 0, State::Saturated).await;
-    // Someone else takes what the ballast had kept.
+    // Another program takes the space that the ballast released.
     std::fs::write(disk.path().join("else"), vec![1; 64 * MIB as usize]).unwrap_err();
     assert_eq!(disk.status().unwrap().mount.free_bytes, 0);
 
@@ -81,7 +81,7 @@ async fn shorter_retention_relieves_a_replica_whose_last_records_are_not_known_t
     wait_for(&manager, 0, State::Online).await;
     drop((manager, log));
 
-    // Also after a crash its next leader can tell it that those records never counted.
+    // Even after a crash, the next leader can detect that those records diverged.
     let manager = start(&[disk.path()]).await;
     let log = manager.get(&partition("topic").topic_partition).unwrap();
     assert_eq!((log.start_offset(), log.end_offset(), log.latest_epoch()), (end, end, Some(LeaderEpoch(3))));
@@ -107,7 +107,7 @@ async fn a_broker_that_restarts_on_a_full_disk_can_be_relieved() {
             manager.stop(None).await;
         }
         drop((manager, victim, kept));
-        // Someone else takes what the ballast had kept.
+        // Another program takes the space that the ballast released.
         std::fs::write(disk.path().join("else"), vec![1; 32 * MIB as usize]).unwrap_err();
 
         let manager = start(&[disk.path()]).await;
@@ -152,7 +152,7 @@ async fn coordinators_use_a_bounded_reserve_that_leaves_deletion_its_space() {
     assert!(refused.is_err(), "only an internal topic gets a new log");
     let offsets = create(&manager, "__consumer_offsets", compacted()).await;
 
-    // Overwritten keys are compacted, so they can go on for several times the ballast's size.
+    // Overwritten keys are compacted, so commits can continue for several times the ballast's size.
     let commit = async |key, value| {
         let appended =
             offsets.append_leader(keyed(key, value, 64 << 10), LeaderEpoch(0), Origin::Coordinator).await;

@@ -1,5 +1,5 @@
-//! Logs go between Apache Kafka and this broker. Needs Java and Kafka's libraries: `system-tests/compat/kafka-format` brings
-//! them.
+//! Apache Kafka and this broker read each other's logs. Needs Java and Kafka's libraries:
+//! `system-tests/compat/kafka-format` provides them.
 
 use crate::support;
 use std::collections::BTreeMap;
@@ -101,7 +101,7 @@ fn directories_that_kafka_wrote_are_read() {
     }
 }
 
-/// Writes batches of every kind, by producers that begin again with each epoch.
+/// Writes batches of every kind, by producers that restart with each epoch.
 fn write_randomly(log: &mut Log, random: &mut SmallRng, epoch: LeaderEpoch, batches: usize) {
     let mut sequences = BTreeMap::<i64, i32>::new();
     for _ in 0..batches {

@@ -19,7 +19,7 @@ enum Step {
     Flush {
         log: usize,
     },
-    /// The topic is deleted and made again.
+    /// The topic is deleted and re-created.
     Delete {
         log: usize,
     },
@@ -60,7 +60,7 @@ const ROOMY: u64 = 256 * MIB;
 #[derive(Default)]
 struct Known {
     acknowledged: Vec<u64>,
-    /// Refused or deleted by a disk that failed: they may be there, once.
+    /// Records whose append or deletion failed. Each may be present at most once.
     refused: Vec<u64>,
 }
 
@@ -76,7 +76,7 @@ struct Run {
     known: [Known; LOGS],
     next: u64,
     has_failed: bool,
-    /// The last to go: it is unmounted when nobody has a file open.
+    /// Dropped last, because unmounting needs all files to be closed.
     disk: QuotaDir,
 }
 
@@ -212,8 +212,7 @@ fn runs(cases: u32, rng_seed: RngSeed) {
     TestRunner::new(config).run(&steps(), run).unwrap();
 }
 
-/// Deleting gets as far as the new name, and then the disk fails: the records are gone although nobody was
-/// told so.
+/// The disk fails after the rename, so the records are gone although the deletion reported an error.
 #[test]
 fn a_deletion_that_fails_half_way_may_have_deleted() {
     let fault = Step::Fault { operation: Operation::Truncate, errno: Errno::IO };

@@ -3,7 +3,7 @@
 use crate::support::*;
 use storage::LogConfig;
 
-/// Below the 1,024 operations that a directory lets wait.
+/// Below a directory's queue limit of 1,024 operations.
 const COUNT: u64 = 1000;
 
 #[tokio::test]
@@ -13,7 +13,7 @@ async fn appends_that_wait_together_keep_their_order() {
     let log = create(&manager, "topic", LogConfig::default()).await;
     let mut appending = tokio::task::JoinSet::new();
     for number in 0..COUNT {
-        // One thread runs all tasks, in the order that they were made.
+        // One thread runs all tasks, in the order in which they were spawned.
         let log = log.clone();
         appending.spawn(async move { append(&log, number, 10).await.unwrap() });
     }

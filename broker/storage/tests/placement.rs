@@ -6,7 +6,7 @@ use crate::support::*;
 use storage::{LogConfig, Placement};
 
 #[tokio::test]
-async fn logs_that_are_made_together_are_spread() {
+async fn concurrently_created_logs_are_spread_over_directories() {
     let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let manager = start(&folders.each_ref().map(|folder| folder.path())).await;
     let mut creating = tokio::task::JoinSet::new();
@@ -19,7 +19,7 @@ async fn logs_that_are_made_together_are_spread() {
         *counts.entry(created.unwrap().unwrap().directory().to_string()).or_insert(0) += 1;
     }
     assert_eq!(counts.into_values().collect::<Vec<_>>(), [4, 4, 4]);
-    // A deleted log leaves its place, also while someone still has its handle.
+    // A deleted log no longer counts for placement, even while a handle to it exists.
     let deleted = manager.get(&partition("topic-7").topic_partition).unwrap();
     manager.delete(deleted.topic_partition()).await.unwrap();
     assert_eq!(create(&manager, "next", LogConfig::default()).await.directory(), deleted.directory());

@@ -50,7 +50,7 @@ struct Run {
     log: Option<Log>,
     /// The log's records by offset.
     written: Vec<u64>,
-    /// Up to there it must survive.
+    /// The number of records that must survive.
     synced: usize,
     /// Records truncated since the last sync. They may come back, and a follower truncates them again.
     cut_off: BTreeMap<usize, Vec<u64>>,

@@ -1,4 +1,4 @@
-//! The same on filesystems as they are. These tests mount, so they need root.
+//! Full disks on real filesystems. These tests mount, so they need root.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -60,7 +60,7 @@ fn run<'a>(command: &str, arguments: impl IntoIterator<Item = &'a Path>) {
     assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// Fills the filesystem with batches of each size, and relieves it each time.
+/// Fills the filesystem with batches of each size, and frees space each time.
 async fn fills_and_returns(path: &Path, sizes_bytes: &[usize]) {
     let manager = start(&[path]).await;
     let kept = create(&manager, "kept", LogConfig::default()).await;
@@ -99,7 +99,7 @@ async fn tmpfs_fills_and_returns() {
 #[tokio::test]
 #[ignore = "needs root"]
 async fn used_up_inodes_are_a_full_disk() {
-    // A log takes several: the last one may fail at any of them.
+    // A log needs several inodes, and its creation may fail at any of them.
     for inodes in 104..109 {
         let mount = Mount::tmpfs(&format!("size=48m,nr_inodes={inodes}"));
         let manager = start(&[&mount.path()]).await;

@@ -6,7 +6,7 @@ use storage::{LogConfig, Origin, Placement, RelocateError, State};
 use wire::ids::{LeaderEpoch, Offset};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn records_go_on_while_a_log_moves() {
+async fn appends_continue_while_a_log_moves() {
     let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let paths = directories.each_ref().map(|directory| directory.path());
     let manager = start(&paths).await;
@@ -65,7 +65,7 @@ async fn a_move_that_was_interrupted_leaves_one_log() {
     let log = create(&manager, "topic", LogConfig::default()).await;
     append(&log, 0, 1000).await.unwrap();
     log.flush().await.unwrap();
-    // The copy is complete, and its last records have only just come.
+    // The future log has caught up just before the interruption.
     let (old, new) = (paths[0].join("topic-0"), paths[1].join("topic-0"));
     std::fs::create_dir(&new).unwrap();
     for file in old.read_dir().unwrap() {
@@ -88,7 +88,7 @@ async fn a_move_that_was_interrupted_leaves_one_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_move_goes_on_after_a_restart() {
+async fn a_move_resumes_after_a_restart() {
     for is_clean in [true, false] {
         let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
         let paths = directories.each_ref().map(|directory| directory.path());
@@ -102,7 +102,7 @@ async fn a_move_goes_on_after_a_restart() {
             append(&log, number, 100_000).await.unwrap();
         }
         log.flush().await.unwrap();
-        // A half copy.
+        // An incomplete future log.
         let copy = paths[1].join("topic-0.0123456789abcdef0123456789abcdef-future");
         std::fs::create_dir(&copy).unwrap();
         for file in ["partition.metadata", "00000000000000000000.log", "00000000000000000010.log"] {

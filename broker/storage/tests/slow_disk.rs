@@ -1,4 +1,4 @@
-//! A disk that hangs blocks what lies on it, and nothing else.
+//! A hung disk blocks only its own logs.
 
 use std::time::Duration;
 

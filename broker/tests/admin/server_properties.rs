@@ -1,4 +1,4 @@
-//! `plimsoll format` and `plimsoll server` on files as people have them.
+//! `plimsoll format` and `plimsoll server` with real-world properties files.
 
 use std::fs::{self, File};
 use std::net::TcpListener;

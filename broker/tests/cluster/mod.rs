@@ -44,7 +44,7 @@ pub(crate) struct Member {
     extra: Properties,
 }
 
-/// Some brokers.
+/// A cluster of in-process brokers.
 pub(crate) struct Cluster {
     pub(crate) members: Vec<Member>,
     pub(crate) controller: String,
@@ -62,7 +62,7 @@ impl Cluster {
         Self::start_with(brokers, |_| Vec::new()).await
     }
 
-    /// Starts brokers of which each has further properties.
+    /// Starts brokers, each with its `extra` properties.
     pub(crate) async fn start_with(brokers: i32, extra: impl Fn(i32) -> Vec<(&'static str, String)>) -> Self {
         let cluster_id = uuid_to_string(random_uuid());
         let mut cluster = Self { members: Vec::new(), controller: String::new() };
@@ -108,7 +108,7 @@ impl Cluster {
         self.members.iter_mut().find(|member| member.id == id).unwrap()
     }
 
-    /// Starts a member that does not run.
+    /// Starts a stopped member.
     pub(crate) async fn start_member(&mut self, id: i32) {
         let node = Node::start(self.properties(id)).await.unwrap();
         if id == 1 {
@@ -126,8 +126,8 @@ impl Cluster {
         properties
     }
 
-    /// Starts a member that does not run, on a runtime of its own. Where that is shut down, all that the
-    /// member does ends at once and its connections close, as when its process is killed.
+    /// Starts a stopped member on its own runtime. Shutting that down simulates a kill: all tasks stop and
+    /// all connections close.
     pub(crate) async fn start_mortal_member(&mut self, id: i32) -> Runtime {
         let properties = self.properties(id);
         let start = move || {
@@ -139,12 +139,12 @@ impl Cluster {
         runtime
     }
 
-    /// Forgets a member that was ended.
+    /// Drops the handle of a killed member.
     pub(crate) fn bury(&mut self, id: i32) {
         self.member(id).node = None;
     }
 
-    /// Stops a member in order.
+    /// Shuts a member down cleanly.
     pub(crate) async fn stop_member(&mut self, id: i32) {
         self.member(id).node.take().unwrap().stop().await;
     }
@@ -259,7 +259,7 @@ impl Cluster {
             .await;
     }
 
-    /// Sends one batch of about `bytes` to whoever leads; returns its offset.
+    /// Sends one batch of about `bytes` to the leader; returns its offset.
     pub(crate) async fn produce(&self, topic: &str, value: &str, bytes: usize) -> Result<i64, Refused> {
         let via = self.members.iter().find(|member| member.node.is_some()).unwrap().id;
         let refused = |error, message| Refused { error, message };
@@ -314,20 +314,19 @@ impl Cluster {
         .await;
     }
 
-    /// Where the replica of a topic's only partition begins that the member `via` has; `None` while it serves
-    /// nobody.
+    /// The log start offset of a topic's only partition on the member `via`; `None` if it does not serve it.
     pub(crate) async fn log_start(&self, topic: &str, via: i32) -> Option<i64> {
         let answer = fetch(&self.client(via).await, topic, 1).await;
         (answer.error_code == 0).then_some(answer.log_start_offset)
     }
 
-    /// Up to where the member `via` knows a topic's only partition to be committed, if it serves it.
+    /// The high watermark of a topic's only partition on the member `via`, if it serves it.
     pub(crate) async fn high_watermark(&self, topic: &str, via: i32) -> Option<i64> {
         let answer = fetch(&self.client(via).await, topic, 0).await;
         (answer.error_code == 0).then_some(answer.high_watermark)
     }
 
-    /// Waits while nobody leads, as when the leader's directory has just filled.
+    /// Retries while there is no leader, as when the leader's directory has just filled.
     async fn fetch_from_leader(&self, topic: &str, from: i64) -> PartitionData {
         const NOT_NOW: [ResponseError; 2] =
             [ResponseError::KafkaStorageError, ResponseError::NotLeaderOrFollower];
@@ -345,8 +344,8 @@ impl Cluster {
         answer
     }
 
-    /// The keys of all records of a topic's only partition, as its leader has them. What stands there twice
-    /// in a row counts once: these producers are not idempotent, and send again what may have been taken.
+    /// The keys of all records of a topic's only partition, as its leader has them. Consecutive duplicates
+    /// count once, because these producers retry without idempotence.
     pub(crate) async fn read_all(&self, topic: &str) -> Vec<String> {
         let (mut next, mut keys) = (0, Vec::new());
         loop {
@@ -374,7 +373,7 @@ impl Member {
         self.disk.set_quota(used + bytes).unwrap();
     }
 
-    /// Makes its disk as large as it was.
+    /// Restores its disk's original size.
     pub(crate) fn enlarge(&self) {
         self.disk.set_quota(ROOMY).unwrap();
     }

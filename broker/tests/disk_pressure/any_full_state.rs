@@ -31,7 +31,7 @@ struct Topic {
     is_compacted: bool,
     committed: Option<i64>,
     damaged: Option<i64>,
-    /// The offsets that an option has said it gives up.
+    /// The offsets that the advice said would be lost.
     given_up: BTreeSet<i64>,
     /// The most unread records that the group was said to lose.
     unread_max: i64,

@@ -1,4 +1,4 @@
-//! Automatic moves out of a directory that is past its high watermark.
+//! Automatic moves out of a directory that is past its high disk watermark.
 
 use kafka_protocol::ResponseError;
 use serde_json::json;

@@ -52,7 +52,7 @@ async fn by_default_nothing_is_throttled_moved_or_deleted() {
     for offset in 12..24 {
         cluster.produce("t", &offset.to_string(), RECORD_BYTES).await.unwrap();
     }
-    // The marks change at run time, and in this order stay in order.
+    // The disk watermarks change at run time. This sequence keeps low <= high <= critical.
     for (mark, next) in [("critical", "high"), ("high", "low"), ("low", "normal")] {
         cluster.configure(ALL_BROKERS, &format!("log.dir.watermark.{mark}.ratio"), "1").await;
         until_directory(&cluster, 1, 0, "watermark_level", next).await;

@@ -19,7 +19,7 @@ async fn traffic_size_errors_and_consumer_lag_have_exact_values() {
     }
     let bytes = fetch(&clients[0], topics[0], 0).await.1 as f64;
     assert!(bytes > 10_000.0);
-    // The follower has the size, but replication is no traffic.
+    // The follower reports the log size, but replication does not count as client traffic.
     for (family, on_leader, on_follower) in [
         ("size_bytes", bytes, bytes),
         ("produced_bytes_total", bytes, 0.0),

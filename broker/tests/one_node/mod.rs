@@ -76,14 +76,14 @@ pub(crate) async fn await_leader(client: &Client, topic: &'static str) {
     ask(client, request, |response| response.topics[0].partitions[0].error_code).await;
 }
 
-/// Looks for the coordinator of a group (0) or a transactional id (1), whose topic is made then.
+/// Finds the coordinator of a group (0) or a transactional id (1), which creates its internal topic.
 pub(crate) async fn locate(client: &Client, kind: i8, key: &'static str) {
     let request =
         FindCoordinatorRequest::default().with_key_type(kind).with_coordinator_keys(vec![text(key)]);
     ask(client, request, |response| response.coordinators[0].error_code).await;
 }
 
-/// Asks until the response is no error: coordinators need a moment to load.
+/// Retries until the request succeeds, because coordinators take a moment to load.
 pub(crate) async fn ask<R: Request + Clone>(
     client: &Client,
     request: R,
@@ -101,7 +101,7 @@ pub(crate) async fn ask<R: Request + Clone>(
     tokio::time::timeout(Duration::from_secs(60), answered).await.unwrap()
 }
 
-/// A text of the protocol, or one of its names.
+/// Converts a string to one of the protocol's string types.
 pub(crate) fn text<T: From<StrBytes>>(text: &'static str) -> T {
     StrBytes::from_static_str(text).into()
 }

@@ -1,4 +1,4 @@
-//! Directories that Apache Kafka wrote are taken over, also on a full disk, and are given back.
+//! Directories that Apache Kafka wrote can be imported, also on a full disk, and handed back to Kafka.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -123,7 +123,7 @@ async fn a_node_without_a_free_byte_is_rescued() {
 #[tokio::test]
 async fn the_missing_space_is_stated_exactly() {
     let node = KafkaNode::unpack("4.4.0");
-    // A file with a second name is not freed.
+    // A file with a second hard link is not freed.
     for (number, path) in files(&node.data).keys().enumerate() {
         fs::hard_link(node.data.join(path), node.disk.path().join(number.to_string())).unwrap();
     }
@@ -280,7 +280,7 @@ async fn a_running_node_is_left_alone() {
     server.stop(Signal::TERM).await;
 }
 
-/// Loses the power at each change that `command` makes, and repeats the command.
+/// Simulates a power loss at each change that `command` makes, and repeats the command.
 fn interrupt(command: &str, prepare: fn(&KafkaNode), survives: fn(u64) -> Survives) {
     use Operation::{Create, Fdatasync, Fsync, Fsyncdir, Mkdir, Rename, Rmdir, Unlink};
     let summary = |data: &Path| {

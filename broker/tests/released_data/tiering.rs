@@ -10,7 +10,7 @@ use super::topics::configure;
 use crate::one_node::create;
 
 pub(crate) const TOPIC: &str = "tiered";
-/// Each segment takes two.
+/// Each segment holds two records.
 const RECORDS: i64 = 7;
 
 fn value(offset: i64) -> String {

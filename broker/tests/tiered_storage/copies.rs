@@ -1,4 +1,4 @@
-//! When segments are copied, and when their local files go.
+//! When segments are copied, and when their local files are deleted.
 
 use quotafs::fault::{Effect, Operation};
 

@@ -1,4 +1,4 @@
-//! SSL listeners: who gets in, and what they are sent.
+//! SSL listeners: authentication and fetches.
 
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{FetchRequest, MetadataRequest};

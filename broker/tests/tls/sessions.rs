@@ -108,7 +108,7 @@ async fn an_unauthenticated_connection_is_limited_in_size_and_time() {
     stream.write_u32(524_289).await.unwrap();
     assert!(stream.read_u8().await.is_err());
     server.logged("524289 bytes before authentication").await;
-    // Requests do not extend the time.
+    // Requests do not extend the authentication timeout.
     let client = Client::connect(&address, "test").await.unwrap();
     super::server::until("the connection is closed", async || {
         client.call_at(ApiVersionsRequest::default(), 0).await.err()

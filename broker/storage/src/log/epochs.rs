@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_epoch_takes_the_place_of_what_was_written_from_its_start_on() {
+    fn a_new_epoch_replaces_those_from_its_start_offset_on() {
         let mut found = epochs(&[(2, 10), (5, 20), (6, 40)]);
         assert!(found.begin(LeaderEpoch(8), Offset(20)));
         assert_eq!(found, epochs(&[(2, 10), (8, 20)]));

@@ -418,7 +418,7 @@ enum Until {
     End,
 }
 
-/// If `copy` is empty, gives it the log's producers before `offset`, where it begins.
+/// If `copy` is empty, gives it the log's producer state before `offset`, where it begins.
 fn begin_copy(source: &Partition, copy: &Partition, offset: Offset) -> Result<(), PartitionError> {
     if copy.reader().size_bytes() > 0 {
         return Ok(());

@@ -18,7 +18,7 @@ pub struct LogUsage {
     pub segments: Vec<SegmentUsage>,
     /// The space of its directory and of the files that belong to no segment.
     pub other_bytes: u64,
-    /// The inodes of those.
+    /// The inodes of the same directory and files.
     pub other_inodes: u64,
 }
 

@@ -92,7 +92,7 @@ impl PartitionLog {
         !self.damage().is_empty()
     }
 
-    /// Truncates the log at its first damage, intact records behind it included. The broker never does this:
+    /// Truncates the log at its first damage, intact records after it included. The broker never does this:
     /// it [repairs](Self::begin_repair) the damage.
     ///
     /// # Errors

@@ -31,8 +31,9 @@ impl PartitionLog {
         self.at().reader.damage()
     }
 
-    /// The damaged ranges in the order in which to repair them. Where there is no room for a copy of a segment, it
-    /// is split behind a hole, which later damage in it would prevent. The last range then comes first.
+    /// The damaged ranges in the order in which to repair them. Where there is no room for a copy of a
+    /// segment, it is split after a hole, which later damage in it would prevent. The last range then comes
+    /// first.
     #[must_use]
     pub fn damage_in_repair_order(&self) -> Vec<Damage> {
         let mut damage = self.damage();
@@ -92,8 +93,8 @@ impl PartitionLog {
         self.write(Access::Administer, |log| Ok::<_, FileError>(log.first_unsynced_hole())).await
     }
 
-    /// Ends the log at that hole, as Kafka does, for a replica that has no other copy and has not led since.
-    /// Transactions that had ended behind it get a marker again, in `epoch`.
+    /// Truncates the log at that hole, as Kafka does, for a replica that has no other copy and has not led
+    /// since. Transactions that had ended after it get a marker again, in `epoch`.
     ///
     /// # Errors
     /// When the log cannot be truncated.
@@ -180,7 +181,7 @@ impl Repair {
     /// Gives up the wanted records before `offset`. Only an operator may decide that.
     ///
     /// # Errors
-    /// When the batches that stand in for them cannot be written.
+    /// When their placeholder batches cannot be written.
     pub async fn drop_until(&mut self, offset: Offset) -> Result<(), PartitionError> {
         self.write(move |patch| patch.drop_until(offset)).await
     }

@@ -65,7 +65,7 @@ pub struct Prepared {
     dropped: Vec<Range<Offset>>,
     /// The sources that have supplied records.
     suppliers: BTreeSet<usize>,
-    /// Whether each source that was asked has the record behind the hole.
+    /// Whether each source that was asked has the record after the hole.
     confirmed: BTreeMap<usize, bool>,
     /// The highest high watermark of the suppliers.
     committed: Offset,
@@ -245,7 +245,7 @@ impl<'a, S: Sources> Repairer<'a, S> {
         Ok(has_grown)
     }
 
-    /// Tells the patch whether the source has the record behind the hole, and so the same history up to there.
+    /// Tells the patch whether the source has the record after the hole, and so the same history up to there.
     async fn confirm(&mut self, prepared: &mut Prepared, source: usize) -> Result<(), PartitionError> {
         if !prepared.confirmed.contains_key(&source) {
             let mut is_confirmed = false;

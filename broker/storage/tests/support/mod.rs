@@ -107,7 +107,7 @@ pub(crate) async fn wait_for(manager: &LogManager, index: usize, state: State) {
     assert!(reached.is_ok(), "not {state} in time: {:?}", manager.directories()[index]);
 }
 
-/// Waits until `done` says so.
+/// Waits until `done` returns true.
 pub(crate) async fn wait_until(what: &str, done: impl Fn() -> bool) {
     let waiting = async {
         while !done() {

@@ -226,7 +226,7 @@ impl Log {
             open_in_snapshots: BTreeSet::new(),
             shared: self.shared.clone(),
             now_ms,
-            // A tombstone behind an open transaction may apply to its records.
+            // A tombstone after an open transaction may apply to its records.
             keeps_tombstones: !open.is_empty() || self.shared.tombstone_holds.load(Ordering::Acquire) > 0,
             open,
             damage_count,

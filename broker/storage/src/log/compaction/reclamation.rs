@@ -110,7 +110,8 @@ impl Log {
         Ok(self.plan(extent, now_ms)?.map(Reclamation::Compact))
     }
 
-    /// The size of the records in a plan that no compaction has seen. Those behind an open transaction stay dirty.
+    /// The size of the records in a plan that no compaction has seen. Those after an open transaction stay
+    /// dirty.
     fn new_bytes(&self, plan: &Compaction) -> Result<u64, FileError> {
         if plan.open.is_empty() || self.compacted_until <= plan.first_dirty {
             return Ok(plan.dirty_bytes);

@@ -52,7 +52,7 @@ pub(crate) struct Piece {
     generation: u64,
     damage_count: u64,
     cut: Cut,
-    /// The aborted transactions that end before the cut, and those that end behind it.
+    /// The aborted transactions that end before the cut, and those that end after it.
     aborted: [Vec<AbortedTransaction>; 2],
     /// False if damage may have hidden an aborted transaction.
     is_intact: bool,
@@ -64,7 +64,7 @@ impl Log {
         Split { gain_bytes: Some(gain_bytes), ..self.plan_split_behind_hole(base_offset, boundary) }
     }
 
-    /// Plans to move the batches behind a hole, which ends at `boundary`, out of its segment.
+    /// Plans to move the batches after a hole, which ends at `boundary`, out of its segment.
     pub(in crate::log) fn plan_split_behind_hole(&self, base_offset: Offset, boundary: Offset) -> Split {
         Split {
             dir: self.dir.clone(),

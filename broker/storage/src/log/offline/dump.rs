@@ -33,7 +33,7 @@ pub enum DumpEntry {
     Damaged(Range<u64>, String),
 }
 
-/// Passes every entry of a segment, index or producer snapshot to `visit`, continuing behind damage.
+/// Passes every entry of a segment, index or producer snapshot to `visit`, continuing past damage.
 ///
 /// # Errors
 /// When the file cannot be read or is of no known kind, or `visit` fails.

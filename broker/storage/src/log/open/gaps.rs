@@ -1,8 +1,8 @@
 //! Tells gaps between segments from lost records.
 //!
-//! This broker begins a segment where the last one ends, and records every exception in `plimsoll.holes`. Apache
-//! Kafka's followers leave gaps without any record. The name of an empty file says up to which segment this broker
-//! has rolled the log. Behind it, a gap is a loss only if an index says so.
+//! This broker begins a segment where the last one ends, and records every exception in `plimsoll.holes`.
+//! Apache Kafka's followers leave gaps without any record. The name of an empty file says up to which segment
+//! this broker has rolled the log. After that segment, a gap is a loss only if an index says so.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -117,7 +117,7 @@ impl Log {
         Self::open_for(Purpose::Copy, dir, config, last_stop, now_ms)
     }
 
-    /// As [`open`](Self::open), but keeps intact batches behind any hole, and cross-checks the log start
+    /// As [`open`](Self::open), but keeps intact batches after any hole, and cross-checks the log start
     /// offset.
     pub(crate) fn open_replica(
         dir: &Path,

@@ -230,7 +230,7 @@ impl Recovery<'_> {
         Ok(if is_torn { Diagnosis::Torn } else { Diagnosis::Damaged(hole.offsets.end) })
     }
 
-    /// Removes the segments and snapshots behind a torn tail.
+    /// Removes the segments and snapshots after a torn tail.
     fn remove(&self, segments: &[Arc<Segment>], end_offset: Offset) -> Result<(), FileError> {
         for segment in segments.iter().rev() {
             tracing::warn!(path = %segment.log.path().display(), "removed: the log ends before this segment");
@@ -248,7 +248,7 @@ impl Recovery<'_> {
     }
 }
 
-/// Old messages at the start of a log were converted. One behind newer batches is intact, and must not be
+/// Legacy messages at the start of a log were converted. One after newer batches is intact, and must not be
 /// dropped.
 fn refuse_legacy(file: &DiskFile, hole: &Hole) -> Result<(), OpenError> {
     let position = hole.bytes.start;

@@ -1,6 +1,6 @@
 //! Installs a patch where there is no room for a second copy of its segment.
 //!
-//! A split moves the batches behind the hole into new segments, so that the hole ends its file. The patch then
+//! A split moves the batches after the hole into new segments, so that the hole ends its file. The patch then
 //! becomes a segment of its own, and the old file is truncated where the hole begins.
 
 use std::io::IoSlice;

@@ -50,7 +50,8 @@ pub(crate) struct Patch {
     hole: Hole,
     /// The new segment's: the old one's, or the hole's first offset where whole segments are missing.
     base_offset: Offset,
-    /// The first intact batch behind the hole. Its epoch does not hold for a gap that compaction has left before it.
+    /// The first intact batch after the hole. Its epoch does not hold for a gap that compaction has left
+    /// before it.
     gap_end: Offset,
     file: DiskFile,
     position: u64,
@@ -160,7 +161,8 @@ impl Patch {
         if self.hole.bytes.is_empty() { 0 } else { self.old.bounds.size_bytes }
     }
 
-    /// The first intact offset behind the hole, and its epoch. A log that has both has the same records before them.
+    /// The first intact offset after the hole, and its epoch. A log that has both has the same records before
+    /// them.
     pub(crate) fn anchor(&self) -> Option<(Offset, LeaderEpoch)> {
         let view = self.shared.read();
         let offset = self.next_intact(&view);
@@ -176,9 +178,9 @@ impl Patch {
         self.is_source_confirmed = is_confirmed;
     }
 
-    /// Whether a batch is of this log's history: its leader wrote that offset or the record after the hole, or
-    /// it is committed and follows committed records. After a power loss, the epochs within the hole and the
-    /// high watermark may be unknown here.
+    /// Whether a batch belongs to this log's history: its leader wrote that offset or the record after the
+    /// hole, or it is committed and follows committed records. After a power loss, the epochs within the hole
+    /// and the high watermark may be unknown here.
     fn is_ours(&self, header: &BatchHeader, committed: Offset) -> bool {
         let view = self.shared.read();
         let epoch_at = |offset| view.epochs.epoch_at(offset);
@@ -225,14 +227,14 @@ impl Patch {
             .count())
     }
 
-    /// Gives up the records before `offset`. Transactions that may have ended among them get a new marker.
+    /// Drops the records before `offset`. Transactions that may have ended among them get a new marker.
     pub(crate) fn drop_until(&mut self, offset: Offset) -> Result<(), FileError> {
         self.has_dropped |= offset.0 - self.next_offset.0 > 1;
         self.write_markers(self.plan_markers(offset)?)?;
         self.fill(offset.min(self.hole.offsets.end), NO_TIMESTAMP)
     }
 
-    /// Gives up the records before each marker.
+    /// Writes the markers, and drops the records before each marker.
     fn write_markers(&mut self, markers: Markers) -> Result<(), FileError> {
         for (last_offset, (transaction, commits)) in markers.by_offset {
             self.fill(last_offset, NO_TIMESTAMP)?;

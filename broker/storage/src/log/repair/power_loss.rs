@@ -1,4 +1,5 @@
-//! Holes that a power loss has left behind the last sync, and the truncation of a sole replica at the first one.
+//! Holes that a power loss has left after the last sync, and the truncation of a sole replica at the first
+//! one.
 
 use std::collections::HashMap;
 use std::io::IoSlice;
@@ -53,8 +54,8 @@ impl Log {
         (view.end_offset == self.recovered.end).then_some(first)
     }
 
-    /// Ends the log at that hole. The bytes behind it are copied to another file if they are at most `room_bytes`.
-    /// Transactions that had ended behind it get a marker again, in `epoch`.
+    /// Truncates the log at that hole. The bytes after it are copied to another file if they are at most
+    /// `room_bytes`. Transactions that had ended after it get a marker again, in `epoch`.
     pub(crate) fn truncate_unsynced(
         &mut self,
         epoch: LeaderEpoch,

@@ -1,7 +1,8 @@
 //! Removes from the records before a hole what the source of its patch has compacted away.
 //!
-//! A replica that compacts earlier has dropped tombstones and markers that older records here still need. Those
-//! records go first, segment by segment from the log's start, so that the log is sound after each step.
+//! A replica that compacts earlier has dropped tombstones and markers that older records here still need.
+//! Those records are removed first, segment by segment from the log's start, so that the log is sound after
+//! each step.
 
 use std::collections::HashSet;
 use std::ops::{ControlFlow, Range};
@@ -114,7 +115,8 @@ impl Log {
 }
 
 impl Patch {
-    /// Whether the source has compacted records of the patch away, so that earlier ones may have to go too.
+    /// Whether the source has compacted records of the patch away, so that earlier ones may have to be
+    /// removed too.
     pub(crate) fn needs_pruning(&self) -> bool {
         // In a log that was never compacted, a gap at the source may as well be a loss.
         let was_compacted = self.config.compact || self.hole.offsets.start < self.shared.read().first_dirty;

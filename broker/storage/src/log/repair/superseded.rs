@@ -1,8 +1,8 @@
 //! Removes from a patch what this log had already compacted away.
 //!
-//! A replica that compacts later still has records whose tombstones or abort markers are gone here. They would
-//! return for good. So the patch is compacted against the records that follow it, here and at its source, up to
-//! the offset that compaction has reached here.
+//! A replica that compacts later still has records whose tombstones or abort markers are gone here. Copying
+//! them would resurrect them permanently. So the patch is compacted against the records that follow it, here
+//! and at its source, up to the offset that compaction has reached here.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
@@ -30,7 +30,7 @@ pub(crate) struct Superseded {
     undecided: HashMap<ProducerId, Vec<Offset>>,
     /// For the others, the offset of the marker and whether it commits.
     decided: HashMap<Offset, (Offset, bool)>,
-    /// The markers that this log has behind the hole, for the producers of the patch.
+    /// The markers that this log has after the hole, for the producers of the patch.
     own_markers: HashSet<Offset>,
     producers: HashSet<ProducerId>,
 }
@@ -180,7 +180,7 @@ impl Patch {
         Ok(end.min(committed).max(first_dirty))
     }
 
-    /// Visits this log's batches behind the hole, and `None` for each damaged range.
+    /// Visits this log's batches after the hole, and `None` for each damaged range.
     fn visit_rest(&self, mut visitor: impl FnMut(Option<&Batch>)) -> Result<(), FileError> {
         let from = self.hole.offsets.end;
         for view in self.shared.views_from(from) {

@@ -136,7 +136,7 @@ impl Log {
             self.start_at(end_offset)?;
             self.discard_files(first.base_offset, now_ms)?;
             DiskFile::create(Kind::Log.path(&self.dir, end_offset))?;
-            // An earlier snapshot has transactions open whose markers are gone now.
+            // An earlier snapshot lists open transactions whose markers are gone now.
             for offset in Listing::read(&self.dir)?.snapshots {
                 io::remove(&Kind::Snapshot.path(&self.dir, offset))?;
             }

@@ -1,5 +1,4 @@
-//! Verifying iteration over a segment file. It continues behind damage, so that intact batches stay
-//! reachable.
+//! Verifying iteration over a segment file. It continues past damage, so that intact batches stay reachable.
 //!
 //! The CRC does not cover a batch's base offset, length and leader epoch. A wrong length fails the CRC, and
 //! the other two are checked against the neighbouring batches.
@@ -179,7 +178,7 @@ impl<'a> BatchIter<'a> {
         Ok((has_odd_epoch && is_isolated).then_some(Fault::Epoch(epoch)))
     }
 
-    /// The position and base offset of the first intact batch behind the damage at the current position.
+    /// The position and base offset of the first intact batch after the damage at the current position.
     fn resynchronize(&mut self) -> Result<Option<(u64, Offset)>, FileError> {
         let damaged = self.header_at(self.position)?.ok().filter(|header| self.is_within(header));
         let mut from = self.position + 1;

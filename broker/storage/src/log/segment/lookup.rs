@@ -51,7 +51,7 @@ impl Segment {
         Ok(None)
     }
 
-    /// Moves `walk` to the batch of `entry`, if it is there and does not lie behind `offset`.
+    /// Moves `walk` to the batch of `entry`, if it is there and does not lie past `offset`.
     fn jump(&self, walk: &mut BatchIter<'_>, entry: OffsetEntry, offset: Offset) -> Result<bool, FileError> {
         let position = entry.position.into();
         let last_offset = self.absolute(entry.relative_offset);

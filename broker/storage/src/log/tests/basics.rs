@@ -40,7 +40,7 @@ fn restarts_do_not_gather_snapshots() {
 }
 
 #[test]
-fn a_torn_end_is_cut_off() {
+fn a_torn_tail_is_truncated() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = create(&dir, LogConfig::default());
     append(&mut log, &["a"]);
@@ -138,7 +138,7 @@ fn truncation_forgets_an_epoch_without_records() {
 }
 
 #[test]
-fn a_topic_made_again_has_none_of_the_old_records() {
+fn a_recreated_topic_has_none_of_the_old_records() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = create(&dir, LogConfig::default());
     append(&mut log, &["old"]);

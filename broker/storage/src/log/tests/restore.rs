@@ -147,7 +147,7 @@ fn unopened_segments_are_reported_lost_and_the_rest_is_served() {
 }
 
 #[test]
-fn deleted_indexes_and_checkpoints_are_made_anew_beside_readers() {
+fn deleted_indexes_and_checkpoints_are_rebuilt_during_reads() {
     let dir = in_memory();
     let mut log = create(&dir, config());
     let expected = write(&mut log);

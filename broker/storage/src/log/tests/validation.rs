@@ -119,7 +119,7 @@ fn offsets_are_found_by_time_and_epoch() {
 }
 
 #[test]
-fn a_read_takes_about_what_it_may_and_stops_where_it_must() {
+fn a_read_respects_its_size_and_offset_limits() {
     let dir = in_memory();
     let mut log = create(&dir, LogConfig::default());
     let size_bytes = batch(&["v"]).len();

@@ -23,8 +23,8 @@ impl Log {
         Ok(())
     }
 
-    /// Writes that list, or fails, if it has holes from a power loss. Once the recovery point has passed them, only
-    /// the list tells them from other damage.
+    /// Writes the damage list, or fails, if it has holes from a power loss. Once the recovery point has
+    /// passed them, only the list tells them from other damage.
     pub(in crate::log) fn save_unsynced_damage(&mut self) -> Result<(), FileError> {
         let damage = self.shared.read().current_damage();
         if damage != self.saved_damage && damage.0.iter().any(Damage::was_unsynced) {
@@ -63,7 +63,8 @@ impl Log {
         io::replace(&self.dir.join(HOLES), offset.to_string().as_bytes())
     }
 
-    /// Called before the segment at `base_offset` is created. It takes no block, and only the first call an inode.
+    /// Called before the segment at `base_offset` is created. It allocates no block, and only the first call
+    /// allocates an inode.
     pub(in crate::log) fn note_roll(&mut self, base_offset: Offset) -> Result<(), FileError> {
         let path = |offset: Offset| self.dir.join(format!("{ROLLED}{offset}"));
         match self.rolled.map(|old| io::rename(&path(old), &path(base_offset))) {
@@ -86,7 +87,8 @@ impl Log {
         io::unless_full(io::replace(&self.dir.join(TRUNCATED), offset.to_string().as_bytes()))
     }
 
-    /// Removes that note once the log is synced up to every recovery point that a checkpoint may name.
+    /// Removes the truncation note once the log is synced up to every recovery point that a checkpoint may
+    /// name.
     pub(in crate::log) fn forget_truncation(&mut self) -> Result<(), FileError> {
         if self.is_truncation_noted && self.recovery_point() >= self.checkpointed {
             io::remove(&self.dir.join(TRUNCATED))?;

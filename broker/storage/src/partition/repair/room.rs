@@ -8,7 +8,8 @@ use crate::directory::{Access, LogDirectory, ReserveUse, State};
 use crate::log::Patch;
 use crate::partition::{Partition, PartitionError};
 
-/// The batches that stand in for dropped records are no larger. A repair that adds more competes with followers.
+/// The upper limit for placeholder batches of dropped records. A repair that adds more competes with
+/// followers for space.
 const GROWTH_BYTES_MAX: u64 = 64 << 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 

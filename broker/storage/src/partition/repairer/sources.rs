@@ -31,7 +31,7 @@ pub trait Sources {
     /// Reads at least one batch of a source, and otherwise at most `max_bytes`.
     fn fetch(&mut self, source: usize, from: Offset, max_bytes: usize) -> impl Future<Output = Supply>;
 
-    /// The producers after the records before `offset`, if remote storage has a segment that ends there.
+    /// The producer state after the records before `offset`, if remote storage has a segment that ends there.
     fn producers_at(&mut self, offset: Offset) -> impl Future<Output = Option<ProducerSnapshot>>;
 }
 

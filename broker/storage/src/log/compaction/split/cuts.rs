@@ -84,7 +84,7 @@ impl Split {
         piece_bytes_max: u64,
         stop: &AtomicBool,
     ) -> Result<bool, CompactionError> {
-        // Behind a hole, the producers' state is unknown.
+        // After a hole, the producers' state is unknown.
         let (from, mut state) = if self.gain_bytes.is_some() {
             let snapshot = State::load(&self.dir, self.base_offset)?;
             (
