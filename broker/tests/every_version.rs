@@ -78,6 +78,7 @@ async fn every_version_is_answered() {
     let address = node.addresses()[0].1;
     let topic_id = one_node::create(&client, "t").await.0;
     one_node::locate(&client, 0, "group").await;
+
     let mut caller = Caller { address, covered: BTreeSet::new(), failed: Vec::new() };
     caller
         .each(|version| {
@@ -123,6 +124,7 @@ async fn every_version_is_answered() {
             ListOffsetsRequest { topics, ..ListOffsetsRequest::default() }
         })
         .await;
+
     each_default! { caller:
         ApiVersionsRequest DescribeConfigsRequest DescribeClusterRequest ListConfigResourcesRequest
         DescribeTopicPartitionsRequest DeleteRecordsRequest OffsetForLeaderEpochRequest DescribeLogDirsRequest
@@ -149,6 +151,7 @@ async fn every_version_is_answered() {
     for key in [10_003, 10_030, 10_031] {
         caller.private(key).await;
     }
+
     assert_eq!(caller.failed, [""; 0]);
     let served: BTreeSet<i16> = Broker::APIS.iter().map(|api| api.key).collect();
     assert_eq!(caller.covered, served, "an API is served that this test does not call");

@@ -78,6 +78,7 @@ fn the_configuration_reference_is_current() {
         };
         table(["Reason", "Keys"], groups.iter().map(row))
     };
+
     check_page(
         "configuration.md",
         &[

@@ -21,6 +21,7 @@ async fn a_consumer_reads_from_the_replica_in_its_rack() {
     cluster.produce_until_accepted("t", "first", 100).await;
     let leader = cluster.partition("t", 1).await.unwrap().leader_id.0;
     let near = 3 - leader;
+
     let fetch = async |broker: i32| {
         let wanted = FetchPartition::default().with_partition_max_bytes(1 << 20);
         let wanted = FetchTopic::default().with_topic(TopicName(text("t"))).with_partitions(vec![wanted]);
@@ -32,6 +33,7 @@ async fn a_consumer_reads_from_the_replica_in_its_rack() {
         let mut response = cluster.client(broker).await.call_at(request, 11).await.unwrap();
         response.responses.remove(0).partitions.remove(0)
     };
+
     until("the leader names the replica in the rack", async || {
         fetch(leader).await.preferred_read_replica.0 == near
     })

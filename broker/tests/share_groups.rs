@@ -109,9 +109,11 @@ impl Member {
             .with_batch_size(1)
             .with_topics(vec![topic]);
         let request = ShareFetchRequest { body, ..ShareFetchRequest::default() };
+
         let response = self.client.call(request).await.unwrap().0;
         assert_eq!(response.error_code, 0);
         self.session_epoch += 1;
+
         let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
         let mut acquired = Vec::new();
         for partition in partitions {

@@ -66,17 +66,20 @@ async fn append_and_read(path: &Path, size_bytes: usize) {
     let manager = start(path).await;
     let batch = batch(size_bytes);
     let mut best = [Duration::MAX; 4];
+
     for round in 0..ROUNDS {
         let file_path = path.join("yardstick");
         let written = write_plainly(&file_path, &batch);
         let read = read_plainly(&file_path, size_bytes);
         std::fs::remove_file(&file_path).unwrap();
+
         let mut logs = Vec::new();
         for writer in 0..WRITERS {
             logs.push(create(&manager, &format!("topic-{round}-{writer}")).await);
         }
         let appended = each(&logs, |log| append_all(log, batch.clone())).await;
         let fetched = each(&logs, |log| read_all(log, size_bytes)).await;
+
         for log in &logs {
             manager.delete(log.topic_partition()).await.unwrap();
         }
@@ -84,6 +87,7 @@ async fn append_and_read(path: &Path, size_bytes: usize) {
             *best = elapsed.min(*best);
         }
     }
+
     let [written, appended, read, fetched] = best.map(mib_per_s);
     println!(
         "{:>4} KiB  append {appended:.0} MiB/s, {:.2} of pwrite   read {fetched:.0} MiB/s, {:.2} of pread",

@@ -100,11 +100,13 @@ fn read(folder: &Path) {
     for _ in 0..ROUND_BYTES / batch.len() {
         log.append_leader(batch.clone(), LeaderEpoch(0), Origin::Client, NOW_MS).unwrap();
     }
+
     let fetched_batches = (1 << 20) / batch.len();
     let fetch_bytes = fetched_batches * batch.len();
     let reader = log.reader();
     let file = std::fs::File::open(log.folder().join(format!("{:020}.log", 0))).unwrap();
     let socket = drained_socket();
+
     let (mut ours, mut plain) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
         ours.push(time(|| {
@@ -137,6 +139,7 @@ fn open(folder: &Path) {
         let pages = std::fs::read_to_string("/proc/self/statm").unwrap();
         pages.split(' ').nth(1).unwrap().parse::<usize>().unwrap() * 4096
     };
+
     let folders: Vec<_> = (0..PARTITIONS)
         .map(|partition| {
             let mut log = log(folder, &format!("t-{partition}"));
@@ -146,6 +149,7 @@ fn open(folder: &Path) {
             folder
         })
         .collect();
+
     let last_stop = LastStop { clean: true, ..LastStop::default() };
     let mut logs = Vec::with_capacity(PARTITIONS);
     let before = resident_bytes();
@@ -154,6 +158,7 @@ fn open(folder: &Path) {
             logs.push(Log::open(folder, LogConfig::default(), last_stop, NOW_MS).unwrap());
         }
     });
+
     let each_bytes = resident_bytes().saturating_sub(before) / PARTITIONS;
     println!(
         "open {PARTITIONS} partitions after a clean stop: {} ms, {each_bytes} bytes each",

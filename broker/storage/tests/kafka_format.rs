@@ -125,6 +125,7 @@ fn write_randomly(log: &mut Log, random: &mut SmallRng, epoch: LeaderEpoch, batc
                 Some(value.as_bytes()),
             );
         }
+
         log.append_leader(builder.build(), epoch, Origin::Client, now_ms()).unwrap();
         if random.random_bool(0.2) {
             end_transactions(log, random, epoch);

@@ -22,6 +22,7 @@ async fn value(client: &Client, of: (i8, &str), key: &str) -> Option<String> {
 async fn a_bad_change_gets_kafkas_error() {
     let server = Server::start(&[]).await;
     one_node::create(&server.client, "t").await;
+
     for (resource, key, value, expected) in [
         ((TOPIC, "t"), "leader.replication.throttled.replicas", "1", InvalidConfig),
         ((TOPIC, "t"), "cleanup.policy", "delete,,compact", InvalidConfig),
@@ -44,6 +45,7 @@ async fn a_bad_change_gets_kafkas_error() {
     ] {
         assert_eq!(set(&server.client, resource, key, value).await, Some(expected), "{resource:?} {key}");
     }
+
     let half = ["1:1,", "2:2,"]
         .map(|replica| (0..3_000).map(|index| format!("{index}{replica}")).collect::<String>());
     for (replicas, expected) in half.iter().zip([None, Some(InvalidConfig)]) {
@@ -54,6 +56,7 @@ async fn a_bad_change_gets_kafkas_error() {
             "too long after APPEND"
         );
     }
+
     let change = async |operation, configs| alter(&server.client, (TOPIC, "t"), operation, configs).await;
     assert_eq!(change(2, &[("retention.ms", "1")]).await, Some(InvalidConfig));
     assert_eq!(change(0, &[("retention.ms", "1"), ("retention.ms", "2")]).await, Some(InvalidRequest));

@@ -32,6 +32,7 @@ async fn offsets_committed_by_topic_id_are_fetched_with_version_1() {
         .with_transactional_id(Some(text("writer")))
         .with_transaction_timeout_ms(60_000);
     let producer = ask(&client, init, |response| response.error_code).await;
+
     let partitions =
         vec![TxnOffsetCommitRequestPartition { committed_offset: Offset(7), ..Default::default() }];
     let topic = |topic_id| TxnOffsetCommitRequestTopic {
@@ -50,12 +51,14 @@ async fn offsets_committed_by_topic_id_are_fetched_with_version_1() {
     let committed = ask(&client, commit, |response| response.topics[0].partitions[0].error_code).await;
     assert_eq!(committed.topics[0].topic_id, topic_id);
     assert_eq!(committed.topics[1].partitions[0].error_code, ResponseError::UnknownTopicId.code());
+
     let end = EndTxnRequest::default()
         .with_transactional_id(text("writer"))
         .with_producer_id(producer.producer_id)
         .with_producer_epoch(producer.producer_epoch)
         .with_committed(true);
     ask(&client, end, |response| response.error_code).await;
+
     let all = OffsetFetchRequest {
         groups: vec![
             wire::messages::OffsetFetchRequestGroup {

@@ -40,6 +40,7 @@ async fn it_shows_a_full_disk_a_dead_node_the_partitions_at_risk_and_a_lost_quor
         status["brokers"][0]["directories"][0]["seconds_to_full"].is_u64()
     })
     .await;
+
     first.fill();
     produce_until(&client, alone, 100, KafkaStorageError.code()).await;
     third.stop(Signal::KILL).await;
@@ -56,10 +57,12 @@ async fn it_shows_a_full_disk_a_dead_node_the_partitions_at_risk_and_a_lost_quor
         "topic": "strict", "partition": 0, "risk": "under-min-isr", "leader": 2, "replicas": [2, 3], "isr": [2], "min_isr": 2,
     });
     assert_eq!((&status["partitions"]["at_risk"][2], &status["pauses"]), (&strict, &json!(["balancing"])));
+
     let leader = if status["quorum"]["leader"] == 1 { &first } else { &second };
     assert!(leader.metric("controller_voter_last_response_seconds{voter=\"3\"}").await > Some(4.0));
     assert!(leader.metric("controller_voter_lag_entries{voter=\"3\"}").await > Some(0.0));
     leader.until_logged(&["WARN lost contact with a controller", &third.host]).await;
+
     let shown = screen(&first).await;
     for expected in
         ["6 problems", "3 (no response)", "paused      balancing", "3  fenced", "1  saturated", "lost-0"]

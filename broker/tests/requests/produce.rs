@@ -19,6 +19,7 @@ async fn each_fault_of_a_request_has_kafka_s_error() {
     };
     let marker = Marker { committed: true, coordinator_epoch: 0 };
     let zstd = batch().compression(Compression::Zstd).build();
+
     let cases = [
         ("no batch", 9, Bytes::new(), Some(InvalidRecord)),
         ("a partial batch", 9, whole.slice(..40), Some(InvalidRecord)),
@@ -35,6 +36,7 @@ async fn each_fault_of_a_request_has_kafka_s_error() {
     for (name, version, records, expected) in cases {
         assert_eq!(setup.produce_errors(request(None, "t", [records]), version).await, [expected], "{name}");
     }
+
     let invalid_acks = |topic| request(None, topic, [whole.clone()]).with_acks(2);
     assert_eq!(setup.produce_errors(invalid_acks("t"), 9).await, [Some(InvalidRequiredAcks)]);
     assert_eq!(setup.produce_errors(invalid_acks("other"), 9).await, [Some(UnknownTopicOrPartition)]);

@@ -55,6 +55,7 @@ async fn describe(client: &Client, names: &[&'static str]) -> Vec<(i16, Vec<i32>
 async fn each_user_gets_its_own_result_on_both_listeners() {
     let directory = tempfile::tempdir().unwrap();
     let server = Server::start(directory.path(), "").await;
+
     for listener in ["PLAINTEXT", "CONTROLLER"] {
         let client = server.connect(listener).await;
         let upsertions = vec![
@@ -77,6 +78,7 @@ async fn each_user_gets_its_own_result_on_both_listeners() {
             not_found,
         ];
         assert_eq!(alter(&client, &["bob", "nobody"], upsertions).await, expected);
+
         let all = [(0, vec![4096]), (0, vec![5000]), (0, vec![4096])];
         until("alice is changed", async || describe(&client, &[]).await == all).await;
         assert_eq!(

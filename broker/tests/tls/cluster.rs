@@ -34,6 +34,7 @@ async fn a_secured_cluster_replicates_across_re_authentications() {
         server.spawn();
         servers.push(server);
     }
+
     let mut clients = Vec::new();
     for server in &servers {
         clients.push(authority.connect(&server.address("TESTS").await, None).await.unwrap().0);
@@ -44,6 +45,7 @@ async fn a_secured_cluster_replicates_across_re_authentications() {
         async || clients[0].call(request.clone().with_allow_auto_topic_creation(false)).await.unwrap();
     until("all brokers are known", async || (describe().await.brokers.len() == 3).then_some(())).await;
     create_topic(&clients[0], 3).await;
+
     let replicate = async || {
         let leader = describe().await.topics[0].partitions.first()?.leader_id.0;
         produce(clients.get(usize::try_from(leader - 1).ok()?)?, b"value").await.then_some(())
@@ -51,6 +53,7 @@ async fn a_secured_cluster_replicates_across_re_authentications() {
     until("all three replicas have a record", &replicate).await;
     tokio::time::sleep(SESSION).await;
     until("all three replicas have another record", &replicate).await;
+
     for server in &servers {
         assert!(!server.log().contains("expired without re-authentication"));
     }

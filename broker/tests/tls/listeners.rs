@@ -56,10 +56,12 @@ async fn records_in_files_are_sent_through_tls() {
     for value in &values {
         until("the record is written", async || produce(&client, value).await.then_some(())).await;
     }
+
     // After a restart no record is in memory.
     server.stop().await;
     server.spawn();
     let (client, _) = authority.connect(&server.address("CLIENTS").await, None).await.unwrap();
+
     let mut fetched = Vec::new();
     until("all records are fetched", async || {
         let wanted = FetchPartition::default()

@@ -11,6 +11,7 @@ async fn a_setting_that_cannot_be_enforced_stops_start_up_with_its_cause() {
     server.write("expired.pem", &authority.issue("node", 2020));
     server.write("foreign.pem", &Authority::new("foreign").issue("node", 2100));
     let map = "listener.security.protocol.map";
+
     for (properties, message) in [
         ("ssl.keystore.location=expired.pem".to_owned(), "expired.pem: the certificate of CN=node expired"),
         (

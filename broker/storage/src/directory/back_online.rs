@@ -106,12 +106,14 @@ impl LogDirectory {
         if self.state() != State::Saturated || is_held || !backoff.allows(now) {
             return false;
         }
+
         let mut own = space;
         own.writable_bytes = self.own_part(space.writable_bytes);
         own.free_inodes = space.free_inodes.map(|free| self.own_part(free));
         if !self.has_room_alone(&own) {
             return false;
         }
+
         // Remove the marker last, so that the directory is still saturated after a crash.
         let returned = self
             .ballast
@@ -119,6 +121,7 @@ impl LogDirectory {
             .and_then(|()| self.write_identity())
             .and_then(|()| recover())
             .and_then(|()| self.ballast.unmark());
+
         let changing = self.changing();
         match returned {
             Ok(()) => {
@@ -139,6 +142,7 @@ impl LogDirectory {
             }
         }
         drop(changing);
+
         self.refresh_space();
         self.state() == State::Online
     }

@@ -69,12 +69,14 @@ impl LogDirectory {
         if let Access::Reserve(purpose, bytes) = access {
             self.draw(purpose, bytes)?;
         }
+
         for attempt in 1.. {
             self.admit(access)?;
             let error = match self.stall.activity.track(&mut work) {
                 Ok(done) => return Ok(done),
                 Err(error) => error,
             };
+
             if io::is_not_found(&error) {
                 // The file was deleted externally, which is not a disk failure. The file watcher finds out
                 // what else is missing.
@@ -90,6 +92,7 @@ impl LogDirectory {
                 let reason = error.to_string().into();
                 return Err(DirectoryUnavailable { path, state, reason });
             }
+
             let event = self.event_of(&error);
             // A concurrent failed write may already have released the ballast, so retry. Repeated failures
             // show that the filesystem misreports its free space. A failed fsync is never retried, because a
@@ -177,10 +180,12 @@ impl LogDirectory {
             return None;
         }
         debug_assert!(before != State::Offline, "only a restart brings an offline directory back");
+
         self.reserve.reset();
         self.sharing.reset();
         self.state.store(state as u8, Ordering::Release);
         self.is_impaired.store(state != State::Online, Ordering::Relaxed);
+
         let reason: Option<Arc<str>> = reason.map(Into::into);
         self.log_transition(state, reason.as_deref().unwrap_or_default());
         self.statuses.send_modify(|all| {

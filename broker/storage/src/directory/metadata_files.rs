@@ -97,6 +97,7 @@ impl LogDirectory {
             repaired.push(".lock");
         }
         drop(lock);
+
         let metadata_files = self.metadata_files.lock();
         if let Some(identity) = &metadata_files.identity
             && !MetaProperties::exists(&self.path)?
@@ -105,6 +106,7 @@ impl LogDirectory {
             repaired.push("meta.properties");
         }
         drop(metadata_files);
+
         // A directory that is becoming saturated has released its ballast.
         let _changing = self.changing();
         if self.state() == State::Online && self.ballast.is_missing()? {

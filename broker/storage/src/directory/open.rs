@@ -86,11 +86,13 @@ impl LogDirectory {
             Err(PrepareError::Fatal(error)) => return Err(error),
         };
         let (id, unwritten) = identity.map_or((None, None), |found| (Some(found.id), found.unwritten));
+
         statuses.send_modify(|all| {
             if let Some(status) = all.get_mut(index) {
                 *status = DirectoryStatus { id, state, reason: reason.map(Into::into), ..status.clone() };
             }
         });
+
         let threads = pool_size(None, config.log_dirs.len());
         let io_pool = |kind| {
             IoPool::start(&format!("{kind}-{index}"), threads, SLOTS).map_err(OpenDirectoryError::Threads)
@@ -192,10 +194,12 @@ fn identify(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Id
         }
         (None, None) => return Err(PrepareError::Fatal(OpenDirectoryError::NotFormatted(path.to_owned()))),
     };
+
     formatted.check(path, config.node_id, config.cluster_id.as_deref()).map_err(PrepareError::Fatal)?;
     if let Some(id) = formatted.directory_id {
         return Ok(Identity { id, unwritten: None });
     }
+
     let id = DirectoryId::random();
     let properties = MetaProperties { directory_id: Some(id), ..formatted };
     let Err(error) = properties.write(path) else { return Ok(Identity { id, unwritten: None }) };

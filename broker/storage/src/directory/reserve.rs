@@ -135,6 +135,7 @@ impl LogDirectory {
         if self.state() != State::Saturated {
             return Ok(());
         }
+
         let is_set_aside = purpose != ReserveUse::CatchUp && self.ballast.substitute_bytes() > bytes;
         let inodes_min = match purpose {
             ReserveUse::CatchUp => STEP_INODES,
@@ -151,6 +152,7 @@ impl LogDirectory {
             }
             return Ok(());
         }
+
         if purpose == ReserveUse::Coordination && !self.reserve.has_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 path = %self.path.display(),

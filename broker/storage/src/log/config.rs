@@ -124,6 +124,7 @@ impl LogConfig {
             let size = at_least(value, least).filter(|size| *size <= i32::MAX as u64);
             size.ok_or_else(|| refused("a size in bytes, up to 2147483647, is expected"))
         };
+
         match name {
             "segment.bytes" => self.segment_bytes = size(14)?,
             "segment.ms" => self.segment_ms = count()?,

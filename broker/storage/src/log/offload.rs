@@ -114,8 +114,10 @@ impl Log {
         if self.shared.read().offloaded_end().is_none() {
             self.truncate_fully_and_start_at(history.start, now_ms)?;
         }
+
         // This state cannot be rebuilt from local records, so the snapshot must be written.
         producers.save(&self.dir, history.end)?;
+
         let mut restore = || {
             self.sync_snapshot(history.end)?;
             {
@@ -135,6 +137,7 @@ impl Log {
             self.shared.write().transactions = State::of(producers.clone(), history.end).transactions;
             io::sync_dir(&self.dir)
         };
+
         let restored = restore();
         restored.inspect_err(|error| self.poison_after(error))
     }

@@ -59,6 +59,7 @@ impl Watches {
         let mut changed_paths = ChangedPaths::default();
         let mut gone = Vec::new();
         let Some(inotify) = &self.inotify else { return changed_paths };
+
         let mut buffer = [MaybeUninit::uninit(); 16 << 10];
         let mut events = Reader::new(inotify, &mut buffer);
         // `next` fails when no events are left.
@@ -79,6 +80,7 @@ impl Watches {
                 gone.push(event.wd());
             }
         }
+
         for number in gone {
             // The kernel has already removed the watch of a deleted directory.
             let _ = inotify::remove_watch(inotify, number);

@@ -22,6 +22,7 @@ pub fn check(path: &Path, report: &mut CheckReport) -> Result<(), FileError> {
     let mut checkpointed = checkpoint::read_with(directory, |path, reason| {
         report.damage.push(Finding::new(path, format!("{reason}; the broker rebuilds this file")));
     })?;
+
     let dirs = if is_partition { vec![path.clone()] } else { names.iter().map(|it| path.join(it)).collect() };
     let clean = clean_stop::is_marked(directory);
     let partitions_before = report.partitions;
@@ -40,6 +41,7 @@ pub fn check(path: &Path, report: &mut CheckReport) -> Result<(), FileError> {
             report.damage.push(Finding::new(error.path, error.source));
         }
     }
+
     if is_partition {
         return Ok(());
     }

@@ -109,6 +109,7 @@ impl LogManager {
             let failure = unopened.failure.get().cloned().map(CreateError::Unopenable);
             return Err(failure.unwrap_or_else(|| unopened.directory.unavailable().into()));
         }
+
         // The first consumer group needs its offsets topic even if every disk is full.
         let access = match name.topic.is_internal() {
             true => Access::Reserve(ReserveUse::NewLog, NEW_LOG_BYTES),
@@ -116,6 +117,7 @@ impl LogManager {
         };
         let directory = self.choose(name, access, placement)?;
         let _placement_guard = PlacementGuard::take(&directory);
+
         let topic_id = partition.topic_id;
         let dir = directory.path.join(name.to_string());
         let path = dir.clone();
@@ -126,6 +128,7 @@ impl LogManager {
                     .into();
             return Err(DirectoryUnavailable { path: dir, state: State::Offline, reason }.into());
         }
+
         let target = Arc::clone(&directory);
         let logs = Arc::clone(&self.logs);
         let create = move || {
@@ -135,6 +138,7 @@ impl LogManager {
             Log::create(&dir, topic_id, Offset(0), config.clone(), now_ms()).map_err(FileError::from)
         };
         let log = directory.run(access, create).await.ok_or(CreateError::Stopped)??;
+
         let log = PartitionLog::new(name.clone(), directory, log, true);
         self.logs.current.write().insert(name.clone(), log.clone());
         Ok(log)

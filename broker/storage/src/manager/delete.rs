@@ -25,6 +25,7 @@ impl LogManager {
         let deleting = log.place();
         let directory = &Arc::clone(&deleting.directory);
         let dir = directory.path.join(DirectoryKind::deleted(partition));
+
         let delay = directory.run(Access::Administer, {
             let name = partition.to_string();
             let dir = dir.clone();
@@ -49,6 +50,7 @@ impl LogManager {
                 Ok(Some(Duration::from_millis(delay_ms.try_into().unwrap_or(0))))
             }
         });
+
         let Some(delay) = delay.await else { return Err(directory.unavailable()) };
         if let (Some(delay), Some(maintenance)) = (delay?, self.maintenance(directory)) {
             maintenance.remove(dir, delay);

@@ -54,6 +54,7 @@ impl FileWatcher {
         let mut state = WatchState { watches: Watches::new(), ..WatchState::default() };
         let mut due = Instant::now();
         let mut upkeep_due = Instant::now();
+
         while self.mailbox.rest(TICK) {
             let mut changed_paths = state.watches.changed_paths();
             let now = Instant::now();
@@ -66,6 +67,7 @@ impl FileWatcher {
             if !changed_paths.all && !changed_paths.own_files && changed_paths.logs.is_empty() {
                 continue;
             }
+
             // A restore in progress leaves the files consistent.
             let restoring = self.directory.restoring.try_lock();
             if self.directory.state() == State::Offline || restoring.is_none() {
@@ -102,6 +104,7 @@ impl FileWatcher {
             let count = |log: &PartitionLog| counts.get(log.topic_partition()).copied().unwrap_or(usize::MAX);
             state.segments_max = retained_per_log(current.iter().map(count).collect());
         }
+
         let mut lost = Vec::new();
         for log in current
             .iter()
@@ -122,6 +125,7 @@ impl FileWatcher {
                  purpose, `plimsoll log-dirs --confirm-removal TOPIC-PARTITION` releases their space"
             );
         }
+
         let is_detached = |log: &&PartitionLog| matches!(log.place().condition(), Condition::Detached(_));
         state.detached =
             current.iter().filter(is_detached).map(|log| log.topic_partition().clone()).collect();
@@ -155,6 +159,7 @@ impl FileWatcher {
         let writer = writer.as_mut()?;
         state.watches.add(Some(log.topic_partition()), writer.folder());
         let missing = self.directory.stall.activity.track(|| writer.missing()).ok()?;
+
         let was_detached = matches!(place.condition(), Condition::Detached(_));
         if let Some(first) = missing.records.first() {
             let reason = format!("{} was deleted or replaced", first.display());
@@ -166,6 +171,7 @@ impl FileWatcher {
             tracing::info!(partition = %log.topic_partition(), "a log has all its segments again");
             place.set_condition(Condition::Whole);
         }
+
         if missing.others.is_empty() {
             state.given_up.remove(log.topic_partition());
         } else if state.given_up.get(log.topic_partition()) != Some(&missing.others) {

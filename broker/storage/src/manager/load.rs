@@ -72,6 +72,7 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
     let mut loaded = Loaded::default();
     let stop = clean_stop::take(path)?;
     loaded.broker_epoch = stop.and_then(|stop| stop.broker_epoch);
+
     let mut checkpointed = checkpoint::read(path)?;
     let mut found = |partition, dir| {
         let offsets = checkpointed.remove(&partition).unwrap_or_default();
@@ -88,6 +89,7 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
             DirectoryKind::Stray(_) | DirectoryKind::Other => {}
         }
     }
+
     if !checkpointed.is_empty() {
         // The checkpoints list deleted logs, whose offsets must not apply to new logs of the same name.
         directory.outdate_checkpoints();
@@ -134,6 +136,7 @@ fn open_all(found: Vec<Unopened>, loaded: Loaded, defaults: &LogConfig, threads:
             }
         }
     };
+
     std::thread::scope(|scope| {
         if crate::simulation::is_active() {
             return work();

@@ -73,6 +73,7 @@ impl MaintenanceWorker {
     ) -> std::io::Result<Self> {
         let compaction_backoff = Mutex::new(Duration::from_millis(config.compaction_backoff_ms));
         let mailbox = Arc::new(Mailbox { compaction_backoff, ..Mailbox::default() });
+
         let compactor = Compactor {
             directory: Arc::clone(&directory),
             logs: Arc::clone(&logs),
@@ -90,6 +91,7 @@ impl MaintenanceWorker {
             mailbox: Arc::clone(&mailbox),
         };
         let work = Work { directory: Arc::clone(&directory), logs, config, mailbox: Arc::clone(&mailbox) };
+
         if crate::simulation::is_active() {
             let stepped = Some(Stepped::new(work, compactor, scrubber, watcher));
             return Ok(Self { mailbox, directory, threads: Mutex::default(), stepped });
@@ -239,6 +241,7 @@ impl Work {
         }
         let Some(space) = self.directory.refresh_space().filter(|_| state != State::Offline) else { return };
         self.directory.follow_sharers(&space);
+
         if state == State::Saturated || rounds.retention.has_passed() {
             self.retain(state);
         }
@@ -247,6 +250,7 @@ impl Work {
         }
         self.remove(&mut rounds.deleted, state);
         self.logs.open_rest(&self.directory, &self.config.defaults);
+
         let checkpoint = rounds.checkpoint.has_passed();
         // Syncing keeps the recovery after a crash short. An error shows in the directory's state, and the old
         // recovery point remains.

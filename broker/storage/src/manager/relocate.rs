@@ -192,6 +192,7 @@ impl LogManager {
             return Err(RelocateError::Cordoned(target.path.clone()));
         }
         target.admit(Access::Append)?;
+
         let source = Arc::clone(&log.place().directory);
         let claim =
             self.in_progress.claim(partition).ok_or_else(|| RelocateError::InProgress(partition.clone()))?;
@@ -240,11 +241,13 @@ impl Relocation {
         let partition = self.log.topic_partition();
         let to = self.target.path.display();
         tracing::info!(%partition, %to, "moving a log to another directory");
+
         let moved = self.copy_and_swap();
         if matches!(moved, Err(MoveError::Stopped)) {
             // It stays listed, to be closed with all others.
             return;
         }
+
         self.logs.future.write().remove(partition);
         match moved {
             Ok(()) => {
@@ -324,12 +327,14 @@ impl Relocation {
             if source.is_closed() {
                 return Err(PartitionError::Closed.into());
             }
+
             let from = agree(source, copy)?;
             let began = Instant::now();
             let end = source.reader().end_offset();
             if from == end {
                 return Ok(begin_copy(source, copy, from)?);
             }
+
             let batches = source.read(|reader| Ok(reader.read(from, CHUNK_BYTES, end)?.read()?))?;
             if batches.is_empty() && source.reader().end_offset() == end {
                 return Err(MoveError::NoLastRecord);
@@ -344,6 +349,7 @@ impl Relocation {
                 // Accept batches of any leader epoch, since the source log already has.
                 log.append_follower(batches.clone(), LeaderEpoch(i32::MAX), now_ms())
             })?;
+
             // Writes wait during the last step, so only the steps before it are paced.
             if until == Until::Near {
                 crate::simulation::pause();

@@ -82,6 +82,7 @@ fn restore_log(log: &PartitionLog) -> Option<Result<Restored, OpenError>> {
         }
         writer.take()?
     };
+
     let partition = log.topic_partition();
     let restored = writer.restore(now_ms());
     match &restored {

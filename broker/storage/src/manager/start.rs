@@ -57,9 +57,11 @@ impl LogManager {
         if config.log_dirs.is_empty() {
             return Err(StartError::NoDirectories);
         }
+
         let config = Arc::new(config);
         let unknown = config.log_dirs.iter().map(|path| DirectoryStatus::unknown(path)).collect();
         let statuses = Arc::new(Statuses::new(unknown));
+
         let open = |(index, path): (usize, PathBuf)| {
             let mut config = StorageConfig::clone(&config);
             let statuses = Arc::clone(&statuses);
@@ -78,11 +80,13 @@ impl LogManager {
             return Err(StartError::AllOffline(reasons.join("; ")));
         }
         link_neighbors(&directories);
+
         let load = |directory: Arc<LogDirectory>| {
             let config = Arc::clone(&config);
             move || load(&directory, &config.defaults, config.recovery_threads)
         };
         let loaded = each(directories.iter().cloned().map(load)).await?;
+
         let (manager, copies) = Self::assemble(&config, statuses, directories, loaded)?;
         copies.iter().for_each(|copy| manager.resume_or_remove(copy));
         Ok(Arc::new(manager))
@@ -97,6 +101,7 @@ impl LogManager {
         let logs = Arc::new(Logs::default());
         let last_epoch = loaded.first().and_then(|first| first.broker_epoch);
         let last_epoch = last_epoch.filter(|_| loaded.iter().all(|loaded| loaded.broker_epoch == last_epoch));
+
         let mut maintenance_workers = Vec::new();
         let mut copies = Vec::new();
         let mut duplicates = Vec::new();
@@ -112,6 +117,7 @@ impl LogManager {
             loaded.deleted.into_iter().for_each(|dir| maintenance.remove(dir, Duration::ZERO));
             maintenance_workers.push(maintenance);
         }
+
         for double in duplicates {
             let index = directories.iter().position(|directory| double.is_in(directory));
             let maintenance = index.and_then(|index| maintenance_workers.get(index));
@@ -120,6 +126,7 @@ impl LogManager {
                 .into_iter()
                 .for_each(|(used, maintenance)| give_up(&double, &used, maintenance, &logs));
         }
+
         let in_progress = InProgress::default();
         let moves = Moves::default();
         Ok((

@@ -20,6 +20,7 @@ impl LogManager {
     /// marker keeps the broker's `epoch`.
     pub async fn stop(&self, epoch: Option<BrokerEpoch>) {
         self.moves.stop(CLOSE_TIMEOUT).await;
+
         let mut closing = Vec::new();
         for (directory, maintenance) in self.directories.iter().zip(&self.maintenance_workers) {
             maintenance.stop();
@@ -38,6 +39,7 @@ impl LogManager {
                 }
             }
         }
+
         let closed = async {
             for closed in closing {
                 let _ = closed.await;

@@ -182,10 +182,12 @@ impl LogManager {
             if Content::of(&path)? != Content::Nothing {
                 return Ok(Err(StrayError::NameTaken(partition.clone())));
             }
+
             // The checkpoints may still have the offsets of a deleted log with this name.
             directory.renew_checkpoints(|| checkpoints::offsets(directory, &logs))?;
             rename_synced(&stray.path, &path)?;
             logs.strays.remove(&stray.path);
+
             let last_stop = LastStop { clean: false, offsets: stray.offsets };
             let unopened = Unopened::new(partition.clone(), Arc::clone(directory), path.clone(), last_stop);
             match unopened.open(&config) {

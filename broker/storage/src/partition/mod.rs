@@ -183,6 +183,7 @@ impl PartitionLog {
         let place = self.place();
         place.directory.check_responsive()?;
         place.admit(access)?;
+
         let slot = place.directory.writes.slot().await.ok_or(PartitionError::Closed)?;
         let (sender, receiver) = oneshot::channel();
         place.push(Box::new(move |partition, mut log| {
@@ -340,6 +341,7 @@ impl PartitionLog {
         if !tail_cache.is_empty() {
             return Ok(StoredRecords::Read(tail_cache));
         }
+
         let log = self.clone();
         self.read_with(move |reader| {
             let slice = reader.read(from, max_bytes, upto)?;

@@ -85,6 +85,7 @@ impl PartitionLog {
         if !self.is_configured() {
             return Ok(());
         }
+
         // Appends do not wait for this part of the sync.
         self.sync_records().await?;
         // A saturated directory reclaims on its own, without a new segment.
@@ -99,6 +100,7 @@ impl PartitionLog {
             log.remove_deleted(now_ms().saturating_sub(delay_ms))?;
             Ok::<_, LogError>(())
         };
+
         self.write(Access::Administer, offload).await?;
         self.at().directory.outdate_checkpoints();
         Ok(())

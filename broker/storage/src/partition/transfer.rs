@@ -84,6 +84,7 @@ impl Transfer {
             let sent = self.send(socket, |_, _, _| Ok(None));
             return sent.map_err(|error| PartitionError::Read(error.into()));
         };
+
         let transfer = self.clone();
         let next = log.clone();
         let socket = Arc::clone(socket);
@@ -103,6 +104,7 @@ impl Transfer {
             });
             Ok(sent?.map(|()| transfer.cursor))
         });
+
         let sent = tokio::select! {
             biased;
             sent = sending => sent?,
@@ -231,12 +233,14 @@ mod tests {
             ..StorageConfig::default()
         };
         let manager = LogManager::start(config).await.unwrap();
+
         let mut logs = Vec::new();
         for partition in 0..6 {
             logs.push(stored(&manager, partition).await);
         }
         // The logs alternate between two directories. The swap makes some adjacent ones share a directory.
         logs.swap(1, 2);
+
         let mut pieces = Vec::new();
         let mut expected = Vec::new();
         for (piece, bytes) in logs {

@@ -61,6 +61,7 @@ impl Filter<'_> {
         let header = &batch.header;
         let expired = self.is_past_horizon(header);
         let records = batch.read_records(INFLATED_BYTES_MAX)?;
+
         let mut kept = 0;
         let mut has_tombstones = false;
         for record in records.clone() {
@@ -70,6 +71,7 @@ impl Filter<'_> {
                 has_tombstones |= record.value.is_none();
             }
         }
+
         let sets_horizon = has_tombstones && header.delete_horizon_ms().is_none();
         if kept == 0 {
             return Ok(None);
@@ -77,6 +79,7 @@ impl Filter<'_> {
         if kept == header.record_count && !sets_horizon {
             return Ok(Some(batch.bytes.clone()));
         }
+
         let mut builder = BatchBuilder::like(header);
         if sets_horizon {
             builder = builder.delete_horizon_ms(self.now_ms.saturating_add(self.delete_retention_ms));
@@ -95,6 +98,7 @@ impl Filter<'_> {
             let stays = header.record_count > 0 || self.must_stay(header);
             return (stays.then(|| batch.bytes.clone()), None);
         };
+
         let (ends_records, aborted) = self.transactions.end(header, marker);
         if ends_records
             || header.base_offset >= self.end_offset
@@ -108,6 +112,7 @@ impl Filter<'_> {
         if header.delete_horizon_ms().is_some() {
             return (Some(batch.bytes.clone()), None);
         }
+
         // Lagging consumers may still need the marker, so set its delete horizon instead of removing it.
         let Ok(records) = batch.records(INFLATED_BYTES_MAX) else { return (Some(batch.bytes.clone()), None) };
         let horizon_ms = self.now_ms.saturating_add(self.delete_retention_ms);

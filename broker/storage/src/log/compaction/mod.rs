@@ -164,6 +164,7 @@ impl Log {
             let all: Vec<_> = view.segments().cloned().collect();
             (view.older.clone(), all, view.first_dirty.max(view.start_offset))
         };
+
         let mut segments = Vec::new();
         let mut end_offset = first_dirty;
         let mut clean_bytes = 0;
@@ -195,11 +196,13 @@ impl Log {
             }
             segments.push(segment);
         }
+
         let damage_count = self.reader().damage_count();
         if dirty_bytes == 0 || !self.reader().damage().is_empty() {
             return Ok(None);
         }
         debug_assert!(end_offset <= stable, "undecided records would be compacted");
+
         let dirty_ratio = dirty_bytes as f64 / (clean_bytes + dirty_bytes) as f64;
         let overdue = oldest_dirty_ms
             .is_some_and(|oldest| now_ms.saturating_sub(oldest) > self.config.max_compaction_lag_ms);
@@ -210,6 +213,7 @@ impl Log {
             open.is_empty() || extent == Extent::PastOpenTransactions,
             "{open:?} hold back {stable}"
         );
+
         Ok(Some(Compaction {
             dir: self.dir.clone(),
             config: self.config.clone(),
@@ -254,6 +258,7 @@ impl Log {
             swap::discard(&self.dir, compacted.groups.iter().map(|group| group.base_offset))?;
             return Ok(false);
         }
+
         self.allow_gaps_until(compacted.end_offset)?;
         // Damage below the log start offset is dropped with its segment, and must not be mistaken for the
         // cause of a gap.
@@ -262,9 +267,11 @@ impl Log {
             view.damage = view.current_damage();
         }
         self.save_damage()?;
+
         for group in &compacted.groups {
             self.replace(group, now_ms).inspect_err(|error| self.poison_after(error))?;
         }
+
         let mut view = self.shared.write();
         view.first_dirty = view.first_dirty.max(compacted.clean_end.min(view.end_offset));
         drop(view);
@@ -368,6 +375,7 @@ impl Compaction {
         let mut keys = Keys::new(memory_bytes);
         let mut transactions = Transactions::new(&self.aborted, &self.open);
         let first = self.segments.partition_point(|segment| segment.base_offset <= self.first_dirty);
+
         for segment in self.segments.iter().skip(first.saturating_sub(1)) {
             let full = for_each_batch(&self.shared, segment, stop, |batch| {
                 let header = &batch.header;

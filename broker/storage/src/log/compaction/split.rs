@@ -97,12 +97,14 @@ impl Log {
         let Piece { source, cut, aborted: [before, behind], is_intact, .. } = piece;
         debug_assert!(cut.offset > source.base_offset, "a piece would take the name of its source");
         debug_assert!((1..source.size_bytes()).contains(&cut.position), "a split leaves an empty segment");
+
         if let Some(producers) = &cut.producers {
             io::unless_full(producers.save(&self.dir, cut.offset))?;
         }
         source.hold_open()?;
         swap::announce(&self.dir, cut.offset)?;
         truncate_indexes(&source, cut.offset)?;
+
         let is_deleted = cut.offset <= self.shared.read().start_offset;
         // Readers move to the new segment before the old file shrinks, which is before it gets its final name.
         let new = Segment::open_swapped(&self.dir, cut.offset, !behind.is_empty())?;
@@ -114,12 +116,14 @@ impl Log {
             front.transactions.learn(complete(before), Vec::new(), cut.offset, Offset(0), || true);
             new.transactions.learn(complete(behind), Vec::new(), Offset(i64::MAX), Offset(0), || true);
         }
+
         let front = Arc::new(front);
         let mut view = self.shared.write();
         let at = view.older.partition_point(|segment| segment.base_offset < source.base_offset);
         view.older.splice(at..=at, [front.clone(), Arc::new(new)]);
         self.shared.split_count.fetch_add(1, Ordering::AcqRel);
         drop(view);
+
         if is_deleted {
             self.discard_front(&front, now_ms)?;
         } else {

@@ -96,11 +96,13 @@ pub(crate) fn check_partition(
         report.notes.push(Finding::new(dir.into(), "not checked: the next start completes a compaction"));
         return Ok(());
     }
+
     let remote =
         evidence::remote_range(dir, listing.local_start(), last_stop, &epochs.clone().unwrap_or_default());
     if let Some(remote) = &remote {
         last_stop.offsets.start = remote.end;
     }
+
     let mut check = PartitionCheck {
         is_offloaded: remote.is_some(),
         evidence: EndEvidence::read(dir, last_stop, &listing.snapshots, known.end_offset())?,
@@ -115,6 +117,7 @@ pub(crate) fn check_partition(
         known,
         report,
     };
+
     check.start()?;
     for &base_offset in &listing.segments {
         check.segment(base_offset, listing.segments.range(base_offset.plus(1)..).next().copied())?;
@@ -156,12 +159,14 @@ impl PartitionCheck<'_> {
         let bounds = Bounds::new(base_offset, next, file.size_bytes()?);
         let bounds = Bounds { boundary: next.is_none().then_some(self.evidence.synced), ..bounds };
         self.report.bytes += bounds.size_bytes;
+
         // Recovery rewrites the indexes of the other segments anyway.
         let is_synced = self.last_stop.clean || next.is_some_and(|next| next < self.evidence.synced);
         let offsets: Vec<OffsetEntry> = self.index(base_offset, is_synced)?;
         let times: Vec<TimeEntry> = self.index(base_offset, is_synced)?;
         let last = (offsets.last().copied(), times.last().copied());
         let mut indexes = IndexCheck::new(base_offset, &offsets, times);
+
         let mut aborted = Vec::new();
         let mut is_whole = true;
         if let Some(state) = State::load(self.dir, base_offset)? {
@@ -186,6 +191,7 @@ impl PartitionCheck<'_> {
                 }
             }
         }
+
         if is_whole && is_synced {
             for kind in indexes.wrong(true) {
                 self.derived(kind.path(self.dir, base_offset), "the index does not match its segment");
@@ -222,6 +228,7 @@ impl PartitionCheck<'_> {
             self.report.notes.push(note("not checked: messages in a format from before Kafka 0.11"));
             return Ok(true);
         }
+
         if is_final {
             hole.offsets.end = self.evidence.damaged_end(file, &hole)?.unwrap_or(hole.offsets.start);
         }

@@ -97,6 +97,7 @@ fn decode(kind: Kind, base_offset: Offset, content: &[u8]) -> Vec<DumpEntry> {
             return producers.into_iter().map(|(id, it)| DumpEntry::Producer(id, it.clone())).collect();
         }
     };
+
     let rest = content.len() % entry_bytes;
     entries.extend((rest > 0).then(|| damaged(content.len() - rest, "the file ends inside an entry")));
     entries

@@ -75,6 +75,7 @@ pub(crate) fn spare_in_partition(dir: &Path, last_stop: LastStop) -> Result<Vec<
     if listing.has_swap() {
         return Ok(Vec::new());
     }
+
     let is_leftover =
         |name: &String| is_temporary(name) && (name.ends_with(DELETED) || name.ends_with(CLEANED));
     let leftovers = io::list(dir)?.into_iter().filter(is_leftover);
@@ -86,11 +87,13 @@ pub(crate) fn spare_in_partition(dir: &Path, last_stop: LastStop) -> Result<Vec<
     if let Some(position) = torn_tail(dir, last, &listing, last_stop)? {
         spare.extend(Spare::of(Kind::Log.path(dir, last), SpareKind::Leftover, position));
     }
+
     // An index without its segment is the evidence of a loss.
     for base_offset in &listing.segments {
         let paths = [Kind::OffsetIndex, Kind::TimeIndex].map(|kind| kind.path(dir, *base_offset));
         spare.extend(paths.into_iter().filter_map(|path| Spare::of(path, SpareKind::Index, 0)));
     }
+
     // The first epoch also confirms a log start offset that is not the start of a segment.
     if Epochs::load(dir)?.is_some_and(|epochs| epochs.starts().next() == Some(first)) {
         spare.extend(Spare::of(dir.join(EPOCHS), SpareKind::State, 0));

@@ -67,6 +67,7 @@ pub(crate) fn complete_batch_end(
     let mut window = ReadBuffer::new(file, hole.bytes.end);
     let stored = window.get(hole.bytes.start, HEADER_BYTES)?;
     let Some(mut bytes) = stored.first_chunk::<HEADER_BYTES>().copied() else { return Ok(None) };
+
     let length = (hole.bytes.end - hole.bytes.start) as usize - LENGTH_PREFIX_BYTES;
     bytes[8..LENGTH_PREFIX_BYTES].copy_from_slice(&(length as i32).to_be_bytes());
     bytes[MAGIC_AT] = MAGIC;
@@ -75,6 +76,7 @@ pub(crate) fn complete_batch_end(
         (header.last_offset_delta >= 0)
             .then(|| hole.offsets.start.plus(i64::from(header.last_offset_delta) + 1))
     };
+
     // An interrupted reuse of a segment file leaves batches from before its base offset.
     if hole.bytes.start == 0 && (Offset(0)..hole.offsets.start).contains(&header.base_offset) {
         return Ok(None);
@@ -85,6 +87,7 @@ pub(crate) fn complete_batch_end(
             return Ok(end(guess));
         }
     }
+
     let is_complete = *stored == bytes
         && header.base_offset == hole.offsets.start
         && window.get(hole.bytes.end - ZEROS_MIN as u64, ZEROS_MIN)?.iter().any(|byte| *byte != 0);

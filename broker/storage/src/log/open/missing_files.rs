@@ -73,6 +73,7 @@ impl Log {
         let segments: Vec<_> = view.segments().cloned().collect();
         let has_epochs = view.epochs.latest().is_some() && !self.epochs_changed;
         drop(view);
+
         for segment in segments {
             // An error partway through a series of renames is repaired by reopening the log.
             let is_renamed = !self.is_writable() && segment.log.has_name(&names)?;
@@ -85,6 +86,7 @@ impl Log {
                 }
             }
         }
+
         let snapshot = self.snapshot.map(|offset| Kind::Snapshot.path(&self.dir, offset));
         let expected = [
             has_epochs.then(|| self.dir.join(EPOCHS)),

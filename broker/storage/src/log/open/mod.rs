@@ -102,6 +102,7 @@ impl Log {
             }
             None => partition_metadata::begin(dir, topic_id)?,
         }
+
         let offsets = Offsets { recovery_point: start_offset, start: start_offset, ..Offsets::default() };
         let last_stop = LastStop { clean: true, offsets };
         let opened = Self::open(dir, config, last_stop, now_ms)?;
@@ -142,6 +143,7 @@ impl Log {
         if saved_epochs.is_none() {
             tracing::warn!(path = %dir.join(EPOCHS).display(), "the file is damaged and is rebuilt from the log");
         }
+
         let mut opening = Opening {
             listing: Listing::read_completed(&dir)?,
             epochs: saved_epochs.clone().unwrap_or_default(),
@@ -155,17 +157,20 @@ impl Log {
         };
         opening.prepare()?;
         let has_foreign_gaps = opening.accept_foreign_gaps()?;
+
         let rolled = opening.listing.rolled();
         let start_offset = opening.remote_start.unwrap_or(opening.last_stop.offsets.start);
         let may_have_local_start = opening.listing.local_start().is_some();
         let is_truncation_noted = opening.listing.has(TRUNCATED);
         let is_lacking = opening.listing.has(LACKING);
+
         let (segments, mut found) = opening.recover(now_ms)?;
         let end_offset = found.end_offset.max(opening.damage.end_offset());
         let view = opening.into_view(segments, &mut found)?;
         let recovered = view.recovery_point..end_offset;
         let epochs_changed = Some(&view.epochs) != saved_epochs.as_ref();
         let has_forgotten_producers = view.lacks_start_snapshot;
+
         let mut log = Self {
             dir,
             topic_id,
@@ -188,6 +193,7 @@ impl Log {
             compacted_until: Offset(0),
             poisoned: None,
         };
+
         log.adopt_segments(has_foreign_gaps)?;
         log.skip_to_offset(end_offset, now_ms)?;
         // New records must not get offsets that the local start file marks as offloaded.
@@ -197,6 +203,7 @@ impl Log {
         if is_lacking {
             io::remove(&log.dir.join(LACKING))?;
         }
+
         if end_offset < start_offset {
             tracing::warn!(
                 folder = %log.dir.display(), %end_offset, %start_offset,
@@ -306,6 +313,7 @@ impl Opening<'_> {
         let snapshots = &listing.snapshots;
         let evidence = EndEvidence::read(dir, last_stop, snapshots, self.damage.end_offset())?;
         self.last_stop.offsets.recovery_point = evidence.synced;
+
         let gaps_until = self.gaps_until.max(last_stop.offsets.first_dirty);
         let damage = &mut self.damage;
         let may_have_lost_power = purpose == Purpose::Replica && !last_stop.clean;
@@ -320,10 +328,12 @@ impl Opening<'_> {
             damage,
             now_ms,
         };
+
         let lacking = read_offset(dir, LACKING)?;
         let resumed = if last_stop.clean && lacking.is_none() { recovery.resume(&segments)? } else { None };
         let from = lacking.map_or(evidence.synced, |lacking| lacking.plus(-1).min(evidence.synced));
         let found = resumed.map_or_else(|| recovery.recover(&mut segments, from, &mut self.epochs), Ok)?;
+
         // Each clean shutdown leaves a snapshot, and retention deletes only those at a segment's base offset.
         for &snapshot in snapshots.difference(&listing.segments) {
             if found.state.snapshot != Some(snapshot) {
@@ -337,11 +347,13 @@ impl Opening<'_> {
         let Offsets { start, high_watermark, recovery_point, first_dirty } = self.last_stop.offsets;
         let end = found.end_offset.max(self.damage.end_offset());
         epoch_rebuild::verify(&mut self.epochs, &segments, start..found.end_offset)?;
+
         // A log that retention has emptied keeps the epoch of its last record, so that a leader can detect
         // divergence.
         let log_start = self.remote_start.unwrap_or(start);
         self.epochs.truncate(end.max(log_start.plus(1)));
         self.epochs.advance_start(log_start);
+
         let active = segments.pop().ok_or_else(|| OpenError::damaged(self.dir, 0, "it has no segment"))?;
         active.transactions.track_from(end);
         Ok(View {

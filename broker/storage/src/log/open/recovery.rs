@@ -88,6 +88,7 @@ impl Recovery<'_> {
         let end_offset = rest.first().map_or(Offset(0), |segment| segment.base_offset);
         let state = replay(self.dir, checked, self.snapshots, end_offset, self.damage)?;
         let mut found = Found { end_offset, tail: Tail::new(self.config, self.now_ms), state };
+
         let mut runs = EpochRuns::default();
         while let Some((segment, later)) = rest.split_first() {
             rest = later;
@@ -103,6 +104,7 @@ impl Recovery<'_> {
                 found.state = state;
             }
         }
+
         runs.apply(epochs);
         let removed = segments.split_off(segments.len() - rest.len());
         self.remove(&removed, found.end_offset.max(self.damage.end_offset()))?;
@@ -122,10 +124,12 @@ impl Recovery<'_> {
         let bounds =
             Bounds::new(base_offset, later.first().map(|next| next.base_offset), segment.size_bytes());
         let bounds = Bounds { boundary: later.is_empty().then_some(self.evidence.synced), ..bounds };
+
         let mut indexer = Indexer::new(base_offset, self.config, self.now_ms);
         let mut aborted = Vec::new();
         let mut is_torn = false;
         found.end_offset = base_offset;
+
         let mut walk = BatchIter::new(file, &bounds);
         while !is_torn && let Some(entry) = walk.next().transpose()? {
             match entry {
@@ -138,6 +142,7 @@ impl Recovery<'_> {
                 Entry::Hole(hole) => is_torn = self.handle(segment, later, hole)?,
             }
         }
+
         indexer.write(segment)?;
         let is_damaged = self.damage.find(&bounds.offsets).is_some();
         if is_damaged {
@@ -149,6 +154,7 @@ impl Recovery<'_> {
             // The entries may lack markers, so readers must look at the holes first.
             segment.transactions.invalidate();
         }
+
         segment.set_latest_time(indexer.tail.latest);
         found.tail = indexer.tail;
         Ok(!is_torn)
@@ -218,12 +224,14 @@ impl Recovery<'_> {
             };
             return Ok(end.map_or(Diagnosis::Torn, Diagnosis::Damaged));
         }
+
         let is_gap = hole.fault == Fault::Missing
             && (self.config.compact || hole.offsets.end <= self.gaps_until)
             && self.damage.find(&hole.offsets).is_none();
         if hole.offsets.is_empty() || is_gap && !segment.is_indexed(hole)? {
             return Ok(Diagnosis::Harmless);
         }
+
         let is_unsynced = hole.offsets.start >= self.evidence.synced.max(self.evidence.damaged);
         let is_tail = ends_file && later.iter().all(|segment| segment.size_bytes() == 0);
         let is_torn = is_unsynced && (is_tail || self.purpose == Purpose::Copy);

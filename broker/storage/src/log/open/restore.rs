@@ -72,6 +72,7 @@ impl Log {
             let view = self.shared.read();
             (view.segments().cloned().collect::<Vec<_>>(), view.end_offset)
         };
+
         let next_offsets = segments.iter().skip(1).map(|segment| segment.base_offset).chain([end_offset]);
         let mut changed_from = None;
         for (segment, next_offset) in segments.iter().zip(next_offsets) {
@@ -90,6 +91,7 @@ impl Log {
             }
             changed_from.get_or_insert(segment.base_offset);
         }
+
         if let Some(topic_id) = self.topic_id {
             partition_metadata::save(&self.dir, topic_id)?;
         }
@@ -97,6 +99,7 @@ impl Log {
         let damage = self.shared.read().current_damage();
         damage.save(&self.dir)?;
         io::sync_dir(&self.dir)?;
+
         if let Some(offset) = changed_from {
             let mut view = self.shared.write();
             view.recovery_point = view.recovery_point.min(offset);
@@ -104,6 +107,7 @@ impl Log {
         let producers = self.producers.clone();
         let transactions = self.shared.read().transactions.clone();
         self.recover_in_place(now_ms)?;
+
         let intact_end = self.shared.read().end_offset;
         if intact_end < end_offset {
             // Recovery took these records for a torn tail, but they had been written.
@@ -168,6 +172,7 @@ fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result
     if named == Some(Identity::of(open, &path)?) {
         return Ok(SegmentOutcome::InPlace);
     }
+
     if named.is_some() {
         let foreign = DiskFile::open(path.clone())?;
         let ours = Content::measure(open, segment.base_offset, segment.size_bytes())?;
@@ -185,6 +190,7 @@ fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result
         }
         restored.put_aside.push(put_aside(&path)?);
     }
+
     bring(segment, open, &path)?;
     Ok(SegmentOutcome::Back)
 }

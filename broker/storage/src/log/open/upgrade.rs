@@ -57,6 +57,7 @@ fn for_each_batch(
     let size_bytes = file.size_bytes()?;
     let mut position = 0;
     let mut chunk = Bytes::new();
+
     loop {
         let before_bytes = chunk.len();
         let needed_bytes = match take_batch(&mut chunk) {
@@ -70,6 +71,7 @@ fn for_each_batch(
                 return Err(OpenError::damaged(file.path(), position, reason));
             }
         };
+
         let available_bytes = (size_bytes - position) as usize;
         let is_cut_off = needed_bytes > available_bytes && before_bytes >= HEADER_BYTES;
         if is_cut_off || before_bytes == available_bytes {

@@ -98,6 +98,7 @@ impl Log {
         if replaces {
             old.hold_open()?;
         }
+
         // After a crash, missing indexes are rebuilt for whichever file has the name.
         io::remove(&Kind::OffsetIndex.path(&self.dir, base_offset))?;
         io::remove(&Kind::TimeIndex.path(&self.dir, base_offset))?;
@@ -108,9 +109,11 @@ impl Log {
         } else {
             io::rename(patch.file.path(), &Kind::Log.path(&self.dir, base_offset))?;
         }
+
         let new =
             Arc::new(Segment::open(&self.dir, base_offset, replaces && old.transactions.file().is_some())?);
         let indexed = indexer.write(&new);
+
         let mut view = self.shared.write();
         let at = view.older.partition_point(|segment| segment.base_offset < base_offset);
         view.older.splice(at..at + usize::from(replaces), [new.clone()]);
@@ -119,6 +122,7 @@ impl Log {
         drop(view);
         self.epochs_changed = true;
         indexed?;
+
         if !replaces {
             new.transactions.append(&moved)?;
             old.transactions.truncate(base_offset)?;
@@ -147,6 +151,7 @@ impl Log {
             let view = self.shared.read();
             (view.damage.within(offsets.clone()), view.end_offset, view.segments_from(offsets.start))
         };
+
         let is_reloaded = changes_producers || cleared.0.iter().any(|damage| damage.taints_producers);
         if is_reloaded {
             let snapshots = Listing::read(&self.dir)?.snapshots;
@@ -162,6 +167,7 @@ impl Log {
                 }
             }
         }
+
         // A hole at the end of a segment gets a segment of its own.
         let before = self.shared.read().segment_at(offsets.start.plus(-1)).0;
         for segment in segments.iter().chain([&before]) {
@@ -173,12 +179,14 @@ impl Log {
                 segment.transactions.invalidate();
             }
         }
+
         let mut view = self.shared.write();
         let later = view.damage.within(offsets.end..end_offset);
         view.damage = view.damage.within(Offset(0)..offsets.start);
         view.damage.0.extend(later.0);
         drop(view);
         self.shared.note_damage_change();
+
         if is_reloaded {
             self.rebuild_transaction_indexes(offsets.start)?;
         }

@@ -111,6 +111,7 @@ impl Patch {
             if wanted.is_empty() || skips || batch.verify_crc().is_err() || !self.is_ours(header, committed) {
                 break;
             }
+
             self.has_gap |= header.base_offset > wanted.start;
             if header.base_offset >= wanted.end {
                 // The other replica has compacted the rest away.
@@ -123,6 +124,7 @@ impl Patch {
                 markers.by_offset.retain(|_, (it, _)| matches!(it.outcome, outcome::Outcome::Aborted(_)));
                 self.write_markers(markers)?;
             }
+
             if header.record_count == 0
                 && (header.base_offset < self.next_offset || header.next_offset() > wanted.end)
             {

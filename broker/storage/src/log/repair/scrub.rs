@@ -42,6 +42,7 @@ impl LogReader {
         let Some(view) = self.0.views_from(offset).next() else { return Ok(None) };
         let segment = &view.segment;
         let is_closed = !Arc::ptr_eq(segment, &self.0.read().active);
+
         let offsets = segment.offsets.all()?;
         let mut check = IndexCheck::new(segment.base_offset, &offsets, segment.times.all()?);
         let mut indexer = Indexer::new(segment.base_offset, config, 0);
@@ -55,6 +56,7 @@ impl LogReader {
             indexer.add(&batch.header, *position);
             pace(batch.bytes.len())
         })?;
+
         // Restarts shift the entries, so only an index that lacks many of them is truncated.
         let is_wrong = !check.wrong(is_closed).is_empty() || offsets.len() < indexer.entries() * 3 / 4;
         let producers = state.map(|state| state.producers);
@@ -73,6 +75,7 @@ impl Log {
         if !self.reader().damage().is_empty() {
             return self.save_damage();
         }
+
         let path = segment.log.path();
         let is_active = Arc::ptr_eq(segment, &self.shared.read().active);
         if let Some(indexer) = &mut scrubbed.indexer {

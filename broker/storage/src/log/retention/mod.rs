@@ -58,10 +58,12 @@ impl Log {
             let view = self.shared.read();
             (view.older.clone(), view.active.clone(), view.high_watermark, view.end_offset)
         };
+
         let deletable_segments = self.deletable_segments(now_ms, high_watermark)?;
         let all: Vec<_> = older.iter().chain([&active]).take(deletable_segments).collect();
         let reclaimed =
             Reclaimed { segments: all.len(), bytes: all.iter().map(|segment| segment.size_bytes()).sum() };
+
         if deletable_segments > 0 {
             // Recorded first, so that recovery can tell these segments from lost ones.
             let first_kept = older.iter().chain([&active]).nth(deletable_segments);
@@ -83,6 +85,7 @@ impl Log {
             self.roll(now_ms)?;
             io::unless_full(self.sync_local_start())?;
         }
+
         for _ in 0..deletable_segments {
             self.drop_oldest(now_ms)?;
         }
@@ -125,6 +128,7 @@ impl Log {
         if self.shared.read().offloaded_end().is_some() {
             return Ok(false);
         }
+
         let is_old = |time_ms: i64| now_ms.saturating_sub(time_ms) > retention_ms;
         match segment.latest_ms() {
             // Its file was removed while it was not open. Its records are older than those that follow.
@@ -139,6 +143,7 @@ impl Log {
             Ok(latest_ms) if !is_old(latest_ms) || segment.has_young_untimed(is_old)? => return Ok(false),
             Ok(_) => {}
         }
+
         let view = self.shared.read().view_at(segment.base_offset);
         let end_offset = view.bounds.offsets.end;
         if view.may_be_compacted || segment.intact_end_before(end_offset)?.1 == end_offset {

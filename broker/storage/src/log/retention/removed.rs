@@ -87,6 +87,7 @@ impl Log {
                 view.segments().filter(|segment| missing.contains(segment)).cloned().collect();
             (leading, first_kept, removed)
         };
+
         let bytes = removed.iter().map(|segment| segment.unlinked_bytes()).sum::<Result<_, _>>()?;
         if copied_end.is_none() {
             self.keep_remote_records(missing)?;
@@ -94,8 +95,10 @@ impl Log {
             io::create_dir(&self.dir)?;
             self.move_local_start(first_kept)?;
         }
+
         self.drop_first(leading, missing, now_ms)?;
         removed.iter().skip(leading).try_for_each(|segment| segment.release())?;
+
         let lost = if removed.len() > leading {
             self.reopen_without(missing, copied_end.is_some(), now_ms)?
         } else {
@@ -132,6 +135,7 @@ impl Log {
         // The leading segments are gone already, so a missing first one is the only one.
         let is_emptied = !keeps_start && missing.contains(&first);
         io::create_dir(&self.dir)?;
+
         if is_emptied {
             self.start_at(end_offset)?;
             self.discard_files(first.base_offset, now_ms)?;
@@ -142,6 +146,7 @@ impl Log {
             }
             io::unless_full(self.producers.save(&self.dir, end_offset))?;
         }
+
         let outcome = |segment: &Segment, _, _: &mut Restored| {
             Ok(if missing.contains(segment) && !is_emptied {
                 SegmentOutcome::Gone

@@ -16,6 +16,7 @@ impl Log {
             Err(error) if io::is_not_found(&error) => Vec::new(),
             names => names?,
         };
+
         let mut other_bytes = self.dir.metadata().map_or(0, |dir| dir.blocks() * 512);
         let mut other_inodes = 1;
         let mut by_offset = HashMap::<_, (u64, u64)>::new();
@@ -34,6 +35,7 @@ impl Log {
             *bytes += file.blocks() * 512;
             *inodes += 1;
         }
+
         let (all, end_offset) = {
             let view = self.shared.read();
             (view.segments().cloned().collect::<Vec<_>>(), view.end_offset)
@@ -51,6 +53,7 @@ impl Log {
                 is_removed: missing.contains(segment),
             });
         }
+
         for (bytes, inodes) in by_offset.into_values() {
             other_bytes += bytes;
             other_inodes += inodes;

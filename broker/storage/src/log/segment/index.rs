@@ -263,6 +263,7 @@ impl<E: Entry> Index<E> {
             return Ok(written + pending.partition_point(|entry| before(*entry)) as u32);
         }
         drop(pending);
+
         let window = (WINDOW_BYTES / E::SIZE_BYTES) as u32;
         let mut low = 0;
         let mut high = written;

@@ -128,6 +128,7 @@ impl Segment {
                 has_transactional_appends: AtomicBool::new(false),
             })
         };
+
         create().inspect_err(|_| {
             for kind in Kind::SEGMENT {
                 // An index without a log is dropped when the log is opened again.

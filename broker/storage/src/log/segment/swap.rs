@@ -60,6 +60,7 @@ pub(crate) fn finish_interrupted(dir: &Path, names: &[String]) -> Result<(), Fil
             io::remove(&kind.path_with(dir, offset, SWAP))?;
         }
     }
+
     for (base_offset, _) in logs {
         let file = DiskFile::open(Kind::Log.path_with(dir, base_offset, SWAP))?;
         let mut end_offset = base_offset.plus(1);
@@ -68,12 +69,14 @@ pub(crate) fn finish_interrupted(dir: &Path, names: &[String]) -> Result<(), Fil
                 end_offset = batch.header.next_offset();
             }
         }
+
         let replaced = names.iter().filter_map(|name| Kind::parse(name));
         for (offset, kind) in replaced.filter(|(offset, _)| (base_offset..end_offset).contains(offset)) {
             if kind != Kind::Snapshot {
                 io::remove(&kind.path(dir, offset))?;
             }
         }
+
         let segments =
             names.iter().filter_map(|name| Kind::parse(name)).filter(|(_, kind)| *kind == Kind::Log);
         let earlier = segments.map(|(offset, _)| offset).filter(|offset| *offset < base_offset);

@@ -67,6 +67,7 @@ pub(crate) fn replay(
 ) -> Result<State, FileError> {
     let mut state = latest_snapshot(dir, snapshots, end_offset)?;
     let from = state.snapshot.unwrap_or(Offset(0));
+
     let ends = segments.iter().skip(1).map(|segment| segment.base_offset).chain([end_offset]);
     for (segment, end) in segments.iter().zip(ends).filter(|(_, end)| *end > from) {
         let bounds = Bounds::new(segment.base_offset, Some(end), segment.size_bytes());

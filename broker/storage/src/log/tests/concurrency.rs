@@ -42,6 +42,7 @@ fn reads_continue_during_rolls_and_deletions() {
     let config = LogConfig { segment_bytes: 400, index_interval_bytes: 100, ..LogConfig::default() };
     let mut log = create(&dir, LogConfig { compact: true, retention_bytes: Some(4_000), ..config });
     let stop = AtomicBool::new(false);
+
     std::thread::scope(|scope| {
         let readers = [(); 3].map(|()| {
             let reader = log.reader();

@@ -134,6 +134,7 @@ impl Log {
         self.check_writable()?;
         let incoming = incoming.into();
         let mut batches = validate::check(&incoming, &self.config, origin, now_ms)?;
+
         let (start_offset, end_offset) = {
             let view = self.shared.read();
             (view.start_offset, view.end_offset)
@@ -148,6 +149,7 @@ impl Log {
             log_start_offset: start_offset,
             append_time_ms,
         };
+
         let mut next_offset = end_offset;
         for batch in &mut batches {
             if origin == Origin::Client
@@ -164,6 +166,7 @@ impl Log {
             batch.stamp(next_offset, epoch, append_time_ms);
             next_offset = batch.header.next_offset();
         }
+
         self.append(&batches, incoming.held_bytes, origin, now_ms)?;
         Ok(appended(end_offset, next_offset.plus(-1)))
     }
@@ -186,6 +189,7 @@ impl Log {
             let view = self.shared.read();
             (view.start_offset, view.end_offset, view.older.is_empty() && view.active.size_bytes() == 0)
         };
+
         if let Ok(first) = Batch::split_from(&mut batches.clone())
             && (first.header.base_offset.plus(1)..first.header.next_offset()).contains(&end_offset)
             && first.header.leader_epoch <= epoch
@@ -207,6 +211,7 @@ impl Log {
                 }
             }
         }
+
         let mut whole = Vec::new();
         let mut next_offset = end_offset;
         for batch in Batches::new(batches) {
@@ -222,6 +227,7 @@ impl Log {
             next_offset = batch.header.next_offset();
             whole.push(batch);
         }
+
         let first_offset = whole.first().map_or(end_offset, |batch| batch.header.base_offset);
         let mut rest = whole.as_slice();
         while let Some(first) = rest.first() {
@@ -232,6 +238,7 @@ impl Log {
             self.append(together, 0, Origin::Replication, now_ms)?;
             rest = later;
         }
+
         if is_empty {
             let mut view = self.shared.write();
             view.start_at(start_offset);
@@ -311,6 +318,7 @@ impl Log {
     fn write(&mut self, batches: &[Batch], aborted: &[AbortedTransaction]) -> Result<u64, FileError> {
         let segment = self.shared.read().active.clone();
         let position = segment.size_bytes();
+
         let mut tail = self.tail;
         let mut offsets = Vec::new();
         let mut times = Vec::new();
@@ -329,6 +337,7 @@ impl Log {
                 segment.note_transactional_append();
             }
         }
+
         let marks = (segment.offsets.len()?, segment.times.len()?);
         let write = || {
             let headers: Vec<_> = batches.iter().map(|batch| batch.header.to_bytes()).collect();
@@ -341,6 +350,7 @@ impl Log {
             segment.transactions.append(aborted)
         };
         let written: Result<(), FileError> = write();
+
         if let Err(error) = written {
             let end_offset = self.shared.read().end_offset;
             let cut = segment
@@ -355,6 +365,7 @@ impl Log {
             }
             return Err(error);
         }
+
         segment.set_latest_time(tail.latest);
         self.tail = tail;
         Ok(end)

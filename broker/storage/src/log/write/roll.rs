@@ -68,6 +68,7 @@ impl Log {
         if active.size_bytes() == 0 && active.base_offset == base_offset {
             return Ok(());
         }
+
         if end_offset <= self.checkpointed {
             self.flush()?;
         }
@@ -79,6 +80,7 @@ impl Log {
             // Release the space that the previous segment reserved but did not use.
             active.log.get()?.truncate(active.size_bytes())?;
         }
+
         self.note_roll(base_offset)?;
         let segment = Arc::new(Segment::create(&self.dir, base_offset, &self.config)?);
         let mut view = self.shared.write();

@@ -75,6 +75,7 @@ impl Log {
         let (position, end_offset) = segment.intact_end_before(offset)?;
         debug_assert!(position <= segment.size_bytes(), "a truncation would extend the segment");
         debug_assert!(end_offset <= offset, "a truncation keeps records from {offset} on");
+
         self.note_truncation(end_offset)?;
         self.shared.write().begin_truncation();
         // Update the readers' view before the files. Delete the newest segment first, so that a crash leaves
@@ -87,6 +88,7 @@ impl Log {
             // Otherwise a crash could bring the deleted segments back after new records.
             io::sync_dir(&self.dir)?;
         }
+
         let active = self.shared.read().active.clone();
         active.withdraw(position);
         let relative = active.relative(end_offset);
@@ -124,6 +126,7 @@ impl Log {
             (view.log_start(), view.offloaded_end())
         };
         let keeps_remote = offloaded_end.is_some_and(|end| log_start < offset && offset <= end);
+
         if let Some(end) = offloaded_end.filter(|_| !keeps_remote) {
             self.save_start_offset(end)?;
         }
@@ -133,6 +136,7 @@ impl Log {
             io::remove(&self.dir.join(EPOCHS))?;
             self.epochs_changed = true;
         }
+
         self.drop_segments(offset, now_ms)?;
         self.producers = Producers::default();
         let mut view = self.shared.write();
@@ -165,11 +169,13 @@ impl Log {
             let view = self.shared.read();
             (view.older.clone(), view.active.clone())
         };
+
         self.note_truncation(offset)?;
         self.shared.write().begin_truncation();
         for segment in &older {
             self.discard(segment, now_ms)?;
         }
+
         active.hold_open()?;
         for other in Listing::read(&self.dir)?.snapshots.into_iter().filter(|it| Some(*it) != snapshot) {
             io::remove(&Kind::Snapshot.path(&self.dir, other))?;
@@ -179,6 +185,7 @@ impl Log {
         // Indexes with entries but without their segment would be evidence of a loss.
         active.offsets.truncate(0)?;
         active.times.truncate(0)?;
+
         let log = Kind::Log.path(&self.dir, offset);
         if offset < active.base_offset {
             io::truncate(&Kind::Log.path(&self.dir, active.base_offset))?;
@@ -200,6 +207,7 @@ impl Log {
             }
         }
         io::sync_dir(&self.dir)?;
+
         let segment = Arc::new(Segment::open(&self.dir, offset, false)?);
         self.snapshot = None;
         self.tail = Tail::new(&self.config, now_ms);

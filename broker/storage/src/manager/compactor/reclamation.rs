@@ -51,6 +51,7 @@ impl Compactor {
             let Some(Some(reclamation)) = place.change(|log| log.plan_reclamation(policy, now_ms())) else {
                 continue;
             };
+
             let work = AssertUnwindSafe(|| self.run_reclamation(log, &place, reclamation));
             if !matches!(std::panic::catch_unwind(work), Ok(Some(()))) {
                 // Reading a large log again and again must not occupy the disk.

@@ -101,6 +101,7 @@ impl Split {
         let mut previous_end = (0, from);
         let mut piece_bytes = 0;
         let mut snapshot_position = 0;
+
         let found = for_each_batch_from(&self.shared, segment, from, stop, |position, batch| {
             let size_bytes = batch.bytes.len() as u64;
             if batch.header.last_offset() >= self.boundary {

@@ -245,6 +245,7 @@ impl Staged<'_> {
         if !header.has_producer() || (header.attributes.is_control() && marker.is_none()) {
             return Ok(());
         }
+
         let known = || self.producers.get(id).cloned().unwrap_or(const { Producer::new() });
         let producer = self.changed.entry(id).or_insert_with(known);
         // A duplicate marker must not end the transaction that has begun since. No transaction begins in the
@@ -258,6 +259,7 @@ impl Staged<'_> {
             let found = header.producer_epoch;
             return Err(ProducerError::OldEpoch { id, current, found });
         }
+
         if let Some(marker) = marker {
             if marker.coordinator_epoch < producer.coordinator_epoch && origin != Origin::Replication {
                 let current = producer.coordinator_epoch;
@@ -274,6 +276,7 @@ impl Staged<'_> {
             }
             return Ok(());
         }
+
         if origin == Origin::Client {
             producer.check_sequence(header)?;
         }
@@ -284,6 +287,7 @@ impl Staged<'_> {
             (None, true) => producer.transaction_start = Some(header.base_offset),
             _ => {}
         }
+
         producer.enter_epoch(header.producer_epoch);
         producer.last_timestamp_ms = header.max_timestamp_ms;
         if producer.batches.len() == REMEMBERED_BATCHES {

@@ -63,6 +63,7 @@ impl Producers {
         if prefix.get_i16() != VERSION || prefix.get_u32() != crc_fast::crc32_iscsi(entries) {
             return None;
         }
+
         let count = entries.try_get_i32().ok()?;
         let mut producers = Self::default();
         for _ in 0..count {
@@ -74,6 +75,7 @@ impl Producers {
             let timestamp_ms = entries.try_get_i64().ok()?;
             let coordinator_epoch = entries.try_get_i32().ok()?;
             let transaction_start = Offset(entries.try_get_i64().ok()?);
+
             let written = Written { last_sequence, last_offset, offset_delta, timestamp_ms };
             let producer = Producer {
                 epoch,

@@ -33,6 +33,7 @@ pub(crate) fn check(
     if legacy::is_legacy(&incoming.batches) {
         return Err(AppendError::Invalid("magic 2 is expected: older formats are not accepted"));
     }
+
     let mut iterator = Batches::new(incoming.batches.clone());
     let mut checked = Vec::with_capacity(1);
     for batch in iterator.by_ref() {
@@ -44,6 +45,7 @@ pub(crate) fn check(
         let is_control = batch.header.attributes.is_control();
         checked.push(if is_control { batch } else { check_records(batch, incoming, config, now_ms)? });
     }
+
     if !iterator.rest().is_empty() || checked.is_empty() {
         return Err(AppendError::Invalid("the records are not complete batches"));
     }
