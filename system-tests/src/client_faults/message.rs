@@ -2,7 +2,7 @@
 //!
 //! The `kafka-protocol` crate lacks the newest versions, and allocates whatever length a client claims.
 
-use super::schema::{Field, Kind};
+use crate::conformance::protocol::schema::{Field, Kind};
 
 /// Bounds the memory for one message.
 const VALUES_MAX: usize = 1 << 20;

@@ -6,9 +6,6 @@ mod proxy;
 mod refusal;
 mod request;
 mod rules;
-#[allow(dead_code, clippy::duplicate_mod, reason = "the conformance codec does not export its schema")]
-#[path = "../conformance/protocol/schema.rs"]
-mod schema;
 #[cfg(test)]
 mod tests;
 

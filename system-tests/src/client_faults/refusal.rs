@@ -6,7 +6,7 @@ use kafka_protocol::ResponseError;
 use super::fault::ErrorCode;
 use super::message::Value;
 use super::request::Request;
-use super::schema::{Field, Kind};
+use crate::conformance::protocol::schema::{Field, Kind};
 
 /// The nested lists of a response that have an item for each item in a list of the request, as pairs of their
 /// names. Clients look for the error in the innermost one, or at the top if there is none.

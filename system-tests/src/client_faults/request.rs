@@ -8,7 +8,7 @@ use kafka_protocol::messages::ApiKey;
 use super::fault::is_spelling_of;
 use super::message::{self, Value};
 use super::refusal::refusable_apis;
-use super::schema::{self, Api, Field};
+use crate::conformance::protocol::schema::{self, Api, Field};
 
 /// The fields that identify a topic in a list of topics.
 const TOPIC_FIELDS: [&str; 4] = ["Name", "Topic", "TopicName", "TopicId"];

@@ -15,8 +15,8 @@ use uuid::Uuid;
 use super::proxy::{read_frame, write_frame};
 use super::request::Request;
 use super::rules::{Connection, Decision, Handling, matches_pattern};
-use super::schema::{Field, Kind};
 use super::*;
+use crate::conformance::protocol::schema::{self, Field, Kind};
 use crate::conformance::protocol::{api, decode_response, encode_request};
 
 const ORDERS_ID: [u8; 16] = [7; 16];

@@ -7,7 +7,7 @@ mod compression;
 mod decode;
 mod encode;
 mod reader;
-mod schema;
+pub(crate) mod schema;
 
 pub(crate) use compression::{CODECS, decompress};
 pub(crate) use decode::response as decode_response;

@@ -47,11 +47,11 @@ impl Field {
         self.attributes.get("nullable").is_some_and(|range| versions(range).contains(&version))
     }
 
-    pub(super) fn is_flexible(&self, version: i16) -> bool {
+    pub(crate) fn is_flexible(&self, version: i16) -> bool {
         self.attributes.get("flexible").is_some_and(|range| versions(range).contains(&version))
     }
 
-    pub(super) fn tag(&self) -> Option<u64> {
+    pub(crate) fn tag(&self) -> Option<u64> {
         self.attributes.get("tag")?.parse().ok()
     }
 
