@@ -27,11 +27,7 @@ const ATTEMPTS: usize = 3;
 
 /// Whether an error may indicate a full or failed disk. A deleted file or a lack of descriptors does not.
 pub(super) fn is_from_disk(error: &FileError) -> bool {
-    !io::is_not_found(error) && !lacks_descriptors(error)
-}
-
-fn lacks_descriptors(error: &FileError) -> bool {
-    matches!(Errno::from_io_error(&error.source), Some(Errno::MFILE | Errno::NFILE))
+    !io::is_not_found(error) && !io::lacks_descriptors(error)
 }
 
 impl LogDirectory {
@@ -85,7 +81,7 @@ impl LogDirectory {
                 let reason = error.to_string().into();
                 return Err(DirectoryUnavailable { path, state, reason });
             }
-            if lacks_descriptors(&error) {
+            if io::lacks_descriptors(&error) {
                 tracing::warn!(%error, "too many files are open: raise the limit of this process (LimitNOFILE)");
                 let path = error.path.clone();
                 let state = self.state();

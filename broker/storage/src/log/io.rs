@@ -7,7 +7,9 @@ use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use parking_lot::RwLock;
 use rustix::buffer::spare_capacity;
 use rustix::fs::{FallocateFlags, Mode, OFlags};
 use rustix::io::Errno;
@@ -75,9 +77,22 @@ pub(crate) struct DiskFile {
     appends: CachedAppends,
     descriptor: OwnedFd,
     path: PathBuf,
+    has_unsynced_writes: AtomicBool,
+    /// The error of [`Self::sync_before_close`], which every later sync reports.
+    sync_error: RwLock<Option<Errno>>,
 }
 
 impl DiskFile {
+    fn new(descriptor: OwnedFd, path: PathBuf) -> Self {
+        Self {
+            appends: CachedAppends::default(),
+            descriptor,
+            path,
+            has_unsynced_writes: false.into(),
+            sync_error: None.into(),
+        }
+    }
+
     /// Opens an existing file.
     pub(crate) fn open(path: PathBuf) -> Result<Self, FileError> {
         Self::open_with("open", path, OFlags::RDWR, 0)
@@ -104,7 +119,7 @@ impl DiskFile {
         let opened = fault::check(operation)
             .and_then(|()| rustix::fs::open(&path, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o644)));
         match opened {
-            Ok(descriptor) => Ok(Self { appends: CachedAppends::default(), descriptor, path }),
+            Ok(descriptor) => Ok(Self::new(descriptor, path)),
             Err(errno) => Err(FileError { needed_bytes, ..error(operation, &path, errno) }),
         }
     }
@@ -113,7 +128,11 @@ impl DiskFile {
     pub(super) fn duplicate(&self) -> Result<Self, FileError> {
         let descriptor = rustix::io::fcntl_dupfd_cloexec(&self.descriptor, 0);
         let descriptor = descriptor.map_err(|errno| self.error("open", errno))?;
-        let duplicate = Self { appends: CachedAppends::default(), descriptor, path: self.path.clone() };
+        let duplicate = Self {
+            has_unsynced_writes: true.into(),
+            sync_error: (*self.sync_error.read()).into(),
+            ..Self::new(descriptor, self.path.clone())
+        };
         self.appends.stop();
         duplicate.appends.stop();
         Ok(duplicate)
@@ -209,6 +228,7 @@ impl DiskFile {
                 needed_bytes: left_bytes as u64,
                 ..self.error("write to", errno)
             })?;
+            self.has_unsynced_writes.store(true, Ordering::Release);
             left_bytes -= written;
             IoSlice::advance_slices(&mut pieces, written);
         }
@@ -252,9 +272,24 @@ impl DiskFile {
 
     /// Syncs the file. Never retry after an error: the kernel may have dropped the dirty pages.
     pub(crate) fn sync(&self) -> Result<(), FileError> {
-        let synced = check_change("sync", &self.path, Change::Sync(self.as_fd()))
-            .and_then(|()| rustix::fs::fdatasync(&self.descriptor));
-        synced.map_err(|errno| self.error(SYNC, errno))
+        let earlier = self.sync_error.read();
+        earlier.map_or_else(|| self.fdatasync(), Err).map_err(|errno| self.error(SYNC, errno))
+    }
+
+    /// Whether the file can be closed without losing a writeback error, which the kernel forgets when it evicts
+    /// the inode.
+    pub(crate) fn sync_before_close(&self) -> bool {
+        let Some(mut error) = self.sync_error.try_write() else { return false };
+        if error.is_none() && self.has_unsynced_writes.load(Ordering::Acquire) {
+            *error = self.fdatasync().err();
+        }
+        error.is_none()
+    }
+
+    fn fdatasync(&self) -> Result<(), Errno> {
+        self.has_unsynced_writes.store(false, Ordering::Release);
+        check_change("sync", &self.path, Change::Sync(self.as_fd()))?;
+        rustix::fs::fdatasync(&self.descriptor)
     }
 }
 
@@ -391,4 +426,9 @@ pub(crate) fn list(dir: &Path) -> Result<Vec<String>, FileError> {
 pub(super) fn read_offset(dir: &Path, name: &str) -> Result<Option<Offset>, FileError> {
     let found = read(&dir.join(name))?;
     Ok(found.map(|text| Offset(String::from_utf8_lossy(&text).trim().parse().unwrap_or(0))))
+}
+
+/// Whether the process or the system has no file descriptor left.
+pub(crate) fn lacks_descriptors(error: &FileError) -> bool {
+    matches!(Errno::from_io_error(&error.source), Some(Errno::MFILE | Errno::NFILE))
 }

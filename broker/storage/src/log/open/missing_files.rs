@@ -58,9 +58,10 @@ impl SegmentFile {
 }
 
 impl Segment {
-    /// Whether the segment's file is not open and is shorter than expected.
+    /// Whether the segment's file may have been replaced while it was closed, and is shorter than expected.
     fn is_shorter_on_disk(&self) -> Result<bool, FileError> {
-        Ok(self.log.opened().is_none() && io::size_bytes(&self.log.path())? < self.size_bytes())
+        let may_be_replaced = self.log.opened().is_none() || self.log.replacements() > 0;
+        Ok(may_be_replaced && io::size_bytes(&self.log.path())? < self.size_bytes())
     }
 }
 

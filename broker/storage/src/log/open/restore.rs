@@ -146,7 +146,7 @@ impl Log {
             }
             any_open = true;
         }
-        if !any_open {
+        if !any_open || segments.iter().any(|segment| segment.log.is_closed_in_place()) {
             return Ok(());
         }
         for name in io::list(&self.dir)? {

@@ -224,8 +224,24 @@ impl Slot {
         self.enqueue(&mut state);
         drop(state);
 
-        self.pool.close_some(self.pool.excess().max(is_among_the_last(&opened).into()));
+        // Closing two for one makes the pool shrink while descriptors are scarce.
+        self.close_others(if is_among_the_last(&opened) { 2 } else { 0 });
         opened
+    }
+
+    /// Closes the files beyond the pool's budget, and at least `count` if it can.
+    pub(super) fn close_others(&self, count: usize) {
+        self.pool.close_some(self.pool.excess().max(count));
+    }
+
+    pub(super) fn was_closed(&self) -> bool {
+        self.state.lock().closed_as.is_some()
+    }
+
+    /// Whether `path` names the file that the pool has closed, unchanged.
+    pub(super) fn was_closed_at(&self, path: &Path) -> bool {
+        let closed_as = self.state.lock().closed_as.filter(|_| self.replacements() == 0);
+        closed_as.is_some_and(|stamp| rustix::fs::stat(path).map(Stamp::from) == Ok(stamp))
     }
 
     pub(super) fn may_retain(&self) -> bool {
@@ -269,9 +285,10 @@ impl Slot {
         let stamp = Stamp::of(&file);
         let named = rustix::fs::stat(file.path()).ok().map(Stamp::from);
         let is_in_place = stamp.zip(named).is_some_and(|(open, named)| open.inode == named.inode);
+        let is_safe = is_removed || (is_in_place && file.sync_before_close());
 
         let mut state = self.state.lock();
-        if !(is_in_place || is_removed) || state.was_used || !state.is_closable(&file) {
+        if !is_safe || state.was_used || !state.is_closable(&file) {
             self.enqueue(&mut state);
             return false;
         }

@@ -76,8 +76,10 @@ impl SegmentFile {
 
     /// The open file, which is created if it does not exist.
     pub(crate) fn get_or_create(&self) -> Result<Arc<DiskFile>, FileError> {
+        // A new transaction index would lack the earlier aborts, and hide the deletion from the file watcher.
+        let may_create = || self.kind != Kind::TransactionIndex || !self.slot().was_closed();
         match self.get() {
-            Err(error) if is_not_found(&error) => {
+            Err(error) if is_not_found(&error) && may_create() => {
                 Ok(self.slot().insert(Arc::new(DiskFile::create(self.path())?)))
             }
             result => result,
@@ -103,7 +105,11 @@ impl SegmentFile {
     }
 
     fn open(&self) -> Result<Arc<DiskFile>, FileError> {
-        let opened = DiskFile::open(self.path());
+        let mut opened = DiskFile::open(self.path());
+        if opened.as_ref().is_err_and(io::lacks_descriptors) {
+            self.slot().close_others(usize::MAX);
+            opened = DiskFile::open(self.path());
+        }
         if let Some(file) = self.after_rename()? {
             return Ok(file);
         }
@@ -142,8 +148,23 @@ impl SegmentFile {
         self.slot.get().is_some_and(|slot| slot.name() == Name::Removed)
     }
 
+    /// Whether the pool has closed the file, and it is unchanged at its path.
+    pub(crate) fn is_closed_in_place(&self) -> bool {
+        self.slot.get().is_some_and(|slot| slot.was_closed_at(&self.path()))
+    }
+
+    /// The open file, unless a shorter one than `size_bytes` took its place while it was closed.
+    pub(crate) fn get_for_append(&self, size_bytes: u64) -> Result<Arc<DiskFile>, FileError> {
+        let file = self.get()?;
+        if self.replacements() > 0 && file.size_bytes()? < size_bytes {
+            let reason = std::io::Error::new(std::io::ErrorKind::NotFound, "a shorter file has replaced it");
+            return Err(FileError::of("write to", file.path())(reason));
+        }
+        Ok(file)
+    }
+
     /// How often the file was another one when it was opened again.
-    pub(super) fn replacements(&self) -> u64 {
+    pub(crate) fn replacements(&self) -> u64 {
         self.slot.get().map_or(0, |slot| slot.replacements())
     }
 
@@ -152,6 +173,8 @@ impl SegmentFile {
         let slot = self.slot();
         let file = slot.may_retain().then(|| self.get()).transpose()?;
         slot.set_retained(file.is_some());
+        // An idle pool's budget shrinks when another directory comes into use.
+        slot.close_others(0);
         Ok(())
     }
 

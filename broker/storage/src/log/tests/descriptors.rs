@@ -3,7 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use rustix::io::Errno;
+
 use super::*;
+use crate::log::io::fault::{self, Fault};
 use crate::simulation::{self, Change, Entered, Environment};
 
 struct OneFile;
@@ -112,8 +115,54 @@ fn a_slice_is_not_read_from_the_segment_that_took_its_name() {
     assert_eq!(slice.read().unwrap().len(), slice.size_bytes(), "it is still open");
 
     records(&log, 1);
-    assert_eq!(
-        slice.read().unwrap_err().source.raw_os_error(),
-        Some(rustix::io::Errno::MFILE.raw_os_error())
-    );
+    assert_eq!(slice.read().unwrap_err().source.raw_os_error(), Some(Errno::MFILE.raw_os_error()));
+}
+
+fn close_all(log: &Log) {
+    let other = log.shared.read().older[0].clone();
+    let _open = (other.offsets.file().get().unwrap(), other.times.file().get().unwrap());
+    assert_eq!(open_segments(log), [0; 0]);
+}
+
+#[test]
+fn a_sync_that_fails_before_a_close_fails_the_next_flush() {
+    let dir = in_memory();
+    let mut log = write(&dir, &["a"]);
+    append(&mut log, &["b"]);
+    let file = log.shared.read().active.log.get().unwrap();
+    fault::inject(0, Fault::Once(Errno::IO));
+    assert!(!file.sync_before_close());
+    fault::clear();
+    assert!(!file.sync_before_close());
+    assert_eq!(log.flush().unwrap_err().operation, "sync");
+}
+
+#[test]
+fn nothing_is_appended_to_an_older_copy_of_a_closed_segment() {
+    let _entered = one_file();
+    let dir = in_memory();
+    let mut log = write(&dir, &["a"]);
+    let path = Kind::Log.path(log.folder(), Offset(1));
+    append(&mut log, &["b"]);
+    let copy = std::fs::read(&path).unwrap();
+    append(&mut log, &["c"]);
+    close_all(&log);
+    std::fs::write(&path, &copy).unwrap();
+
+    log.append_leader(batch(&["d"]), LeaderEpoch(0), Origin::Client, NOW_MS).unwrap_err();
+    assert_eq!(std::fs::read(&path).unwrap(), copy);
+    assert_eq!(log.missing().unwrap().records, [path]);
+}
+
+#[test]
+fn a_restore_leaves_the_files_of_closed_segments_in_place() {
+    let _entered = one_file();
+    let dir = in_memory();
+    let mut log = write(&dir, &["a", "b"]);
+    append(&mut log, &["c"]);
+    assert_eq!(open_segments(&log), [2]);
+    std::fs::remove_file(Kind::Log.path(log.folder(), Offset(2))).unwrap();
+
+    assert!(log.restore(NOW_MS).unwrap().put_aside.is_empty());
+    assert_eq!(records(&log, 0), ["0=a", "1=b", "2=c"]);
 }

@@ -319,6 +319,7 @@ impl Log {
         let segment = self.shared.read().active.clone();
         let position = segment.size_bytes();
 
+        let file = segment.log.get_for_append(position)?;
         let mut tail = self.tail;
         let mut offsets = Vec::new();
         let mut times = Vec::new();
@@ -344,7 +345,7 @@ impl Log {
             let bodies = batches.iter().map(|batch| batch.bytes.get(HEADER_BYTES..).unwrap_or_default());
             let mut pieces: Vec<_> =
                 headers.iter().zip(bodies).flat_map(|(h, b)| [IoSlice::new(h), IoSlice::new(b)]).collect();
-            segment.log.get()?.append(&mut pieces, position..end)?;
+            file.append(&mut pieces, position..end)?;
             segment.offsets.append(&offsets)?;
             segment.times.append(&times)?;
             segment.transactions.append(aborted)
@@ -353,10 +354,8 @@ impl Log {
 
         if let Err(error) = written {
             let end_offset = self.shared.read().end_offset;
-            let cut = segment
-                .log
-                .get()
-                .and_then(|log| log.truncate(position))
+            let cut = file
+                .truncate(position)
                 .and_then(|()| segment.offsets.truncate(marks.0))
                 .and_then(|()| segment.times.truncate(marks.1))
                 .and_then(|()| segment.transactions.truncate(end_offset));
