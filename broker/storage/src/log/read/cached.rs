@@ -36,13 +36,11 @@ pub(in crate::log) fn find(
     }
     let next_offset = last.header.next_offset();
     Ok(Some(Slice {
-        segment: Some(segment.clone()),
-        cuts: view.cuts,
         position: first.position,
         size_bytes: (last.end() - first.position) as usize,
         transactional_end: segment.has_transactional_appends().then_some(next_offset),
         next_offset: Some(next_offset),
-        shared: None,
+        ..Slice::of(view)
     }))
 }
 

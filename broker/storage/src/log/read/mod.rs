@@ -257,6 +257,7 @@ impl LogReader {
                 (view.view_at(at), is_fresh, view.damage.0.is_empty())
             };
 
+            let _open = segment.segment.log.get()?;
             let may_skip_verification = is_intact && max_bytes > ALWAYS_VERIFIED_BYTES;
             if may_skip_verification {
                 let find = if is_fresh { find_unverified } else { cached::find };
@@ -305,13 +306,12 @@ impl LogReader {
             return own.unwrap_or_else(verify);
         };
         Ok(Slice {
-            segment: Some(view.segment.clone()),
-            cuts: view.cuts,
             position: found.position,
             size_bytes: found.size_bytes,
             transactional_end: found.transactional_end,
             next_offset: Some(found.next_offset),
             shared: Some((read, upto)),
+            ..Slice::of(view)
         })
     }
 
@@ -322,9 +322,7 @@ impl LogReader {
         max_bytes: usize,
         upto: Offset,
     ) -> Result<Slice, ReadError> {
-        // Sending will need the file too.
-        view.segment.log.get()?;
-        let mut slice = Slice { segment: Some(view.segment.clone()), cuts: view.cuts, ..Slice::default() };
+        let mut slice = Slice::of(view);
         view.visit(&self.0, from, |verified| {
             let is_first = slice.size_bytes == 0;
             let (position, header) = match verified {
@@ -424,12 +422,10 @@ fn find_unverified(
     Ok(end.map(|end| {
         let available = end.min(size_bytes).saturating_sub(first.position) as usize;
         Slice {
-            segment: Some(segment.clone()),
-            cuts: view.cuts,
             position: first.position,
             size_bytes: available.min(max_bytes.max(first.header.size_bytes())),
             transactional_end: Some(upto),
-            ..Slice::default()
+            ..Slice::of(view)
         }
     }))
 }

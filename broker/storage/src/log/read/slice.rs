@@ -8,6 +8,7 @@ use rustix::io::Errno;
 use wire::batch::Batches;
 use wire::ids::Offset;
 
+use super::segment_view::SegmentView;
 use super::verified_reads::Read;
 use crate::FileError;
 use crate::log::io::DiskFile;
@@ -19,6 +20,8 @@ pub struct Slice {
     pub(in crate::log) segment: Option<Arc<Segment>>,
     /// The segment's truncation count when they were found.
     pub(in crate::log) cuts: u64,
+    /// The number of times that its file had been found changed on reopening.
+    pub(in crate::log) replacements: u64,
     pub(in crate::log) position: u64,
     pub(in crate::log) size_bytes: usize,
     /// No batch from this offset on is transactional; `None` if none is.
@@ -41,6 +44,20 @@ pub enum SendError {
 }
 
 impl Slice {
+    /// An empty slice of a segment. Its file must be open, because only opening it reveals a replacement.
+    pub(super) fn of(view: &SegmentView) -> Self {
+        let replacements = view.segment.log.replacements();
+        Self { segment: Some(view.segment.clone()), cuts: view.cuts, replacements, ..Self::default() }
+    }
+
+    /// Runs `read` unless the segment was truncated or its file replaced since the batches were found.
+    fn unless_changed<T>(&self, segment: &Segment, read: impl FnOnce() -> T) -> Option<T> {
+        if segment.log.replacements() != self.replacements {
+            return None;
+        }
+        segment.unless_cut(self.cuts, read)
+    }
+
     /// The size. The last batch may be incomplete, as the Fetch protocol allows.
     #[must_use]
     pub const fn size_bytes(&self) -> usize {
@@ -65,7 +82,7 @@ impl Slice {
     pub fn send(&self, socket: impl AsFd, sent: usize) -> Result<Result<usize, SendError>, FileError> {
         let Some(segment) = &self.segment else { return Ok(Ok(0)) };
         let file = segment.log.get()?;
-        let sent = segment.unless_cut(self.cuts, || self.send_from(&file, socket, sent));
+        let sent = self.unless_changed(segment, || self.send_from(&file, socket, sent));
         sent.unwrap_or(Ok(Err(SendError::Truncated)))
     }
 
@@ -79,7 +96,7 @@ impl Slice {
         let file = segment.log.get()?;
         let length = max_bytes.min(self.size_bytes.saturating_sub(skipped_bytes));
         let read =
-            segment.unless_cut(self.cuts, || file.read_at(self.position + skipped_bytes as u64, length));
+            self.unless_changed(segment, || file.read_at(self.position + skipped_bytes as u64, length));
         Ok(read
             .transpose()?
             .filter(|bytes| bytes.len() == length)
@@ -120,7 +137,7 @@ impl Slice {
     pub fn read(&self) -> Result<Bytes, FileError> {
         let Some(segment) = &self.segment else { return Ok(Bytes::new()) };
         let file = segment.log.get()?;
-        let read = segment.unless_cut(self.cuts, || file.read_at(self.position, self.size_bytes));
+        let read = self.unless_changed(segment, || file.read_at(self.position, self.size_bytes));
         let bytes = Bytes::from(read.transpose()?.unwrap_or_default());
         let mut batches = Batches::new(bytes.clone());
         batches.by_ref().for_each(drop);

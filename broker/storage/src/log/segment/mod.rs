@@ -157,7 +157,7 @@ impl Segment {
     /// The truncation count. Read it before [`size_bytes`](Self::size_bytes), for
     /// [`unless_cut`](Self::unless_cut).
     pub(super) fn cuts(&self) -> u64 {
-        self.cuts.load(Ordering::Acquire) + self.log.replacements()
+        self.cuts.load(Ordering::Acquire)
     }
 
     /// Runs `read` unless the segment was truncated since `cuts` was taken.
