@@ -49,8 +49,17 @@ async fn until_corrupt(cluster: &Cluster, id: i32, offset: i64) {
     until("the error is final", async || fetch(&client, "t", offset).await.error_code == corrupt).await;
 }
 
+/// The bytes of all segments, because a repair without room for a copy splits the damaged one.
+fn log_content(cluster: &Cluster, id: i32) -> std::io::Result<Vec<u8>> {
+    let entries = fs::read_dir(segment(cluster, id).parent().unwrap())?.flatten();
+    let mut paths = Vec::from_iter(entries.map(|entry| entry.path()));
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
+    paths.sort();
+    Ok(paths.iter().map(fs::read).collect::<Result<Vec<_>, _>>()?.concat())
+}
+
 async fn until_whole(cluster: &Cluster, replicas: &[i32], content: &[u8]) {
-    let is_whole = |id: &i32| fs::read(segment(cluster, *id)).is_ok_and(|found| found == content);
+    let is_whole = |id: &i32| log_content(cluster, *id).is_ok_and(|found| found == content);
     until("the segments are equal", async || replicas.iter().all(is_whole)).await;
     cluster.until_partition("all are in sync", "t", |it| it.isr_nodes.len() == replicas.len()).await;
 }
