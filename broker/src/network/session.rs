@@ -117,7 +117,7 @@ impl Session {
         }
     }
 
-    /// Handles a request that does not pass, or without a header a bare token.
+    /// Handles a SASL request or one sent before authentication. A raw SASL token has no header.
     pub(super) async fn handle(
         &mut self,
         header: Option<RequestHeader>,

@@ -25,7 +25,7 @@ pub(super) struct Logs {
     pub(super) future: Table,
     /// Those that the metadata does not account for.
     pub(super) strays: Strays,
-    /// Those that a full disk has no room to recover, yet: they can be deleted.
+    /// The logs whose recovery waits for free space. They can still be deleted.
     unopened: Mutex<Vec<Unopened>>,
 }
 

@@ -192,7 +192,7 @@ impl TailCache {
         let mut next_offset = from;
         let mut left_bytes = max_bytes;
         for append in self.appends.range(at..) {
-            // One that was too large to be kept leaves a gap.
+            // An append that was too large to cache leaves a gap.
             if append.first_offset != next_offset || append.next_offset > upto {
                 break;
             }

@@ -35,7 +35,7 @@ pub struct Truncated {
 }
 
 impl Damage {
-    /// Whether a power loss explains it in a log that ends at `end_offset` and is synced after every
+    /// Whether a power loss explains this damage in a log that ends at `end_offset` and is synced after every
     /// `flush_messages` records.
     pub(crate) fn is_power_loss(&self, end_offset: Offset, flush_messages: i64) -> bool {
         self.was_unsynced() && end_offset.0 - self.offsets.end.0 < flush_messages
