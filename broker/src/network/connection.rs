@@ -20,6 +20,7 @@ use wire::request::{CodecError, RequestHeader, count_elements, encode_response};
 use super::Server;
 use super::admission::{Admission, RequestMemory};
 use super::backlog::{Backlog, InFlightPermit, ResponseMemory};
+use super::body::{self, PACE_BYTES_PER_S};
 use super::peer::Peer;
 use super::request_errors::shortened;
 use super::sender::{SendError, Sender};
@@ -31,9 +32,7 @@ use super::transport::Transport;
 
 /// The limit on a connection's queued responses. Mostly producers that pipeline reach it.
 const IN_FLIGHT_MAX: usize = 64;
-/// The minimum rate at which a frame must arrive after a grace period, because a partial frame holds memory
-/// that others need.
-const PACE_BYTES_PER_S: u64 = 64 << 10;
+/// The time that a request has to arrive, apart from the allowance for its size.
 const GRACE: Duration = Duration::from_secs(30);
 /// The memory counted for each array element of a request: its decoded form, and its part of the response.
 const ELEMENT_BYTES: usize = 256;
@@ -172,8 +171,8 @@ async fn read_requests<'a, S: Service>(
 
         let Some(permit) = stop.run_until_cancelled(backlog.admit(length)).await else { return Ok(()) };
         let max_wait = session.max_wait(GRACE + Duration::from_secs(length as u64 / PACE_BYTES_PER_S));
-        let frame = timeout(max_wait, read_body(&mut frames, length, &server.admission)).await;
-        let (mut frame, mut memory) = frame.map_err(|_| ConnectionError::Stalled { length })??;
+        let frame = body::read(&mut frames, length, &server.admission, max_wait).await?;
+        let (mut frame, mut memory) = frame.ok_or(ConnectionError::Stalled { length })?;
 
         let since = Instant::now();
         let header = (!session.expects_bare_token()).then(|| RequestHeader::take(&mut frame)).transpose()?;
@@ -263,24 +262,6 @@ async fn send_outcome(
         }
     }
     stays_open
-}
-
-/// Reads a frame whose length is known. A short frame that is already buffered does not wait for memory, so
-/// that heartbeats and fetches continue while producers wait.
-async fn read_body(
-    frames: &mut FrameReader<impl AsyncRead + Unpin>,
-    length: usize,
-    admission: &Arc<Admission>,
-) -> Result<(Bytes, RequestMemory), ConnectionError> {
-    let mut memory = admission.request();
-    let mut frame = frames.begin(length);
-    memory.holds(frame.len());
-    while frame.len() < length {
-        memory.wait_for_capacity().await;
-        frames.read_more(&mut frame, length).await?;
-        memory.holds(frame.len());
-    }
-    Ok((frame.freeze(), memory))
 }
 
 async fn dispatch<S: Service>(

@@ -3,6 +3,7 @@
 mod admission;
 mod backlog;
 mod backoff;
+mod body;
 mod connection;
 mod connection_limits;
 pub(crate) mod connector;

@@ -1,0 +1,79 @@
+//! Reads a request's body within the memory budget and a time limit.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::io::AsyncRead;
+use tokio::time::{Instant, timeout_at};
+use wire::frame::{FrameError, FrameReader};
+
+use super::admission::{Admission, RequestMemory};
+
+/// The minimum rate at which a frame must be transferred after a grace period, because it holds memory that others
+/// need.
+pub(super) const PACE_BYTES_PER_S: u64 = 64 << 10;
+/// The longest pause that a late peer can earn by sending faster than that.
+const CREDIT_MAX: Duration = Duration::from_secs(2);
+
+/// Reads a frame whose length is known; `None` if the peer is too slow. A short frame that is already buffered does
+/// not wait for memory, so that heartbeats and fetches continue while producers wait.
+///
+/// Waiting for memory can use up `max_wait`. A peer that keeps the pace is then still served, while stalled ones
+/// fail without a further wait each.
+pub(super) async fn read(
+    frames: &mut FrameReader<impl AsyncRead + Unpin>,
+    length: usize,
+    admission: &Arc<Admission>,
+    max_wait: Duration,
+) -> Result<Option<(Bytes, RequestMemory)>, FrameError> {
+    let mut memory = admission.request();
+    let mut frame = frames.begin(length);
+    memory.holds(frame.len());
+
+    let mut deadline = Instant::now() + max_wait;
+    while frame.len() < length {
+        memory.wait_for_capacity().await;
+        let before_bytes = frame.len();
+        let Ok(read) = timeout_at(deadline, frames.read_more(&mut frame, length)).await else {
+            return Ok(None);
+        };
+        read?;
+        memory.holds(frame.len());
+
+        let now = Instant::now();
+        let earned = Duration::from_secs_f64((frame.len() - before_bytes) as f64 / PACE_BYTES_PER_S as f64);
+        deadline = deadline.max((deadline.max(now) + earned).min(now + CREDIT_MAX));
+    }
+    Ok(Some((frame.freeze(), memory)))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncWriteExt as _;
+
+    use super::*;
+    use crate::network::Limits;
+
+    #[tokio::test(start_paused = true)]
+    async fn after_a_long_wait_for_memory_only_a_stalled_peer_fails() {
+        const LENGTH: usize = 1 << 20;
+        for sent_bytes in [0, LENGTH / 2, LENGTH] {
+            let admission = Admission::new(Limits { queued_bytes_max: 1, ..Limits::default() });
+            let mut other = admission.request();
+            other.holds(1);
+            other.wait_for_capacity().await;
+            let (mut peer, socket) = tokio::io::duplex(64 << 10);
+            let mut frames = FrameReader::new(socket, LENGTH);
+            let body = vec![0; sent_bytes];
+
+            let release = async {
+                tokio::time::sleep(Duration::from_secs(100)).await;
+                drop(other);
+            };
+            let read = read(&mut frames, LENGTH, &admission, Duration::from_secs(30));
+            let (read, _, ()) = tokio::join!(read, peer.write_all(&body), release);
+            assert_eq!(read.unwrap().is_some(), sent_bytes == LENGTH);
+        }
+    }
+}
