@@ -11,6 +11,7 @@ impl fmt::Debug for MetadataImage {
             topics,
             topic_names,
             broker_partitions: _,
+            acl_index: _,
             brokers,
             controllers,
             configs,

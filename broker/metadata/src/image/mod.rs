@@ -40,6 +40,7 @@ pub struct MetadataImage {
     features: OrdMap<String, i16>,
     next_producer_id: ProducerId,
     access: AccessImage,
+    acl_index: acls::AclIndex,
     removals: Removals,
 }
 
@@ -258,12 +259,8 @@ impl MetadataImage {
                 self.features.insert(record.name, record.feature_level);
             }
             R::ProducerIds(record) => self.next_producer_id = record.next_producer_id,
-            R::AccessControlEntry(record) => {
-                self.access.rules.insert(record.id, Arc::new(record));
-            }
-            R::RemoveAccessControlEntry(record) => {
-                self.access.rules.remove(&record.id);
-            }
+            R::AccessControlEntry(record) => self.add_acl(record),
+            R::RemoveAccessControlEntry(record) => self.remove_acl(record.id),
             R::UserScramCredential(record) => {
                 let key = (record.name.clone(), record.mechanism);
                 self.access.credentials.insert(key, Arc::new(record));

@@ -1,6 +1,6 @@
 //! CreateAcls. An ACL that exists already counts as created.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
@@ -88,7 +88,8 @@ fn new_ones<'a>(
         (codes, &acl.resource_name, &acl.principal, &acl.host)
     };
     let mut new: BTreeMap<_, _> = requested.map(|acl| (content(acl), acl)).collect();
-    for existing in image.access().rules.values() {
+    let names: BTreeSet<_> = new.values().map(|acl| acl.resource_name.as_str()).collect();
+    for existing in names.into_iter().flat_map(|name| image.acls_named(name)) {
         new.remove(&content(existing));
     }
     new.into_values().cloned().collect()

@@ -1,11 +1,12 @@
 //! DeleteAcls. Each filter reports all the ACLs that it selects, also those that another filter selects.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
 use kafka_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
+use metadata::MetadataImage;
 use metadata::controller::{ApiError, Draft};
 use security::acl::AclFilter;
 use wire::records::metadata::{AccessControlEntryRecord, RemoveAccessControlEntryRecord};
@@ -18,6 +19,8 @@ use crate::network::{Answer, RequestContext};
 
 /// The limit of a response, in which overlapping filters repeat ACLs.
 const MATCHES_MAX: usize = 10 * CHANGES_MAX;
+/// A longer name is not looked up by each of its prefixes, which takes quadratic time.
+const PREFIXES_MAX: usize = 256;
 
 pub(in crate::api::controller) async fn handle(
     node: &Arc<ControllerNode>,
@@ -46,13 +49,12 @@ impl Decision for DeleteAclsRequest {
         let mut removed = BTreeSet::new();
         let mut matches = 0;
         let mut results = Vec::new();
-        let index = Index::new(draft.image().access().rules.values());
         for filter in self.filters.iter().map(filter) {
             if !filter.is_valid() {
                 results.push(failure(&invalid_filter()));
                 continue;
             }
-            let selected = index.select(&filter);
+            let selected = select(draft.image(), &filter);
             removed.extend(selected.iter().map(|acl| acl.id));
             matches += selected.len();
             if removed.len() > CHANGES_MAX || matches > MATCHES_MAX {
@@ -74,40 +76,19 @@ impl Decision for DeleteAclsRequest {
     }
 }
 
-/// The ACLs by resource name and by principal, so that a request scans all of them once and not for each filter.
-#[derive(Default)]
-struct Index<'a> {
-    all: Vec<&'a AccessControlEntryRecord>,
-    by_name: HashMap<&'a str, Vec<&'a AccessControlEntryRecord>>,
-    by_principal: HashMap<&'a str, Vec<&'a AccessControlEntryRecord>>,
-    name_lengths: BTreeSet<usize>,
-}
-
-impl<'a> Index<'a> {
-    fn new(acls: impl Iterator<Item = &'a Arc<AccessControlEntryRecord>>) -> Self {
-        let mut index = Self::default();
-        for acl in acls {
-            index.all.push(acl);
-            index.name_lengths.insert(acl.resource_name.len());
-            index.by_name.entry(&acl.resource_name).or_default().push(acl);
-            index.by_principal.entry(&acl.principal).or_default().push(acl);
+fn select<'a>(image: &'a MetadataImage, filter: &AclFilter<'_>) -> Vec<&'a AccessControlEntryRecord> {
+    let mut candidates = match (filter.resource_name, filter.principal) {
+        (Some(name), _) if filter.pattern_type != AclFilter::MATCH => image.acls_named(name),
+        (Some(name), _) if name.len() <= PREFIXES_MAX => {
+            let prefixes = (0..=name.len()).filter_map(|length| name.get(..length));
+            let names: BTreeSet<_> = prefixes.chain(["*"]).collect();
+            names.into_iter().flat_map(|name| image.acls_named(name)).collect()
         }
-        index
-    }
-
-    fn select(&self, filter: &AclFilter<'_>) -> Vec<&'a AccessControlEntryRecord> {
-        let candidates: Vec<_> = match (filter.resource_name, filter.principal) {
-            (Some(name), _) if filter.pattern_type == AclFilter::MATCH => {
-                let prefixes = self.name_lengths.iter().filter_map(|length| name.get(..*length));
-                let names: BTreeSet<_> = prefixes.chain(["*"]).collect();
-                names.into_iter().filter_map(|name| self.by_name.get(name)).collect()
-            }
-            (Some(name), _) => self.by_name.get(name).into_iter().collect(),
-            (None, Some(principal)) => self.by_principal.get(principal).into_iter().collect(),
-            (None, None) => vec![&self.all],
-        };
-        candidates.into_iter().flatten().copied().filter(|acl| filter.matches(acl)).collect()
-    }
+        (_, Some(principal)) => image.acls_of(principal),
+        (_, None) => image.access().rules.values().map(Arc::as_ref).collect(),
+    };
+    candidates.retain(|acl| filter.matches(acl));
+    candidates
 }
 
 fn filter(requested: &DeleteAclsFilter) -> AclFilter<'_> {
