@@ -28,6 +28,7 @@ pub use compaction::{Compacted, Compaction, CompactionError};
 pub(crate) use compaction::{Reclamation, ReclamationPolicy, Split, SplitBudget, Step, TombstoneHold};
 pub use config::{ConfigError, LogConfig};
 pub(crate) use identity::Identity;
+pub(crate) use names::ROLLED;
 pub(crate) use names::{PARTITION_METADATA, is_log_file, with_unique_suffix};
 pub(crate) use offload::has_remote_records;
 pub(crate) use open::missing_files::Missing;

@@ -25,7 +25,7 @@ pub(super) const LACKING: &str = "plimsoll.lacking";
 pub(super) const HOLES: &str = "plimsoll.holes";
 /// The name prefix of an empty file. It is followed by the base offset of the last segment that this broker
 /// rolled.
-pub(super) const ROLLED: &str = "plimsoll.rolled.";
+pub(crate) const ROLLED: &str = "plimsoll.rolled.";
 /// The name prefix of an empty file that exists while older records are in remote storage. It is followed by
 /// the local start offset.
 pub(super) const LOCAL_START: &str = "plimsoll.local-start.";

@@ -10,6 +10,7 @@ use rustix::fs::inotify::{self, CreateFlags, ReadFlags, Reader, WatchFlags};
 use wire::ids::TopicPartition;
 
 use super::directory_kind::DirectoryKind;
+use crate::log::ROLLED;
 
 const EVENTS: WatchFlags = WatchFlags::DELETE
     .union(WatchFlags::MOVE)
@@ -66,6 +67,8 @@ impl Watches {
         while let Ok(event) = events.next() {
             let name = event.file_name().and_then(|name| name.to_str().ok());
             match (self.by_number.get(&event.wd()), name) {
+                // Every roll renames this file, and a check visits all segments of the log.
+                (Some(Some(_)), Some(name)) if name.starts_with(ROLLED) => {}
                 (Some(Some(log)), _) => drop(changed_paths.logs.insert(log.clone())),
                 (Some(None), Some(name)) => match DirectoryKind::of(Path::new(name)) {
                     DirectoryKind::Log(log) => drop(changed_paths.logs.insert(log)),
