@@ -50,9 +50,9 @@ pub(crate) async fn consumer_members(node: &mut Node, size: usize) -> Costs {
             .with_group_id(name(GROUP))
             .with_member_id(name(member))
             .with_member_epoch(epoch)
-            .with_rebalance_timeout_ms(TIMEOUT_MS)
+            .with_rebalance_timeout_ms(if epoch == 0 { TIMEOUT_MS } else { -1 })
             .with_subscribed_topic_names((epoch == 0).then(|| vec![name(0)]))
-            .with_topic_partitions((epoch == 0).then(Vec::new));
+            .with_topic_partitions(Some(Vec::new()));
         let response = node.call(request).await;
         assert_eq!(response.error_code, 0, "{response:?}");
         response.member_epoch
@@ -82,8 +82,11 @@ async fn members(node: &Node, size: usize, heartbeat: impl AsyncFn(usize, i32) -
         let member = number % size;
         epochs[member] = heartbeat(member, epochs[member]).await;
     };
+    let joins = node.cost(repeat(size, &mut send)).await;
+    // The assignment interval must be over.
+    node.idle_second().await;
     vec![
-        ("all join, one by one", Linear, node.cost(repeat(size, &mut send)).await),
+        ("all join, one by one", Linear, joins),
         ("all get their assignment", Linear, node.cost(repeat(size, &mut send)).await),
         ("a heartbeat", Constant, node.cost_of_one(&mut send).await),
     ]
