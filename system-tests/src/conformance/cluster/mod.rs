@@ -15,7 +15,7 @@ use super::script::Operation;
 use super::session::Client;
 use crate::cluster::{Layout, Node};
 use crate::target::ClusterSpec;
-use crate::wait::TIMEOUT;
+use crate::wait::{self, Probe, TIMEOUT};
 use coordinators::Coordinators;
 
 /// The node that receives the cases' requests, in both the cluster and the single-node setup.
@@ -89,6 +89,8 @@ impl TestCluster {
     fn pause(&mut self, client: &mut Client) -> anyhow::Result<()> {
         self.node(FOLLOWER)?.signal(Signal::STOP);
         self.state = State::FollowerPaused;
+        let id = self.node(FOLLOWER)?.process_id().context("the follower is not running")?;
+        wait::until(TIMEOUT, || Ok(Probe::holds(is_stopped(id)?, || "the follower still runs".to_owned())))?;
         coordinators::complete_waiting_fetch(client)
     }
 
@@ -135,4 +137,14 @@ impl TestCluster {
     fn node(&mut self, id: i32) -> anyhow::Result<&mut Node> {
         self.process.cluster.node(id)
     }
+}
+
+/// Whether SIGSTOP has taken effect. The other threads run on until the one that received it is scheduled.
+fn is_stopped(process_id: u32) -> std::io::Result<bool> {
+    for thread in std::fs::read_dir(format!("/proc/{process_id}/task"))? {
+        if !std::fs::read_to_string(thread?.path().join("status"))?.contains("\nState:\tT") {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
