@@ -96,6 +96,8 @@ pub(super) struct Fetcher {
     busy_until: Instant,
     swept: Instant,
     client: Option<Arc<Client>>,
+    /// The leader's address at the last fetch.
+    address: Option<(String, u16)>,
     /// Appends that wait for a blocked disk. Their partitions are left out of the session until they
     /// complete.
     blocked: JoinSet<(PartitionFetchState, bool)>,
@@ -123,6 +125,7 @@ impl Fetcher {
             busy_until: Instant::now(),
             swept: Instant::now(),
             client: None,
+            address: None,
             blocked: JoinSet::new(),
         }
     }
@@ -222,6 +225,7 @@ impl Fetcher {
             return self.wait_for_work(resume_at).await;
         }
 
+        self.update_address();
         let client = match self.client.take() {
             Some(client) => client,
             None => {
@@ -284,13 +288,19 @@ impl Fetcher {
         keys.into_iter().for_each(|key| self.want(key));
     }
 
+    /// Drops the connection if the leader has another address now. A process with its id may still respond at the old one.
+    fn update_address(&mut self) {
+        let metadata = self.metadata.borrow();
+        let endpoint = metadata.image.endpoint(self.source, &self.config.listener);
+        let current = endpoint.map(|endpoint| (&endpoint.host, endpoint.port));
+        if current != self.address.as_ref().map(|(host, port)| (host, *port)) {
+            self.address = current.map(|(host, port)| (host.clone(), port));
+            self.client = None;
+        }
+    }
+
     async fn connect(&self) -> Result<Client, FetchError> {
-        let address = {
-            let metadata = self.metadata.borrow();
-            let endpoint = metadata.image.endpoint(self.source, &self.config.listener);
-            endpoint.map(|endpoint| (endpoint.host.clone(), endpoint.port))
-        };
-        let address = address.ok_or(FetchError::NoListener)?;
+        let address = self.address.clone().ok_or(FetchError::NoListener)?;
         let client_id = format!("replica-fetcher-{}", self.me);
         Ok(self.connector.connect_to(self.source, address, &client_id).await?)
     }
