@@ -85,6 +85,7 @@ async fn one_compaction_merges_all_segments() {
     let (node, shell) = start("").await;
     write(&node, |_| 0).await;
     shell.ok("plimsoll config set topic/t cleanup.policy=compact --yes").await;
+    node.until_logged(&["compacted a log"]).await;
     until("the segments are merged", async || segments(&node) == 2).await;
     assert_eq!(consume(&shell).await, [RECORDS - 2, RECORDS - 1]);
     assert_never_short(&node);
