@@ -44,7 +44,7 @@ pub(super) struct Arguments {
     /// Use SASL_SSL on every listener, and ACLs. Clients connect through the runner's TLS forwarders.
     #[arg(long, conflicts_with_all = ["hosts", "sabotage", "upgrade_from"])]
     secure: bool,
-    /// The binary that nodes are upgraded to [default: the same one].
+    /// The target that nodes are upgraded to [default: the same one].
     #[arg(long, value_enum)]
     upgrade_to: Option<TargetName>,
     /// Start the nodes with this older plimsoll binary; upgrade scenarios replace it with the current one.
