@@ -2,27 +2,18 @@
 //!
 //! It sends its own Fetch requests, because a verdict needs to know exactly how far each partition was read.
 
-use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
-use kafka_protocol::messages::{FetchRequest, TopicName};
 
 use super::{Offsets, Record};
-use crate::batch::batches;
 use crate::cluster::Cluster;
-use crate::operator::{Connection, Operator, PartitionView};
+use crate::operator::{Committed, Connection, Operator, PartitionView};
 
-const FETCH_VERSION: i16 = 12;
-const FETCH_BYTES: i32 = 4 << 20;
-const READ_COMMITTED: i8 = 1;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// The key of a control record that aborts a transaction: version 0, type 0.
-const ABORT_MARKER: &[u8] = &[0; 4];
 
 pub(crate) struct Tail {
     topic: String,
@@ -97,8 +88,17 @@ impl Tail {
         loop {
             let from = self.position(partition);
             let fetched = self.fetch(connection, partition, from)?;
-            let (records, next) = committed(&fetched, from)?;
-            records.into_iter().for_each(&mut *consume);
+            let committed = Committed::read(&fetched, from, |record| {
+                Ok(Record {
+                    partition: fetched.partition_index,
+                    offset: record.offset,
+                    key: record.key.map(Vec::from),
+                    value: record.value.map(Vec::from),
+                    headers: record.headers()?,
+                })
+            })?;
+            let next = committed.next_offset;
+            committed.records.into_iter().for_each(&mut *consume);
             self.positions.insert(partition, next);
 
             if next >= *end.get_or_insert(fetched.last_stable_offset) {
@@ -114,16 +114,7 @@ impl Tail {
         partition: i32,
         offset: i64,
     ) -> anyhow::Result<PartitionData> {
-        let wanted = FetchPartition::default()
-            .with_partition(partition)
-            .with_fetch_offset(offset)
-            .with_partition_max_bytes(FETCH_BYTES);
-        let topic = FetchTopic::default()
-            .with_topic(TopicName(self.topic.clone().into()))
-            .with_partitions(vec![wanted]);
-        let request = FetchRequest::default().with_isolation_level(READ_COMMITTED).with_topics(vec![topic]);
-        connection.send(&request, FETCH_VERSION)?;
-        let response = connection.receive::<FetchRequest>(FETCH_VERSION)?;
+        let response = connection.fetch_committed(&self.topic, partition, offset)?;
 
         let mut partitions = response.responses.into_iter().flat_map(|topic| topic.partitions);
         let fetched = partitions.next().context("the response has no partition")?;
@@ -135,39 +126,4 @@ impl Tail {
             Some(error) => bail!("the leader responds with {error}"),
         }
     }
-}
-
-/// The records from offset `from` on that no transaction has aborted, and the next offset to fetch.
-fn committed(fetched: &PartitionData, from: i64) -> anyhow::Result<(Vec<Record>, i64)> {
-    let mut upcoming: Vec<_> = fetched.aborted_transactions.iter().flatten().collect();
-    upcoming.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
-    let mut aborting = HashSet::new();
-    let mut committed = Vec::new();
-    let mut next = from;
-
-    for batch in batches(fetched.records.as_deref().unwrap_or_default()) {
-        let batch = batch?;
-        next = next.max(batch.last_offset.saturating_add(1));
-        while let Some(begun) = upcoming.pop_if(|transaction| transaction.first_offset <= batch.last_offset) {
-            aborting.insert(begun.producer_id.0);
-        }
-
-        let records = batch.records()?;
-        if batch.is_control() && records.iter().any(|marker| marker.key == Some(ABORT_MARKER)) {
-            aborting.remove(&batch.producer_id);
-        }
-        if batch.is_control() || (batch.is_transactional() && aborting.contains(&batch.producer_id)) {
-            continue;
-        }
-        for record in records.iter().filter(|record| record.offset >= from) {
-            committed.push(Record {
-                partition: fetched.partition_index,
-                offset: record.offset,
-                key: record.key.map(Vec::from),
-                value: record.value.map(Vec::from),
-                headers: record.headers()?,
-            });
-        }
-    }
-    Ok((committed, next))
 }

@@ -2,15 +2,11 @@
 
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::{
-    DescribeQuorumRequest, ElectLeadersRequest, FetchRequest, FindCoordinatorRequest,
-};
+use kafka_protocol::messages::{DescribeQuorumRequest, ElectLeadersRequest, FindCoordinatorRequest};
 
+use super::committed::{FETCH_VERSION, fetch_request};
 use super::topics::{TIMEOUT_MS, name, text};
 use super::{Operator, OperatorError, check_error_code};
-
-pub(super) const READ_COMMITTED: i8 = 1;
 
 /// The controller quorum as its leader describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,13 +69,8 @@ impl Operator {
         partition: i32,
         offset: i64,
     ) -> Result<Option<ResponseError>, OperatorError> {
-        let partition = FetchPartition::default()
-            .with_partition(partition)
-            .with_fetch_offset(offset)
-            .with_partition_max_bytes(1 << 20);
-        let topic = FetchTopic::default().with_topic(name(topic)).with_partitions(vec![partition]);
-        let request = FetchRequest::default().with_isolation_level(READ_COMMITTED).with_topics(vec![topic]);
-        let response = self.call_node(node, &request, 12)?;
+        let request = fetch_request(topic, partition, offset, 1 << 20);
+        let response = self.call_node(node, &request, FETCH_VERSION)?;
         let codes =
             response.responses.iter().flat_map(|topic| &topic.partitions).map(|found| found.error_code);
         Ok(codes.chain([response.error_code]).find_map(ResponseError::try_from_code))

@@ -5,6 +5,7 @@
 //! except when replicas are compared.
 
 mod brokers;
+mod committed;
 mod connection;
 mod groups;
 mod journal;
@@ -21,6 +22,7 @@ use std::time::Duration;
 
 use kafka_protocol::error::ResponseError;
 
+pub(crate) use committed::Committed;
 pub use connection::CallError;
 use connection::DecodableRequest;
 pub(crate) use connection::{CLIENT_ID, Connection, encode};

@@ -1,29 +1,23 @@
 //! The offsets of partitions, and the committed records of single replicas.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
 use anyhow::{Context as _, ensure};
 use crc_fast::CrcAlgorithm::Crc64Nvme;
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
+use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
 
-use super::leaders::READ_COMMITTED;
+use super::committed::{Committed, READ_COMMITTED};
 use super::topics::name;
 use super::{Connection, Operator, OperatorError, REQUEST_TIMEOUT, check_error_code};
-use crate::batch::batches;
+use crate::batch::Record;
 
 const LIST_OFFSETS_VERSION: i16 = 8;
-const FETCH_VERSION: i16 = 12;
-const FETCH_BYTES: i32 = 4 << 20;
 
 const CONSUMER: BrokerId = BrokerId(-1);
 /// Kafka's debugging replica ID, for which followers also serve ListOffsets.
 const DEBUGGING_CLIENT: BrokerId = BrokerId(-2);
-
-/// The key of a control record that aborts a transaction: version 0, type 0.
-const ABORT_MARKER: &[u8] = &[0; 4];
 
 /// A position in a log.
 #[derive(Clone, Copy, Debug)]
@@ -52,6 +46,13 @@ pub(crate) struct StoredRecord {
     pub(crate) offset: i64,
     pub(crate) key: Option<u64>,
     pub(crate) value: Option<u64>,
+}
+
+impl StoredRecord {
+    fn of(record: &Record<'_>) -> Self {
+        let checksum = |bytes| crc_fast::checksum(Crc64Nvme, bytes);
+        Self { offset: record.offset, key: record.key.map(checksum), value: record.value.map(checksum) }
+    }
 }
 
 /// The committed records of one replica.
@@ -142,7 +143,11 @@ impl ReplicaReader {
         let mut next = from;
         loop {
             let fetched = self.fetch(topic, partition, next)?;
-            let reached = add_committed(&fetched, next, &mut contents)?;
+            let committed = Committed::read(&fetched, next, |record| Ok(StoredRecord::of(record)))?;
+            contents.records.extend(committed.records);
+            contents.bytes += committed.bytes;
+
+            let reached = committed.next_offset;
             if reached >= fetched.last_stable_offset {
                 return Ok(contents);
             }
@@ -156,15 +161,7 @@ impl ReplicaReader {
     }
 
     fn fetch(&mut self, topic: &str, partition: i32, offset: i64) -> anyhow::Result<PartitionData> {
-        let wanted = FetchPartition::default()
-            .with_partition(partition)
-            .with_fetch_offset(offset)
-            .with_partition_max_bytes(FETCH_BYTES);
-        let request = FetchRequest::default()
-            .with_isolation_level(READ_COMMITTED)
-            .with_topics(vec![FetchTopic::default().with_topic(name(topic)).with_partitions(vec![wanted])]);
-        self.connection.send(&request, FETCH_VERSION)?;
-        let response = self.connection.receive::<FetchRequest>(FETCH_VERSION)?;
+        let response = self.connection.fetch_committed(topic, partition, offset)?;
 
         let operation = || format!("fetching {topic}-{partition} at offset {offset} from node {}", self.node);
         check_error_code(operation, response.error_code, None)?;
@@ -214,89 +211,4 @@ fn offset_of(offsets: &BTreeMap<i32, i64>, partition: i32) -> anyhow::Result<i64
         .get(&partition)
         .copied()
         .with_context(|| format!("no offset of partition {partition} was returned"))
-}
-
-/// Adds the records from offset `from` on, except those of aborted transactions. Returns the next offset to
-/// fetch.
-fn add_committed(fetched: &PartitionData, from: i64, contents: &mut ReplicaContents) -> anyhow::Result<i64> {
-    let mut upcoming: Vec<_> = fetched.aborted_transactions.iter().flatten().collect();
-    upcoming.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
-    let mut aborting = HashSet::new();
-    let mut next = from;
-
-    for batch in batches(fetched.records.as_deref().unwrap_or_default()) {
-        let batch = batch?;
-        next = next.max(batch.last_offset.saturating_add(1));
-        contents.bytes += batch.bytes.len() as u64;
-        while let Some(begun) = upcoming.pop_if(|transaction| transaction.first_offset <= batch.last_offset) {
-            aborting.insert(begun.producer_id.0);
-        }
-
-        let records = batch.records()?;
-        if batch.is_control() {
-            if records.iter().any(|marker| marker.key == Some(ABORT_MARKER)) {
-                aborting.remove(&batch.producer_id);
-            }
-        } else if !(batch.is_transactional() && aborting.contains(&batch.producer_id)) {
-            let checksum = |bytes| crc_fast::checksum(Crc64Nvme, bytes);
-            contents.records.extend(records.iter().filter(|record| record.offset >= from).map(|record| {
-                StoredRecord {
-                    offset: record.offset,
-                    key: record.key.map(checksum),
-                    value: record.value.map(checksum),
-                }
-            }));
-        }
-    }
-    Ok(next)
-}
-
-#[cfg(test)]
-mod tests {
-    use kafka_protocol::messages::fetch_response::AbortedTransaction;
-
-    use super::*;
-
-    const TRANSACTIONAL: u8 = 0x10;
-    const MARKER: u8 = 0x30;
-
-    /// A batch of one record, with a key of four zeros and no value.
-    fn batch(offset: i64, producer: i64, attributes: u8) -> Vec<u8> {
-        let record = [20, 0, 0, 0, 8, 0, 0, 0, 0, 1, 0];
-        let header: [&[u8]; 9] = [
-            &offset.to_be_bytes(),
-            &60_u32.to_be_bytes(),
-            &[0, 0, 0, 0, 2],
-            &[0; 5],
-            &[attributes],
-            &[0; 20],
-            &producer.to_be_bytes(),
-            &[0; 6],
-            &1_u32.to_be_bytes(),
-        ];
-        [&header.concat()[..], &record].concat()
-    }
-
-    #[test]
-    fn markers_aborted_records_and_a_partial_batch_are_left_out() {
-        let batches = [
-            (7, TRANSACTIONAL),
-            (7, TRANSACTIONAL),
-            (8, TRANSACTIONAL),
-            (7, MARKER),
-            (7, TRANSACTIONAL),
-            (-1, 0),
-        ];
-        let mut records: Vec<_> =
-            (0..).zip(batches).flat_map(|(offset, (id, kind))| batch(offset, id, kind)).collect();
-        records.pop();
-        let aborted = AbortedTransaction::default().with_producer_id(7.into()).with_first_offset(1);
-        let fetched = PartitionData::default()
-            .with_records(Some(records.into()))
-            .with_aborted_transactions(Some(vec![aborted]));
-
-        let mut contents = ReplicaContents::default();
-        assert_eq!(add_committed(&fetched, 0, &mut contents).unwrap(), 5);
-        assert!(contents.records.iter().map(|record| record.offset).eq([0, 2, 4]));
-    }
 }
