@@ -15,6 +15,8 @@ pub mod cli;
 mod client_faults;
 pub mod cluster;
 mod conformance;
+mod deprecated;
+mod directories;
 pub mod operator;
 mod plan;
 pub mod report;

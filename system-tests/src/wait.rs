@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+pub use crate::deprecated::wait::*;
+
 /// The default timeout for a condition, generous even for a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -93,6 +95,3 @@ pub fn until<T>(
         std::thread::sleep(PROBE_INTERVAL);
     }
 }
-
-#[deprecated(note = "renamed to `TIMEOUT`")]
-pub use self::TIMEOUT as PATIENCE;

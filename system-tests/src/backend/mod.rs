@@ -28,6 +28,8 @@ pub use loopback::Loopback;
 pub use namespaces::Namespaces;
 pub use remote::{Ssh, serve};
 
+pub use crate::deprecated::backend::*;
+
 /// A requirement that this machine or user does not meet. The scenario is skipped, not failed.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
@@ -202,6 +204,3 @@ pub struct Link {
     /// The outgoing bandwidth limit. Excess traffic is delayed.
     pub bytes_per_second: Option<u64>,
 }
-
-#[deprecated(note = "renamed to `Skip`")]
-pub use self::Skip as Unable;

@@ -1,19 +1,34 @@
 //! The output of `system-tests run` while scenarios run.
 
 use super::verdict;
-use crate::report::ScenarioRecord;
+use crate::report::{RunRecord, ScenarioRecord};
 use crate::scenario::Observer;
 use crate::target::ClusterSpec;
 use crate::view::{Overview, View};
 
 /// Prints a line for each scenario as it ends, and its steps if it failed.
 pub(super) struct Progress {
-    pub(super) overview: Overview,
+    overview: Overview,
     /// With one target, the lines are the rows of the result table. With several, the table follows them.
-    pub(super) has_one_target: bool,
+    has_one_target: bool,
 }
 
 impl Progress {
+    pub(super) fn start(specs: &[ClusterSpec], jobs: usize, is_verbose: bool) -> Self {
+        if let [spec] = specs {
+            println!("{}", verdict::heading([spec.name().as_str()]));
+        }
+        Self { overview: Overview::new(jobs, is_verbose), has_one_target: specs.len() == 1 }
+    }
+
+    /// Removes the progress bars, and completes the result table.
+    pub(super) fn finish(self, record: &RunRecord) {
+        drop(self.overview);
+        if !self.has_one_target {
+            println!("\n{}", verdict::table(record));
+        }
+    }
+
     fn label(&self, name: &str, target: &str) -> String {
         if self.has_one_target { name.to_owned() } else { format!("{name} on {target}") }
     }

@@ -13,11 +13,12 @@ use clap::Args;
 use super::progress::Progress;
 use super::{BackendName, Machines, TargetName, files, jobs, verdict};
 use crate::backend::{Backend, Filesystem, RealFilesystems};
+use crate::directories::{cache_dir, cargo_target_directory};
 use crate::plan::Plan;
 use crate::sabotage::Bug;
 use crate::scenario::{self, Job, Options, Scenario, Suite, TestContext, Tier};
-use crate::target::{self, ApacheKafka, Build, ClusterSpec, Plimsoll};
-use crate::view::{Overview, View};
+use crate::target::{ApacheKafka, Build, ClusterSpec, Plimsoll};
+use crate::view::View;
 use crate::{session, wait};
 
 #[derive(Debug, Args)]
@@ -135,18 +136,12 @@ impl Arguments {
         let is_verbose = self.verbose || matches!(scenarios, [Chosen::File(_)]);
         if is_verbose && (jobs.len() == 1 || at_once == NonZeroUsize::MIN) {
             suite.run_all(jobs, NonZeroUsize::MIN, &View::new())?;
+            println!("\n{}", verdict::table(suite.record()));
         } else {
-            let has_one_target = specs.len() == 1;
-            if let [spec] = specs {
-                println!("{}", verdict::heading([spec.name().as_str()]));
-            }
-            let progress = Progress { overview: Overview::new(jobs.len(), is_verbose), has_one_target };
+            let progress = Progress::start(specs, jobs.len(), is_verbose);
             suite.run_all(jobs, at_once, &progress)?;
-            if has_one_target {
-                return Ok(());
-            }
+            progress.finish(suite.record());
         }
-        println!("\n{}", verdict::table(suite.record()));
         Ok(())
     }
 
@@ -226,11 +221,14 @@ impl Chosen {
 fn write_report(suite: &Suite) -> anyhow::Result<()> {
     let directory = match suite.report_directory() {
         Some(directory) => {
-            suite.write_report(directory)?;
+            // Each scenario updates the report when it ends, but an interrupted run may have none.
+            if suite.record().scenarios.is_empty() {
+                suite.write_report(directory)?;
+            }
             directory.to_owned()
         }
         None => {
-            let directory = target::cargo_target_directory().unwrap_or_else(target::cache_dir).join("report");
+            let directory = cargo_target_directory().unwrap_or_else(cache_dir).join("report");
             if let Err(error) = suite.write_report(&directory) {
                 eprintln!("warning: there is no report, see --report: {error:#}");
                 return Ok(());

@@ -231,15 +231,6 @@ impl Disk {
         self.set_faults([])
     }
 
-    /// The former name of [`repair`](Self::repair).
-    ///
-    /// # Errors
-    /// As `repair`.
-    #[deprecated(note = "renamed to `repair`")]
-    pub fn mend(&self) -> anyhow::Result<()> {
-        self.repair()
-    }
-
     /// Simulates a power loss by discarding unsynced data. Kill the node first.
     ///
     /// # Errors

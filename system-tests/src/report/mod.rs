@@ -23,5 +23,4 @@ pub use record::{DiskSeries, LoadSeries, RunRecord, ScenarioRecord, Step, TestOu
 pub use recorder::Recorder;
 pub(crate) use recorder::{Activity, Latest};
 
-#[deprecated(note = "renamed to `TestOutcome`")]
-pub use self::TestOutcome as Verdict;
+pub use crate::deprecated::report::*;

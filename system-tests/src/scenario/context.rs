@@ -161,13 +161,6 @@ impl TestContext {
         self.timeout
     }
 
-    /// The former name of [`timeout`](Self::timeout).
-    #[deprecated(note = "renamed to `timeout`")]
-    #[must_use]
-    pub const fn patience(&self) -> Duration {
-        self.timeout
-    }
-
     /// Waits until every log directory uses less than `bytes`, including its ballast.
     ///
     /// # Errors

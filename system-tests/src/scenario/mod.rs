@@ -26,6 +26,8 @@ pub use orders::{ORDERS, Orders};
 pub use suite::{Options, Suite};
 pub(crate) use tiered::TieredCluster;
 
+pub use crate::deprecated::scenario::*;
+
 /// A scenario. It passes if `play` returns `Ok`.
 #[derive(Clone, Copy, Debug)]
 pub struct Scenario {
@@ -150,7 +152,3 @@ const SLOWEST: [&str; 2] =
 pub fn find(name: &str) -> Option<&'static Scenario> {
     ALL.iter().find(|scenario| scenario.name == name)
 }
-
-/// The former name of [`TestContext`].
-#[deprecated(note = "renamed to `TestContext`")]
-pub type Stage = TestContext;

@@ -78,12 +78,6 @@ impl Suite {
         self.run_as(scenario.name, scenario.shows, |context| scenario.run(context))
     }
 
-    /// The former name of [`run`](Self::run).
-    #[deprecated(note = "renamed to `run`")]
-    pub fn play(&mut self, scenario: &Scenario) -> anyhow::Result<bool> {
-        self.run(scenario)
-    }
-
     /// Runs a function as a scenario of this name.
     ///
     /// If the scenario or its teardown blocks past its deadline, the report is written and the process exits
@@ -101,17 +95,6 @@ impl Suite {
         let view = self.options.view.clone();
         let position = self.results.next_position();
         self.runner(&view).run(position, Job { name, shows, spec: &spec, play })
-    }
-
-    /// The former name of [`run_as`](Self::run_as).
-    #[deprecated(note = "renamed to `run_as`")]
-    pub fn play_as(
-        &mut self,
-        name: &str,
-        shows: &str,
-        play: impl FnOnce(&TestContext) -> anyhow::Result<()>,
-    ) -> anyhow::Result<bool> {
-        self.run_as(name, shows, play)
     }
 
     /// Runs up to `at_once` jobs at a time, until all have ended or the run is interrupted. They are recorded

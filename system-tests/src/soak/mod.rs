@@ -24,6 +24,8 @@ use crate::scenario::TestContext;
 use crate::session;
 use crate::step::{Script, Step, Steps};
 
+pub use crate::deprecated::soak::*;
+
 /// The number of steps of a [`script`].
 const STEPS: usize = 15;
 
@@ -77,6 +79,3 @@ pub(crate) fn shrink<T: Clone>(
     }
     Ok(steps)
 }
-
-#[deprecated(note = "renamed to `run`")]
-pub use self::run as play;

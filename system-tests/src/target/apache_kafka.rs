@@ -7,6 +7,7 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 
 use super::Target;
+use crate::directories::cache_dir;
 
 /// The release that Plimsoll is compared with.
 const VERSION: &str = "4.4.0";
@@ -96,15 +97,6 @@ fn fetch(cache: &Path, libs: &Path) -> anyhow::Result<()> {
         std::fs::remove_dir_all(&partial).with_context(|| format!("removing {}", partial.display()))?;
     }
     Ok(())
-}
-
-/// The directory for what the runner keeps between runs.
-pub(crate) fn cache_dir() -> PathBuf {
-    std::env::var_os("XDG_CACHE_HOME")
-        .map(PathBuf::from)
-        .or_else(|| std::env::home_dir().map(|home| home.join(".cache")))
-        .unwrap_or_else(std::env::temp_dir)
-        .join("plimsoll")
 }
 
 impl Target for ApacheKafka {

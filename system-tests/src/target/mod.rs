@@ -14,9 +14,10 @@ use crate::backend::{Backend, Loopback, Namespaces};
 use crate::cluster::Layout;
 use crate::sabotage::{Sabotage, Sabotaged};
 pub use apache_kafka::ApacheKafka;
-pub(crate) use apache_kafka::cache_dir;
+pub(crate) use plimsoll::Build;
 pub use plimsoll::Plimsoll;
-pub(crate) use plimsoll::{Build, cargo_target_directory};
+
+pub use crate::deprecated::target::*;
 
 /// The broker implementation and the hosts of a cluster.
 #[derive(Clone, Debug)]
@@ -98,7 +99,3 @@ pub trait Target: fmt::Debug + Send + Sync {
         Vec::new()
     }
 }
-
-/// The former name of [`ClusterSpec`].
-#[deprecated(note = "renamed to `ClusterSpec`")]
-pub type Cast = ClusterSpec;

@@ -8,6 +8,7 @@ use anyhow::{Context as _, ensure};
 
 use super::Target;
 use crate::cluster::Layout;
+use crate::directories::is_cargo_target;
 
 const PROGRAM: &str = "plimsoll";
 
@@ -93,18 +94,6 @@ impl Plimsoll {
         })?;
         Ok(Self { program })
     }
-}
-
-/// Cargo's target directory, if the running executable is still where cargo put it.
-pub(crate) fn cargo_target_directory() -> Option<PathBuf> {
-    let executable = std::env::current_exe().ok()?;
-    let profile = executable.parent().filter(|directory| is_cargo_target(directory))?;
-    profile.parent().map(Path::to_owned)
-}
-
-/// Cargo keeps a lock in each directory that it puts binaries into.
-fn is_cargo_target(directory: &Path) -> bool {
-    directory.join(".cargo-lock").exists()
 }
 
 fn build(kind: Build, manifest: &Path, directory: &Path) -> anyhow::Result<()> {

@@ -1,0 +1,24 @@
+//! The directories that outlive a run.
+
+use std::path::{Path, PathBuf};
+
+/// The directory for what the runner keeps between runs.
+pub(crate) fn cache_dir() -> PathBuf {
+    std::env::var_os("XDG_CACHE_HOME")
+        .map(PathBuf::from)
+        .or_else(|| std::env::home_dir().map(|home| home.join(".cache")))
+        .unwrap_or_else(std::env::temp_dir)
+        .join("plimsoll")
+}
+
+/// Cargo's target directory, if the running executable is still where cargo put it.
+pub(crate) fn cargo_target_directory() -> Option<PathBuf> {
+    let executable = std::env::current_exe().ok()?;
+    let profile = executable.parent().filter(|directory| is_cargo_target(directory))?;
+    profile.parent().map(Path::to_owned)
+}
+
+/// Cargo keeps a lock in each directory that it puts binaries into.
+pub(crate) fn is_cargo_target(directory: &Path) -> bool {
+    directory.join(".cargo-lock").exists()
+}
