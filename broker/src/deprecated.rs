@@ -1,6 +1,7 @@
 //! The former names of released items.
 //!
-//! Each submodule is re-exported by the module of the same name, so that the released paths stay valid.
+//! Each submodule is re-exported by the module of the same name, so that the released paths stay valid. Modules
+//! and enums remain re-exports, although rustc gives no deprecation warning for those.
 
 pub(crate) mod root {
     #[deprecated(note = "moved to `api::controller`")]
@@ -28,8 +29,14 @@ pub(crate) mod root {
 pub(crate) mod api {
     #[deprecated(note = "moved to `api::broker`")]
     pub use crate::api::broker::log_dirs;
+
+    /// The former location of [`crate::replica::FollowerSessions`].
     #[deprecated(note = "moved to `replica`")]
-    pub use crate::replica::{FollowerSessions, Sessions};
+    pub type FollowerSessions = crate::replica::FollowerSessions;
+
+    /// The former location of [`crate::replica::Sessions`].
+    #[deprecated(note = "moved to `replica`")]
+    pub type Sessions = crate::replica::Sessions;
 }
 
 pub(crate) mod coordinators {
