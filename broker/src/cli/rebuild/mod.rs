@@ -193,13 +193,13 @@ async fn adopt(
     let existing = describe(client, name).await?;
 
     // Remote records are found by the topic id, so they stay with a topic that has it.
-    let heir = if options.new_name.is_some() { topic_with_id_of(client, &strays).await? } else { None };
-    if let Some(heir) = &heir {
-        println!("{name} gets the local records of these logs; their remote records stay with {heir}");
+    let owner = if options.new_name.is_some() { topic_with_id_of(client, &strays).await? } else { None };
+    if let Some(owner) = &owner {
+        println!("{name} gets the local records of these logs; their remote records stay with {owner}");
         stored.clear();
     }
     let all = [strays.as_slice(), &stored].concat();
-    let is_tiered = heir.is_none() && all.iter().any(|log| log.has_remote_records);
+    let is_tiered = owner.is_none() && all.iter().any(|log| log.has_remote_records);
     let topic_id = match options.new_name {
         Some(_) if !is_tiered => TopicId::random(),
         _ => stored_id(&all)?
@@ -234,7 +234,7 @@ async fn adopt(
         return Ok(());
     }
     let strays = brokers.create_planned(name, strays).await?;
-    if heir.is_some() {
+    if owner.is_some() {
         brokers.forget_remote_records(&strays).await?;
     }
     brokers.set_topic_id(&strays, topic_id).await?;
@@ -284,11 +284,18 @@ fn check_existing(
     Ok(topic.partitions.len().try_into()?)
 }
 
-async fn describe(client: &Client, name: &str) -> anyhow::Result<Option<MetadataResponseTopic>> {
-    let topic = MetadataRequestTopic::default().with_name(Some(TopicName(name.to_owned().into())));
+async fn topic_metadata(
+    client: &Client,
+    topic: MetadataRequestTopic,
+) -> anyhow::Result<Option<MetadataResponseTopic>> {
     let request =
         MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false);
-    Ok(client.call(request).await?.topics.pop().filter(|topic| !topic.topic_id.is_nil()))
+    Ok(client.call(request).await?.topics.pop())
+}
+
+async fn describe(client: &Client, name: &str) -> anyhow::Result<Option<MetadataResponseTopic>> {
+    let topic = MetadataRequestTopic::default().with_name(Some(TopicName(name.to_owned().into())));
+    Ok(topic_metadata(client, topic).await?.filter(|topic| !topic.topic_id.is_nil()))
 }
 
 /// The name of the existing topic that has the id of those `strays` with remote records.
@@ -298,9 +305,7 @@ async fn topic_with_id_of(client: &Client, strays: &[StrayLog]) -> anyhow::Resul
     }
     let Some(topic_id) = stored_id(strays)? else { return Ok(None) };
     let topic = MetadataRequestTopic::default().with_topic_id(topic_id.0).with_name(None);
-    let request =
-        MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false);
-    let found = client.call(request).await?.topics.pop().filter(|topic| topic.error_code == 0);
+    let found = topic_metadata(client, topic).await?.filter(|topic| topic.error_code == 0);
     Ok(found.and_then(|topic| Some(topic.name?.0.to_string())))
 }
 
