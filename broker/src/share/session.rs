@@ -31,8 +31,13 @@ pub(crate) struct Member {
 /// The effect of a request on its session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SessionAction {
-    /// The session continues with these partitions, least recently served first.
-    Read(Vec<Shared>),
+    /// The session continues.
+    Read {
+        /// All its partitions, least recently served first.
+        partitions: Vec<Shared>,
+        /// Those that it did not have before this request.
+        added: HashSet<Shared>,
+    },
     /// The session is closed, and the member's records in these partitions must be released.
     End(Vec<Shared>),
 }
@@ -84,13 +89,12 @@ impl ShareSessions {
                 sessions.remove(&idle.ok_or(ResponseError::ShareSessionLimitReached)?);
             }
             let mut session = Session { peer, next_epoch: 1, used: now, partitions: Vec::new() };
-            session.update(added, forgotten);
-            let partitions = session.partitions.clone();
+            let action = session.update(added, forgotten);
             let member =
                 Member { group_id: owned_text(&member.group_id), member_id: owned_text(&member.member_id) };
             sessions.insert(member, session);
             debug_assert!(sessions.len() <= self.count_max, "the share sessions are bounded");
-            return Ok(SessionAction::Read(partitions));
+            return Ok(action);
         }
         let session = sessions.get_mut(member).ok_or(ResponseError::ShareSessionNotFound)?;
         if epoch == FINAL_EPOCH {
@@ -102,24 +106,7 @@ impl ShareSessions {
         }
         session.next_epoch = if epoch == i32::MAX { 1 } else { epoch + 1 };
         session.used = now;
-        session.update(added, forgotten);
-        Ok(SessionAction::Read(session.partitions.clone()))
-    }
-
-    /// The partitions that a request with this epoch would add to the member's session.
-    pub(crate) fn unknown(
-        &self,
-        member: &Member,
-        epoch: i32,
-        named: impl Iterator<Item = Shared>,
-    ) -> HashSet<Shared> {
-        let mut unknown: HashSet<_> = named.collect();
-        if epoch != INITIAL_EPOCH
-            && let Some(session) = self.lock().get(member)
-        {
-            session.partitions.iter().for_each(|known| _ = unknown.remove(known));
-        }
-        unknown
+        Ok(session.update(added, forgotten))
     }
 
     /// Removes the sessions of a closed connection, and returns their members and partitions.
@@ -140,11 +127,14 @@ impl ShareSessions {
 }
 
 impl Session {
-    fn update(&mut self, added: impl Iterator<Item = Shared>, forgotten: &[Shared]) {
-        let mut known: HashSet<Shared> = self.partitions.iter().copied().collect();
-        self.partitions.extend(added.filter(|partition| known.insert(*partition)));
-        let forgotten: HashSet<_> = forgotten.iter().collect();
-        self.partitions.retain(|partition| !forgotten.contains(partition));
+    fn update(&mut self, named: impl Iterator<Item = Shared>, forgotten: &[Shared]) -> SessionAction {
+        let mut excluded: HashSet<Shared> = forgotten.iter().copied().collect();
+        self.partitions.retain(|partition| !excluded.contains(partition));
+
+        excluded.extend(&self.partitions);
+        let mut added = HashSet::new();
+        self.partitions.extend(named.filter(|it| !excluded.contains(it) && added.insert(*it)));
+        SessionAction::Read { partitions: self.partitions.clone(), added }
     }
 }
 
@@ -164,6 +154,13 @@ mod tests {
         (TopicId::default(), partition)
     }
 
+    fn read(partitions: &[i32], added: &[i32]) -> SessionAction {
+        SessionAction::Read {
+            partitions: partitions.iter().copied().map(shared).collect(),
+            added: added.iter().copied().map(shared).collect(),
+        }
+    }
+
     #[tokio::test]
     async fn a_session_remembers_partitions_until_it_ends() {
         let sessions = ShareSessions::new(1);
@@ -174,14 +171,14 @@ mod tests {
             sessions.next(&one, peer(1), epoch, added.iter().copied().map(shared), &forgotten, now)
         };
         assert_eq!(next(1, &[0], &[]), Err(ResponseError::ShareSessionNotFound));
-        assert_eq!(next(0, &[0, 1], &[]), Ok(SessionAction::Read(vec![shared(0), shared(1)])));
+        assert_eq!(next(0, &[0, 1], &[]), Ok(read(&[0, 1], &[0, 1])));
         sessions.served(&one, &shared(0));
-        assert_eq!(next(1, &[2], &[]), Ok(SessionAction::Read(vec![shared(1), shared(0), shared(2)])));
+        assert_eq!(next(1, &[0, 2, 2], &[]), Ok(read(&[1, 0, 2], &[2])));
         assert_eq!(next(1, &[], &[]), Err(ResponseError::InvalidShareSessionEpoch));
-        assert_eq!(next(2, &[], &[1, 2]), Ok(SessionAction::Read(vec![shared(0)])));
+        assert_eq!(next(2, &[4], &[1, 2, 4]), Ok(read(&[0], &[])));
         let other = sessions.next(&member("other"), peer(2), 0, [].into_iter(), &[], now);
         assert_eq!(other, Err(ResponseError::ShareSessionLimitReached));
-        assert_eq!(next(0, &[3], &[]), Ok(SessionAction::Read(vec![shared(3)])), "begun anew");
+        assert_eq!(next(0, &[3], &[]), Ok(read(&[3], &[3])), "begun anew");
         assert_eq!(next(-1, &[], &[]), Ok(SessionAction::End(vec![shared(3)])));
         assert!(sessions.next(&member("other"), peer(2), 0, [].into_iter(), &[], now).is_ok());
         assert_eq!(sessions.left(peer(1)), []);

@@ -88,8 +88,6 @@ async fn fetch(
     };
 
     let requested = requested(peer, version, access, request);
-    let named = requested.given.iter().map(|given| given.partition);
-    let added = broker.shares.sessions.unknown(&requested.member, requested.epoch, named);
     let turn = match requested.begin(broker, true) {
         Ok(turn) => turn,
         Err(error) => return Response::default().with_error_code(error.code()),
@@ -102,7 +100,7 @@ async fn fetch(
 
     match turn {
         SessionAction::End(partitions) => abandon(broker, &requested.member, &partitions).await,
-        SessionAction::Read(mut partitions) => {
+        SessionAction::Read { mut partitions, added } => {
             let denied = remove_denied(&requested.access, &mut partitions);
             let deadline = if partitions.is_empty() && !denied.is_empty() { now } else { now + wait };
             let added = Vec::from_iter(partitions.iter().copied().filter(|it| added.contains(it)));
