@@ -92,10 +92,11 @@ impl Retention {
             return;
         }
 
-        let present = self.0.remove(key).unwrap_or_default();
+        self.0.remove(key);
         let value = match change {
             ConfigChange::Set(value) => Some(value.clone()),
-            ConfigChange::Append(_) | ConfigChange::Subtract(_) => changed_list(&present, change),
+            // Only the cleanup policy is a list, and the command has turned its change into a `Set`.
+            ConfigChange::Append(_) | ConfigChange::Subtract(_) => None,
             ConfigChange::Unset => inherited(key, changed),
         };
         self.0.extend(value.map(|value| (key, value)));
@@ -215,7 +216,7 @@ mod tests {
     #[test]
     fn a_new_policy_deletes_more() {
         let topic = Resource::Topic("t".to_owned());
-        let deleting = effect("compact", &topic, POLICY, &ConfigChange::Append("delete".to_owned()));
+        let deleting = effect("compact", &topic, POLICY, &set("compact,delete"));
         assert_eq!(deleting.unwrap().time_ms, Some(100_000));
         assert!(
             effect("delete", &topic, POLICY, &set("compact")).unwrap().warnings[0].contains("Compaction")
@@ -223,10 +224,15 @@ mod tests {
         assert!(
             effect("compact", &topic, POLICY, &ConfigChange::Unset).unwrap().warnings[0].contains("unknown")
         );
-        assert_eq!(
-            effect("compact,delete", &topic, POLICY, &ConfigChange::Subtract("delete".to_owned())),
-            None
-        );
+        assert_eq!(effect("compact,delete", &topic, POLICY, &set("compact")), None);
+    }
+
+    #[test]
+    fn a_list_gains_and_loses_items() {
+        let append = ConfigChange::Append("delete, compact".to_owned());
+        assert_eq!(changed_list("compact", &append).unwrap(), "compact,delete");
+        let subtract = ConfigChange::Subtract("delete".to_owned());
+        assert_eq!(changed_list("compact,delete", &subtract).unwrap(), "compact");
     }
 
     #[test]
