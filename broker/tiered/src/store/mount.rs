@@ -51,9 +51,18 @@ pub(super) struct Mount {
 #[derive(Clone, Debug, Default)]
 struct Known {
     id: Option<String>,
-    is_saved: bool,
+    /// An id can be final before it is saved, because a failure to save it does not stop a write.
     is_final: bool,
-    is_final_saved: bool,
+    saved: Saved,
+}
+
+/// What the broker's local files record, in the order in which they are created.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Saved {
+    #[default]
+    Nothing,
+    Id,
+    FinalId,
 }
 
 impl Mount {
@@ -144,35 +153,35 @@ impl Mount {
         if let Some(known) = self.known.lock().clone() {
             return Ok(known);
         }
-        let mut saved = Known::default();
+        let mut known = Known::default();
         if let Some(local) = self.local.get() {
             let unreadable = |error| Failure::Other(format!("the store's saved id cannot be read: {error}"));
-            saved.id = find_id(local, &self.local_prefix()).map_err(unreadable)?;
-            saved.is_saved = saved.id.is_some();
-            saved.is_final =
-                saved.is_saved && local.join(self.local_prefix() + FINAL).try_exists().map_err(unreadable)?;
-            saved.is_final_saved = saved.is_final;
+            known.id = find_id(local, &self.local_prefix()).map_err(unreadable)?;
+            if known.id.is_some() {
+                known.is_final = local.join(self.local_prefix() + FINAL).try_exists().map_err(unreadable)?;
+                known.saved = if known.is_final { Saved::FinalId } else { Saved::Id };
+            }
         }
-        Ok(self.known.lock().get_or_insert(saved).clone())
+        Ok(self.known.lock().get_or_insert(known).clone())
     }
 
     /// A failure must not stop the uploads that free a full disk. The next write tries again.
     fn save(&self, id: &str) {
         let Some(local) = self.local.get() else { return };
         let known = self.known.lock().clone().unwrap_or_default();
-        let save = || {
-            if !known.is_saved {
-                create_empty(local, &(self.local_prefix() + id))?;
-                self.known.lock().get_or_insert_default().is_saved = true;
+        let wanted = if known.is_final { Saved::FinalId } else { Saved::Id };
+
+        for (step, suffix) in [(Saved::Id, id), (Saved::FinalId, FINAL)] {
+            if step <= known.saved || step > wanted {
+                continue;
             }
-            if known.is_final && !known.is_final_saved {
-                create_empty(local, &(self.local_prefix() + FINAL))?;
-                self.known.lock().get_or_insert_default().is_final_saved = true;
+            if let Err(error) = create_empty(local, &(self.local_prefix() + suffix)) {
+                tracing::warn!(%error, "cannot save the id of the remote store");
+                return;
             }
-            Ok::<_, io::Error>(())
-        };
-        if let Err(error) = save() {
-            tracing::warn!(%error, "cannot save the id of the remote store");
+            let mut current = self.known.lock();
+            let current = current.get_or_insert_default();
+            current.saved = current.saved.max(step);
         }
     }
 
