@@ -3,7 +3,7 @@
 use quotafs::fault::{Effect, Operation};
 
 use super::tiered::*;
-use crate::cluster::until;
+use crate::cluster::{Cluster, until};
 use crate::disk_pressure::support::*;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -134,13 +134,19 @@ async fn a_disk_without_a_free_byte_offloads_its_active_segment_and_serves_it() 
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn staging_files_of_interrupted_writes_are_deleted() {
-    let store = Store::new();
+/// A stopped broker that has offloaded two of the three segments of `t`.
+async fn stopped_after_offloading(store: &Store) -> Cluster {
     let mut cluster = store.start(1).await;
     write_offloaded(&cluster, "t", &[1], 3).await;
     store.until_segments(2).await;
     cluster.stop_member(1).await;
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn staging_files_of_interrupted_writes_are_deleted() {
+    let store = Store::new();
+    let mut cluster = stopped_after_offloading(&store).await;
 
     let manifest = store.objects("/segments/").remove(0);
     let partition = manifest.ancestors().nth(2).unwrap();
@@ -175,10 +181,7 @@ async fn staging_files_of_interrupted_writes_are_deleted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unfinished_upload_is_deleted_only_once_it_has_stopped_growing() {
     let store = Store::new();
-    let mut cluster = store.start(1).await;
-    write_offloaded(&cluster, "t", &[1], 3).await;
-    store.until_segments(2).await;
-    cluster.stop_member(1).await;
+    let mut cluster = stopped_after_offloading(&store).await;
 
     // Another replica copies the first segment too.
     let manifest = store.objects("/segments/").remove(0);
