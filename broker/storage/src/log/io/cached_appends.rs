@@ -63,6 +63,8 @@ impl CachedAppends {
                     tracked.check(file, bytes.start.saturating_sub(1)..bytes.start);
                 }
             }
+            // The file was reopened. A new watch would miss a program that has opened it earlier and still writes.
+            State::Unwritten if bytes.start >= FILE_BYTES_MIN => *state = State::Untracked,
             State::Unwritten if bytes.end >= FILE_BYTES_MIN => {
                 *state = State::Untracked;
                 // `statfs` may block.
@@ -87,7 +89,9 @@ impl CachedAppends {
 
     pub(super) fn before_read(&self, file: BorrowedFd<'_>, bytes: Range<u64>) {
         if let State::Tracked(tracked) = &mut *self.0.lock() {
-            let readahead_bytes = if bytes.start < tracked.bytes.start { READAHEAD_BYTES_MAX } else { 0 };
+            // The page in which the appends begin may have come from the disk, marked to start a readahead.
+            let loaded_end = tracked.bytes.start.next_multiple_of(rustix::param::page_size() as u64);
+            let readahead_bytes = if bytes.start < loaded_end { READAHEAD_BYTES_MAX } else { 0 };
             tracked.check(file, bytes.start..bytes.end.saturating_add(readahead_bytes));
         }
     }

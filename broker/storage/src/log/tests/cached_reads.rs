@@ -3,11 +3,13 @@
 use std::fs::File;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::FileExt as _;
+use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
+use nix::sys::statfs::{TMPFS_MAGIC, fstatfs};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use rustix::fs::{FallocateFlags, fallocate};
+use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
 
 use super::*;
 use crate::log::io::page_cache::is_observable;
@@ -118,7 +120,7 @@ fn a_page_that_an_own_read_has_loaded_again_is_verified() {
 }
 
 #[test]
-fn only_the_appends_since_a_truncation_or_a_restart_count() {
+fn the_appends_before_a_truncation_or_a_restart_do_not_count() {
     let dir = in_memory();
     let mut log = backlog(&dir);
     log.truncate_to(Offset(6), NOW_MS).unwrap();
@@ -126,4 +128,59 @@ fn only_the_appends_since_a_truncation_or_a_restart_count() {
     log.roll(NOW_MS).unwrap();
     assert_eq!([0, 5, 7].map(|from| is_cached(&log, from)), [false, false, has_cachestat(&log)]);
     assert!(!is_cached(&reopen(log, true), 7));
+}
+
+#[test]
+fn another_programs_write_is_found_after_the_pool_has_reopened_the_file() {
+    let _pool = descriptors::one_file();
+    let dir = in_memory();
+    let mut log = backlog(&dir);
+    let other = File::options().write(true).open(Kind::Log.path(log.folder(), Offset(0))).unwrap();
+
+    let mut neighbor =
+        Log::create(&dir.path().join("t-1"), TOPIC, Offset(0), LogConfig::default(), NOW_MS).unwrap();
+    extend(&mut neighbor);
+    let segment = log.shared.read().active.clone();
+    assert!(segment.log.opened().is_none());
+    let _reopened = segment.log.get().unwrap();
+    extend(&mut log);
+
+    other.write_all_at(b"b", 1_650_000).unwrap();
+    let slice =
+        log.reader().read_as_of(Offset(15), READ_BYTES, Offset(24), Instant::now() + TRUSTED).unwrap();
+    assert_eq!(slice.next_offset, Some(Offset(16)));
+    assert_eq!(log.reader().damage()[0].offsets, Offset(16)..Offset(17));
+}
+
+#[test]
+fn pages_that_were_evicted_and_read_again_are_verified() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = backlog(&dir);
+    let file = log.shared.read().active.log.get().unwrap();
+    if fstatfs(&file).unwrap().filesystem_type() == TMPFS_MAGIC {
+        // It has no disk to evict pages to.
+        return;
+    }
+
+    file.sync().unwrap();
+    fadvise(&file, 0, None, Advice::DontNeed).unwrap();
+    assert_eq!(records(&log, 0).len(), 12);
+    assert!(!is_cached(&log, 0) && !is_cached(&log, 6));
+}
+
+#[test]
+fn a_compacted_segment_is_verified() {
+    let dir = in_memory();
+    let mut log = create(&dir, LogConfig { compact: true, ..LogConfig::default() });
+    for letter in 'a'..='l' {
+        append(&mut log, &[&letter.to_string().repeat(100_000)]);
+    }
+    compaction::settle(&mut log);
+    assert_eq!(is_cached(&log, 0), has_cachestat(&log));
+
+    let plan = log.plan_compaction(NOW_MS).unwrap().unwrap();
+    assert!(log.install(plan.run(1 << 20, &AtomicBool::new(false)).unwrap(), NOW_MS).unwrap());
+    let file = log.shared.read().view_at(Offset(0)).segment.log.get().unwrap();
+    rustix::io::pwrite(&file, b"!", 150_000).unwrap();
+    assert_second_batch_is_damaged(&log);
 }

@@ -35,7 +35,7 @@ impl Environment for OneFile {
     }
 }
 
-fn one_file() -> Entered {
+pub(super) fn one_file() -> Entered {
     simulation::enter(Arc::new(OneFile))
 }
 
