@@ -2,7 +2,7 @@
 
 use wire::ids::Offset;
 
-use super::ALWAYS_VERIFIED_BYTES;
+use super::first_of_large_read;
 use super::segment_view::SegmentView;
 use super::slice::Slice;
 use crate::FileError;
@@ -19,14 +19,8 @@ pub(in crate::log) fn find(
     let segment = &view.segment;
     let Some(file) = segment.log.opened() else { return Ok(None) };
     let Some(cached_start) = file.cached_appends_start() else { return Ok(None) };
-    let search_start = segment.entry_up_to(from)?.map_or(0, |entry| entry.position.into());
-    let available_bytes = view.bounds.size_bytes.saturating_sub(search_start);
-    if search_start < cached_start || available_bytes.min(max_bytes as u64) <= ALWAYS_VERIFIED_BYTES as u64 {
-        return Ok(None);
-    }
 
-    let first = segment.find(from)?.filter(|first| first.header.base_offset <= from);
-    let Some(first) = first else { return Ok(None) };
+    let Some(first) = first_of_large_read(view, from, max_bytes, cached_start)? else { return Ok(None) };
     let end = first.position.saturating_add(max_bytes as u64).max(first.end()).min(view.bounds.size_bytes);
     let Some(last) = last_batch(view, &file, first, end, upto)? else { return Ok(None) };
 

@@ -22,6 +22,7 @@ use wire::batch::RecordError;
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::segment::batches::overlap;
+use super::segment::headers::LocatedHeader;
 use super::segment::transaction_index::AbortedTransaction;
 use super::state::damage::Damage;
 use crate::FileError;
@@ -398,6 +399,22 @@ impl LogReader {
     }
 }
 
+/// The header of the batch that holds `from`. `None` if the read is small enough to verify, or the search would
+/// begin before the position `trusted_start`.
+fn first_of_large_read(
+    view: &SegmentView,
+    from: Offset,
+    max_bytes: usize,
+    trusted_start: u64,
+) -> Result<Option<LocatedHeader>, FileError> {
+    let search_start = view.segment.entry_up_to(from)?.map_or(0, |entry| entry.position.into());
+    let available_bytes = view.bounds.size_bytes.saturating_sub(search_start);
+    if search_start < trusted_start || available_bytes.min(max_bytes as u64) <= ALWAYS_VERIFIED_BYTES as u64 {
+        return Ok(None);
+    }
+    Ok(view.segment.find(from)?.filter(|first| first.header.base_offset <= from))
+}
+
 /// Finds fresh batches by their headers alone; `None` if they are few enough to verify.
 fn find_unverified(
     view: &SegmentView,
@@ -407,13 +424,7 @@ fn find_unverified(
 ) -> Result<Option<Slice>, FileError> {
     let segment = &view.segment;
     let size_bytes = view.bounds.size_bytes;
-    let near = segment.entry_up_to(from)?.map_or(0, |entry| entry.position.into());
-    if max_bytes.min(size_bytes.saturating_sub(near) as usize) <= ALWAYS_VERIFIED_BYTES {
-        return Ok(None);
-    }
-    let Some(first) = segment.find(from)?.filter(|first| first.header.base_offset <= from) else {
-        return Ok(None);
-    };
+    let Some(first) = first_of_large_read(view, from, max_bytes, 0)? else { return Ok(None) };
     let end = if upto >= view.bounds.offsets.end {
         Some(size_bytes)
     } else {
