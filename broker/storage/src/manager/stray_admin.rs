@@ -101,13 +101,11 @@ impl LogManager {
     /// # Errors
     /// When it cannot be opened.
     pub async fn stray_end(&self, stray: &Stray) -> Result<(Option<LeaderEpoch>, Offset), StrayError> {
-        let open = |stray: &Stray| {
-            let last_stop = LastStop { clean: false, offsets: stray.offsets };
-            let reader = Log::open_replica(&stray.path, LogConfig::default(), last_stop, now_ms())?.reader();
+        self.with_stray_log(stray, |log| {
+            let reader = log.reader();
             Ok((reader.latest_epoch(), reader.end_offset()))
-        };
-        // A stray that cannot be opened is no reason to take its log directory offline.
-        self.with_stray(stray, move |stray| Ok(open(stray))).await?
+        })
+        .await
     }
 
     /// Whether a stray has records that are only in remote storage, where its topic id finds them.
@@ -124,15 +122,7 @@ impl LogManager {
     /// # Errors
     /// When it cannot be opened or written.
     pub async fn forget_stray_remote_records(&self, stray: &Stray) -> Result<(), StrayError> {
-        let forget = |stray: &Stray| {
-            let last_stop = LastStop { clean: false, offsets: stray.offsets };
-            let mut log = match Log::open_replica(&stray.path, LogConfig::default(), last_stop, now_ms()) {
-                Ok(log) => log,
-                Err(error) => return Ok(Err(error)),
-            };
-            log.forget_remote_records().map(Ok)
-        };
-        Ok(self.with_stray(stray, forget).await??)
+        self.with_stray_log(stray, Log::forget_remote_records).await
     }
 
     /// Assigns a stray to another topic.
@@ -198,6 +188,23 @@ impl LogManager {
             checkpoint::remove(&path).map(Ok)
         };
         self.with_stray(stray, adopt).await?
+    }
+
+    /// Recovers a stray as at start-up, and runs `work` on its log.
+    async fn with_stray_log<T: Send + 'static>(
+        &self,
+        stray: &Stray,
+        work: fn(&mut Log) -> Result<T, FileError>,
+    ) -> Result<T, StrayError> {
+        let open = move |stray: &Stray| {
+            let last_stop = LastStop { clean: false, offsets: stray.offsets };
+            match Log::open_replica(&stray.path, LogConfig::default(), last_stop, now_ms()) {
+                Ok(mut log) => work(&mut log).map(Ok),
+                // A stray that cannot be opened is no reason to take its log directory offline.
+                Err(error) => Ok(Err(error)),
+            }
+        };
+        Ok(self.with_stray(stray, open).await??)
     }
 
     /// Runs `work` on the directory's threads, with exclusive use of the stray.
