@@ -5,10 +5,9 @@ use wire::batch::{Batch, NO_TIMESTAMP};
 
 use super::Segment;
 use super::headers::{HeaderIter, LocatedHeader};
+use super::records::INFLATED_BYTES_MAX;
 use crate::FileError;
 use crate::log::io::DiskFile;
-
-const INFLATED_BYTES_MAX: usize = 128 << 20;
 
 impl Segment {
     /// Whether such a batch may hold a record that is not `is_old`. A file that is old itself is not read.

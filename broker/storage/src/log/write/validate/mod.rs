@@ -10,13 +10,12 @@ use wire::ids::Offset;
 use super::append::AppendError;
 use super::incoming::Incoming;
 use crate::log::LogConfig;
+use crate::log::segment::records::INFLATED_BYTES_MAX;
 use crate::log::state::origin::Origin;
 use records::Findings;
 
 pub use records::RejectedRecord;
 
-/// The limit on a batch's decompressed size. Compaction and lookups by time can read this much.
-const INFLATED_BYTES_MAX: usize = 128 << 20;
 /// The decompressed bytes that the batches of one request share, besides [`RATIO_MAX`] times their own size.
 const REQUEST_INFLATED_BYTES_MAX: usize = 1 << 30;
 const RATIO_MAX: usize = 256;
