@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 
-use wire::batch::Batch;
+use wire::batch::{Batch, KeyedRecord};
 
 /// The most keys that are tracked. Beyond that, a random sample of the keys is used.
 const KEYS_MAX: usize = 1 << 18;
@@ -26,20 +26,21 @@ pub(crate) struct Superseded {
 impl Superseded {
     pub(crate) fn add(&mut self, batch: &Batch) {
         self.seen_bytes += batch.bytes.len() as u64;
-        let records = batch.read_records(INFLATED_BYTES_MAX).ok();
+        let records = batch.scan_keys(INFLATED_BYTES_MAX).ok();
         let Some(records) = records.filter(|_| !batch.header.attributes.is_control()) else {
             self.retained_bytes += batch.bytes.len() as f64;
             return;
         };
         // Compression and headers are spread over the records by their sizes.
-        let weight = |record: &wire::batch::Record| {
-            1 + [&record.key, &record.value].into_iter().flatten().map(|field| field.len()).sum::<usize>()
-        };
-        let total_weight: usize = records.clone().map_while(Result::ok).map(|record| weight(&record)).sum();
-        for record in records.map_while(Result::ok) {
-            let bytes = batch.bytes.len() as f64 * weight(&record) as f64 / total_weight as f64;
+        let weight =
+            |record: KeyedRecord<'_>| 1 + record.key.map_or(0, <[u8]>::len) + record.value_bytes.unwrap_or(0);
+        // The records before a malformed one suffice for an estimate.
+        let mut total_weight = 0;
+        let _ = records.for_each(|record| total_weight += weight(record));
+        let _ = records.for_each(|record| {
+            let bytes = batch.bytes.len() as f64 * weight(record) as f64 / total_weight as f64;
             record.key.iter().for_each(|key| self.track(self.hasher.hash_one(key), bytes));
-        }
+        });
     }
 
     fn track(&mut self, hash: u64, bytes: f64) {

@@ -5,7 +5,7 @@ use bytes::{Bytes, BytesMut};
 use super::record::{self, Record};
 use super::{
     Attributes, BatchHeader, Compression, ControlType, HEADER_BYTES, Headers, Marker, NO_SEQUENCE,
-    NO_TIMESTAMP,
+    NO_TIMESTAMP, TimestampType,
 };
 use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
@@ -75,6 +75,12 @@ impl BatchBuilder {
         self
     }
 
+    /// Marks the timestamps as `LogAppendTime`. Consumers then see the largest one on every record.
+    pub(super) fn log_append_time(mut self) -> Self {
+        self.header.attributes = self.header.attributes.with_timestamp_type(TimestampType::LogAppendTime);
+        self
+    }
+
     /// Written by an idempotent producer.
     #[must_use]
     pub const fn producer(mut self, id: ProducerId, epoch: ProducerEpoch, base_sequence: i32) -> Self {
@@ -119,20 +125,31 @@ impl BatchBuilder {
 
     /// Adds a record at its own offset, which must be above the last one's.
     pub fn append_record(&mut self, record: &Record) {
+        let (offset_delta, timestamp_delta_ms) = self.count_record(record.offset, record.timestamp_ms);
+        record::put(&mut self.records, record, offset_delta, timestamp_delta_ms);
+    }
+
+    /// Updates the header for one more record, and returns that record's offset delta and timestamp delta.
+    pub(super) fn count_record(&mut self, offset: Offset, timestamp_ms: i64) -> (i64, i64) {
         let header = &mut self.header;
         if header.record_count == 0 {
             header.max_timestamp_ms = NO_TIMESTAMP;
             if !header.attributes.has_delete_horizon() {
-                header.base_timestamp_ms = record.timestamp_ms;
+                header.base_timestamp_ms = timestamp_ms;
             }
         }
-        let delta = record.offset.0 - header.base_offset.0;
-        // Clients may send any timestamp, so the delta can overflow. Readers undo that with a wrapping add.
-        let timestamp_delta_ms = record.timestamp_ms.wrapping_sub(header.base_timestamp_ms);
-        record::put(&mut self.records, record, delta, timestamp_delta_ms);
+        let delta = offset.0 - header.base_offset.0;
         header.record_count += 1;
         header.last_offset_delta = header.last_offset_delta.max(delta as i32);
-        header.max_timestamp_ms = header.max_timestamp_ms.max(record.timestamp_ms);
+        header.max_timestamp_ms = header.max_timestamp_ms.max(timestamp_ms);
+        // Clients may send any timestamp, so the delta can overflow. Readers undo that with a wrapping add.
+        (delta, timestamp_ms.wrapping_sub(header.base_timestamp_ms))
+    }
+
+    /// The finished batch, for records that the caller has counted, encoded and compressed.
+    pub(super) fn build_from(self, compressed: &[u8]) -> Bytes {
+        debug_assert!(self.records.is_empty(), "appended records would be lost");
+        if self.header.record_count == 0 { self.build() } else { self.header.seal(compressed).bytes }
     }
 
     /// The number of records so far.

@@ -12,6 +12,8 @@ mod control;
 mod header;
 mod headers;
 mod inflate;
+mod key_scan;
+mod key_stream;
 pub mod legacy;
 mod lz4;
 mod record;
@@ -26,6 +28,7 @@ pub use compression::{Compression, CompressionError};
 pub use control::{ControlType, Marker};
 pub use header::{Attributes, BatchHeader, HEADER_BYTES, NO_SEQUENCE, NO_TIMESTAMP, TimestampType};
 pub use headers::{Header, Headers};
+pub use key_scan::{KeyScan, KeyedRecord};
 pub use record::{Record, RecordError, Records};
 pub use walk::RecordSummary;
 

@@ -19,9 +19,14 @@ pub(super) const fn size_bytes(value: i64) -> usize {
 
 /// Consumes a varint; `None` if it is truncated or longer than ten bytes.
 pub(super) fn take(buffer: &mut impl Buf) -> Option<i64> {
+    decode(|| buffer.try_get_u8().ok())
+}
+
+/// As [`take`], from any source of bytes.
+pub(super) fn decode(mut next_byte: impl FnMut() -> Option<u8>) -> Option<i64> {
     let mut value = 0_u64;
     for shift in (0..64).step_by(7) {
-        let byte = buffer.try_get_u8().ok()?;
+        let byte = next_byte()?;
         value |= u64::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
             return Some((value >> 1) as i64 ^ -((value & 1) as i64));

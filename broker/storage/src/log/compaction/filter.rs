@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use bytes::Bytes;
-use wire::batch::{Batch, BatchBuilder, BatchHeader, Record, RecordError};
+use wire::batch::{Batch, BatchBuilder, BatchHeader, KeyedRecord, RecordError};
 use wire::ids::{Offset, ProducerEpoch, ProducerId};
 
 use super::keys::Keys;
@@ -60,17 +60,16 @@ impl Filter<'_> {
     fn filter(&self, batch: &Batch) -> Result<Option<Bytes>, RecordError> {
         let header = &batch.header;
         let expired = self.is_past_horizon(header);
-        let records = batch.read_records(INFLATED_BYTES_MAX)?;
+        let records = batch.scan_keys(INFLATED_BYTES_MAX)?;
 
         let mut kept = 0;
         let mut has_tombstones = false;
-        for record in records.clone() {
-            let record = record?;
-            if self.keeps(&record, expired) {
+        records.for_each(|record| {
+            if self.keeps(record, expired) {
                 kept += 1;
-                has_tombstones |= record.value.is_none();
+                has_tombstones |= record.value_bytes.is_none();
             }
-        }
+        })?;
 
         let sets_horizon = has_tombstones && header.delete_horizon_ms().is_none();
         if kept == 0 {
@@ -80,15 +79,8 @@ impl Filter<'_> {
             return Ok(Some(batch.bytes.clone()));
         }
 
-        let mut builder = BatchBuilder::like(header);
-        if sets_horizon {
-            builder = builder.delete_horizon_ms(self.now_ms.saturating_add(self.delete_retention_ms));
-        }
-        records
-            .flatten()
-            .filter(|record| self.keeps(record, expired))
-            .for_each(|r| builder.append_record(&r));
-        Ok(Some(builder.build()))
+        let horizon_ms = sets_horizon.then(|| self.now_ms.saturating_add(self.delete_retention_ms));
+        records.retain(horizon_ms, |record| self.keeps(record, expired)).map(Some)
     }
 
     fn apply_marker(&mut self, batch: &Batch) -> Kept {
@@ -121,10 +113,10 @@ impl Filter<'_> {
         (Some(builder.build()), None)
     }
 
-    fn keeps(&self, record: &Record, expired: bool) -> bool {
+    fn keeps(&self, record: KeyedRecord<'_>, expired: bool) -> bool {
         record.offset >= self.end_offset
-            || record.key.as_ref().is_some_and(|key| {
-                (record.value.is_some() || !expired) && !self.keys.supersedes(key, record.offset)
+            || record.key.is_some_and(|key| {
+                (record.value_bytes.is_some() || !expired) && !self.keys.supersedes(key, record.offset)
             })
     }
 

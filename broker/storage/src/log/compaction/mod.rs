@@ -32,7 +32,7 @@ use super::names::Kind;
 use super::read::aborted;
 use super::read::view::Shared;
 use super::segment::output::Output;
-use super::segment::records::INFLATED_BYTES_MAX;
+use super::segment::records::for_each_decodable;
 use super::segment::tail::fits_index;
 use super::segment::transaction_index::AbortedTransaction;
 use super::segment::{Segment, swap};
@@ -395,8 +395,9 @@ impl Compaction {
                     return Ok(ControlFlow::Break(header.base_offset));
                 }
                 // A batch that cannot be decoded is retained, and supersedes no record.
-                let records = batch.read_records(INFLATED_BYTES_MAX).into_iter().flatten().flatten();
-                records.for_each(|record| record.key.iter().for_each(|key| keys.insert(key, record.offset)));
+                for_each_decodable(batch, |record| {
+                    record.key.iter().for_each(|key| keys.insert(key, record.offset))
+                });
                 Ok(ControlFlow::Continue(()))
             })?;
             if let ControlFlow::Break(end_offset) = full {

@@ -2,15 +2,13 @@
 
 use std::ops::{ControlFlow, Range};
 
-use wire::batch::{Batch, Record, RecordError};
+use wire::batch::{Batch, RecordError, RecordSummary};
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::segment_view::SegmentView;
 use super::{LogReader, ReadError};
 use crate::FileError;
-
-/// The most that is inflated to find one record by its time.
-const INFLATED_BYTES_MAX: usize = 128 << 20;
+use crate::log::segment::records::INFLATED_BYTES_MAX;
 
 /// A record found by its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +23,7 @@ pub struct TimedOffset {
 
 impl TimedOffset {
     /// The first record of `batch` within `offsets` whose time is `wanted`. As in Kafka, markers count. The batch
-    /// is inflated only if its latest time is wanted.
+    /// is decompressed as a stream, and only if its latest time is wanted.
     ///
     /// # Errors
     /// When the records cannot be decoded.
@@ -34,15 +32,20 @@ impl TimedOffset {
         offsets: Range<Offset>,
         wanted: impl Fn(i64) -> bool,
     ) -> Result<Option<Self>, RecordError> {
-        if wanted(batch.header.max_timestamp_ms) {
-            for record in batch.read_records(INFLATED_BYTES_MAX)? {
-                let Record { offset, timestamp_ms, .. } = record?;
-                if offsets.contains(&offset) && wanted(timestamp_ms) {
-                    return Ok(Some(Self { timestamp_ms, offset, leader_epoch: batch.header.leader_epoch }));
-                }
-            }
+        if !wanted(batch.header.max_timestamp_ms) {
+            return Ok(None);
         }
-        Ok(None)
+
+        let mut found = None;
+        let walked =
+            batch.walk_records(INFLATED_BYTES_MAX, |RecordSummary { offset_delta, timestamp_ms, .. }| {
+                let offset = batch.header.base_offset.plus(offset_delta.into());
+                if found.is_none() && offsets.contains(&offset) && wanted(timestamp_ms) {
+                    found = Some(Self { timestamp_ms, offset, leader_epoch: batch.header.leader_epoch });
+                }
+            });
+        // A fault in a later record does not change the result.
+        if found.is_some() { Ok(found) } else { walked.map(|_| None) }
     }
 }
 

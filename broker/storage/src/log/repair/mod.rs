@@ -18,7 +18,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use wire::batch::{Batch, BatchBuilder, BatchHeader, Batches, NO_TIMESTAMP, Record};
+use wire::batch::{Batch, BatchHeader, Batches, KeyedRecord, NO_TIMESTAMP};
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::LogConfig;
@@ -79,11 +79,11 @@ fn temporary_file(dir: &Path, base_offset: Offset) -> Result<DiskFile, FileError
 }
 
 /// The batch with only the records that it `keeps`; `None` if those are all, or it cannot be decoded.
-fn retain(batch: &Batch, keeps: impl Fn(&Record) -> bool) -> Option<Bytes> {
-    let records = batch.records(INFLATED_BYTES_MAX).ok().filter(|records| !records.iter().all(&keeps))?;
-    let mut builder = BatchBuilder::like(&batch.header);
-    records.iter().filter(|record| keeps(record)).for_each(|record| builder.append_record(record));
-    Some(builder.build())
+fn retain(batch: &Batch, keeps: impl Fn(KeyedRecord<'_>) -> bool) -> Option<Bytes> {
+    let records = batch.scan_keys(INFLATED_BYTES_MAX).ok()?;
+    let mut keeps_all = true;
+    records.for_each(|record| keeps_all &= keeps(record)).ok()?;
+    if keeps_all { None } else { records.retain(None, keeps).ok() }
 }
 
 impl Patch {

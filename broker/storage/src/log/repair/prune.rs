@@ -40,12 +40,15 @@ impl Remaining {
         if header.record_count == 0 && header.attributes.is_transactional() {
             self.emptied.insert(header.base_offset);
         }
-        match batch.records(INFLATED_BYTES_MAX).ok().filter(|_| filler::is_compacted(header)) {
-            Some(records) => {
-                records.iter().for_each(|record| self.keep(record.offset..record.offset.plus(1)))
-            }
-            None => self.keep(header.base_offset..header.next_offset()),
+        // All records are decoded first, because a batch with a malformed one is kept whole.
+        if filler::is_compacted(header)
+            && let Ok(records) = batch.scan_keys(INFLATED_BYTES_MAX)
+            && records.for_each(|_| {}).is_ok()
+            && records.for_each(|record| self.keep(record.offset..record.offset.plus(1))).is_ok()
+        {
+            return;
         }
+        self.keep(header.base_offset..header.next_offset());
     }
 
     /// Marks the next offsets as retained: the replica has them, or their state there is unknown.
@@ -74,7 +77,7 @@ impl Remaining {
             // Even an empty batch would open its transaction.
             return Some(filler::compacted(header));
         }
-        retain(batch, |record| self.has(record.offset) || record.value.is_none() && !is_transactional)
+        retain(batch, |record| self.has(record.offset) || record.value_bytes.is_none() && !is_transactional)
     }
 }
 

@@ -14,7 +14,7 @@ use wire::ids::{Offset, ProducerId};
 use super::{Patch, retain};
 use crate::FileError;
 use crate::log::compaction::Keys;
-use crate::log::segment::records::{INFLATED_BYTES_MAX, marker};
+use crate::log::segment::records::{for_each_decodable, marker};
 use crate::log::write::filler;
 
 /// The records of a patch that later ones supersede.
@@ -58,16 +58,15 @@ impl Superseded {
             return;
         }
 
-        for record in batch.read_records(INFLATED_BYTES_MAX).into_iter().flatten().flatten() {
-            let Some(key) = record.key.filter(|key| self.keys.contains(key)) else { continue };
+        for_each_decodable(batch, |record| {
+            let Some(key) = record.key.filter(|key| self.keys.contains(key)) else { return };
             if header.attributes.is_transactional() {
-                // A copy, so that the batch's buffer is not kept.
-                let key = Bytes::copy_from_slice(&key);
+                let key = Bytes::copy_from_slice(key);
                 self.uncommitted.entry(header.producer_id).or_default().push((key, record.offset));
             } else {
-                self.keys.raise(&key, record.offset);
+                self.keys.raise(key, record.offset);
             }
-        }
+        });
     }
 
     /// Records an unreadable range, which may contain markers.
@@ -95,8 +94,9 @@ impl Patch {
             producers: HashSet::new(),
         };
         self.for_each_batch(|batch| {
-            let records = batch.read_records(INFLATED_BYTES_MAX).into_iter().flatten().flatten();
-            records.filter_map(|record| record.key).for_each(|key| found.keys.insert(&key, Offset(-1)));
+            for_each_decodable(batch, |record| {
+                record.key.iter().for_each(|key| found.keys.insert(key, Offset(-1)))
+            });
             found.producers.insert(batch.header.producer_id);
             Ok(())
         })?;
@@ -140,9 +140,7 @@ impl Patch {
                 Some((_, false)) => return retain(batch, |_| false),
                 _ => {}
             }
-            retain(batch, |record| {
-                record.key.as_ref().is_none_or(|key| !found.keys.supersedes(key, record.offset))
-            })
+            retain(batch, |record| record.key.is_none_or(|key| !found.keys.supersedes(key, record.offset)))
         })
     }
 

@@ -1,9 +1,15 @@
 //! Limits and helpers for decoding the records of a stored batch.
 
-use wire::batch::{Batch, Marker, RecordError};
+use wire::batch::{Batch, KeyedRecord, Marker, RecordError};
 
-/// The limit on a batch's decompressed size. A larger batch is left unchanged.
+/// The limit on a batch's decompressed size. A producer's larger batch is refused, and a stored one is left
+/// unchanged.
 pub(crate) const INFLATED_BYTES_MAX: usize = 128 << 20;
+
+/// Visits a batch's records in bounded memory, up to the first one that cannot be decoded.
+pub(crate) fn for_each_decodable(batch: &Batch, visit: impl FnMut(KeyedRecord<'_>)) {
+    let _ = batch.scan_keys(INFLATED_BYTES_MAX).and_then(|scan| scan.for_each(visit));
+}
 
 /// The transaction marker in a control batch.
 pub(crate) fn marker(batch: &Batch) -> Result<Option<Marker>, RecordError> {

@@ -7,6 +7,7 @@ mod concurrency;
 mod damage;
 mod descriptors;
 mod faults;
+mod memory;
 mod model;
 mod offload;
 mod reclamation;

@@ -1,0 +1,43 @@
+//! The memory that a highly compressed batch takes.
+
+use std::sync::atomic::AtomicBool;
+
+use wire::batch::Compression;
+
+use super::*;
+
+const VALUE_BYTES: usize = 40 << 20;
+
+fn peak_resident_bytes() -> usize {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+    line.trim_end_matches("kB").trim().parse::<usize>().unwrap() << 10
+}
+
+#[test]
+fn compaction_and_a_search_by_time_hold_no_decompressed_value() {
+    let dir = in_memory();
+    let mut log = create(&dir, LogConfig { compact: true, ..LogConfig::default() });
+    let mut builder = BatchBuilder::new(Offset(0)).compression(Compression::Zstd);
+    builder.append(NOW_MS, Some(b"a"), Some(b"superseded"));
+    builder.append(NOW_MS + 1, Some(b"a"), Some(&vec![0; VALUE_BYTES]));
+    builder.append(NOW_MS + 2, Some(b"b"), None);
+    log.append_leader(builder.build(), EPOCH, Origin::Client, NOW_MS).unwrap();
+    compaction::settle(&mut log);
+
+    // Only nextest gives each test a process of its own. Writing 5 resets the peak.
+    let is_measured =
+        std::env::var_os("NEXTEST").is_some() && std::fs::write("/proc/self/clear_refs", "5").is_ok();
+    let before_bytes = peak_resident_bytes();
+    let found = log.reader().offset_for_timestamp(NOW_MS + 2).unwrap().unwrap();
+    let plan = log.plan_compaction(NOW_MS + 2).unwrap().unwrap();
+    assert!(log.install(plan.run(1 << 20, &AtomicBool::new(false)).unwrap(), NOW_MS).unwrap());
+    let grown_bytes = peak_resident_bytes().saturating_sub(before_bytes);
+    assert!(!is_measured || grown_bytes < VALUE_BYTES * 3 / 4, "{grown_bytes} bytes");
+
+    assert_eq!(found.offset, Offset(2));
+    let stored = log.reader().read(Offset(0), 1 << 20, Offset(3)).unwrap().read().unwrap();
+    let records = Batches::new(stored).next().unwrap().unwrap().records(usize::MAX).unwrap();
+    let kept = records.iter().map(|it| (it.offset.0, it.timestamp_ms, it.value.as_ref().map(Bytes::len)));
+    assert_eq!(Vec::from_iter(kept), [(1, NOW_MS + 1, Some(VALUE_BYTES)), (2, NOW_MS + 2, None)]);
+}
