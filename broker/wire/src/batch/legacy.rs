@@ -48,6 +48,16 @@ struct Message {
 }
 
 impl Message {
+    fn append_time_ms(&self) -> Option<i64> {
+        self.has_append_time.then_some(self.timestamp_ms)
+    }
+
+    /// A batch with this message's codec and timestamp type. As in Kafka, magic 0 becomes `CreateTime`.
+    fn builder(&self, base_offset: i64) -> BatchBuilder {
+        let builder = BatchBuilder::new(Offset(base_offset)).compression(self.compression);
+        if self.has_append_time { builder.log_append_time() } else { builder }
+    }
+
     fn into_record(self) -> Record {
         let Self { offset, timestamp_ms, key, value, .. } = self;
         Record { offset: Offset(offset), timestamp_ms, key, value, headers: Headers::default() }
@@ -69,12 +79,15 @@ pub fn take_batch(messages: &mut Bytes, inflated_bytes_max: usize) -> Result<Byt
     let mut rest = messages.clone();
     let first = take(&mut rest)?;
     let batch = if first.compression == Compression::None {
-        let mut builder = BatchBuilder::new(Offset(first.offset));
+        let mut builder = first.builder(first.offset);
+        // A batch has one timestamp type, and one `LogAppendTime` for all of its records.
+        let append_time_ms = first.append_time_ms();
         let base_offset = first.offset;
         builder.append_record(&first.into_record());
         let mut ahead = rest.clone();
         while let Ok(message) = take(&mut ahead)
             && message.compression == Compression::None
+            && message.append_time_ms() == append_time_ms
             && (base_offset..base_offset + i64::from(i32::MAX)).contains(&message.offset)
             && builder.size_bytes() < BATCH_BYTES
         {
@@ -91,7 +104,7 @@ pub fn take_batch(messages: &mut Bytes, inflated_bytes_max: usize) -> Result<Byt
 
 /// Converts a compressed wrapper message to a batch.
 fn inflate(outer: Message, inflated_bytes_max: usize) -> Result<Bytes, LegacyError> {
-    let content = outer.value.ok_or(LegacyError::Malformed)?;
+    let content = outer.value.clone().ok_or(LegacyError::Malformed)?;
     let content = outer.compression.decompress(content, inflated_bytes_max)?;
     let inner = || {
         let mut rest = content.clone();
@@ -108,7 +121,7 @@ fn inflate(outer: Message, inflated_bytes_max: usize) -> Result<Bytes, LegacyErr
     let start = if outer.magic == 0 { 0 } else { outer.offset.wrapping_sub(last) };
     let base_offset = start.wrapping_add(first.ok_or(LegacyError::Malformed)?);
 
-    let mut builder = BatchBuilder::new(Offset(base_offset)).compression(outer.compression);
+    let mut builder = outer.builder(base_offset);
     for message in inner() {
         let mut message = message?;
         message.offset = start.wrapping_add(message.offset);
@@ -174,13 +187,25 @@ mod tests {
 
     use super::*;
     use crate::batch::Batch;
+    use crate::batch::TimestampType::{CreateTime, LogAppendTime};
 
     fn message(offset: i64, magic: i8, attributes: i8, key: Option<&[u8]>, value: &[u8]) -> Bytes {
+        message_at(77, offset, magic, attributes, key, value)
+    }
+
+    fn message_at(
+        timestamp_ms: i64,
+        offset: i64,
+        magic: i8,
+        attributes: i8,
+        key: Option<&[u8]>,
+        value: &[u8],
+    ) -> Bytes {
         let mut body = BytesMut::new();
         body.put_i8(magic);
         body.put_i8(attributes);
         if magic == 1 {
-            body.put_i64(77);
+            body.put_i64(timestamp_ms);
         }
         body.put_i32(key.map_or(-1, |key| key.len() as i32));
         body.put_slice(key.unwrap_or_default());
@@ -218,6 +243,31 @@ mod tests {
                 assert_eq!(found, [(40, Some(&b"k"[..]), Some(&b"a"[..])), (42, None, Some(b"b"))]);
                 assert!(records.iter().all(|record| record.timestamp_ms == timestamp_ms));
             }
+        }
+    }
+
+    #[test]
+    fn every_message_keeps_its_timestamp_and_its_type() {
+        let inner = Compression::Gzip.compress(&message(0, 1, 0, None, b"a")).unwrap();
+        let messages = [
+            message_at(10, 0, 1, LOG_APPEND_TIME, None, b"a"),
+            message_at(10, 1, 1, LOG_APPEND_TIME, None, b"a"),
+            message_at(20, 2, 1, LOG_APPEND_TIME, None, b"a"),
+            message_at(20, 3, 1, 0, None, b"a"),
+            message(4, 0, LOG_APPEND_TIME, None, b"a"),
+            message_at(30, 5, 1, LOG_APPEND_TIME | Compression::Gzip.id() as i8, None, &inner),
+        ];
+        let mut messages = Bytes::from(messages.concat());
+        for expected in [
+            (LogAppendTime, vec![10, 10]),
+            (LogAppendTime, vec![20]),
+            (CreateTime, vec![20, NO_TIMESTAMP]),
+            (LogAppendTime, vec![30]),
+        ] {
+            let batch = Batch::split_from(&mut take_batch(&mut messages, 1000).unwrap()).unwrap();
+            batch.verify_crc().unwrap();
+            let times = Vec::from_iter(batch.records(1000).unwrap().iter().map(|record| record.timestamp_ms));
+            assert_eq!((batch.header.attributes.timestamp_type(), times), expected);
         }
     }
 
