@@ -13,7 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use wire::client::{CallError, Client, ConnectError};
 use wire::ids::{BrokerId, TopicPartition};
 
-use crate::lifecycle::{Lifecycle, Metadata};
+use crate::lifecycle::{BrokerConnection, Lifecycle, Metadata};
 use crate::network::Connector;
 
 /// The connect and request timeout.
@@ -38,7 +38,7 @@ pub(super) enum PeerError {
 }
 
 /// A lazily opened connection. Each call holds a reference, so the reference count measures its load.
-type Connection = Arc<tokio::sync::Mutex<Option<Arc<Client>>>>;
+type Connection = Arc<tokio::sync::Mutex<BrokerConnection>>;
 
 #[derive(Debug, Default)]
 struct Pool {
@@ -142,17 +142,13 @@ impl Peers {
 
     async fn connected(&self, connection: &Connection, broker: BrokerId) -> Result<Arc<Client>, PeerError> {
         let mut connection = connection.lock().await;
-        if let Some(client) = connection.as_ref().filter(|client| !client.is_closed()) {
-            return Ok(Arc::clone(client));
-        }
         let address = {
             let metadata = self.metadata.borrow();
             let endpoint =
                 metadata.image.endpoint(broker, &self.listener).ok_or(PeerError::Unknown(broker))?;
             (endpoint.host.clone(), endpoint.port)
         };
-        let client = self.connector.connect_to(broker, address, &self.client_id).await?;
-        Ok(Arc::clone(connection.insert(Arc::new(client))))
+        Ok(connection.get_or_connect(&self.connector, broker, address, &self.client_id).await?)
     }
 }
 

@@ -1,6 +1,7 @@
 //! The broker's lifecycle: registration, heartbeats, metadata and controlled shutdown. It uses KRaft's
 //! requests, also within one process, so Apache Kafka's controllers work as well.
 
+mod broker_connection;
 mod controllers;
 pub(crate) mod directory_ids;
 pub(crate) mod heartbeat;
@@ -21,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 
 pub use crate::deprecated::lifecycle::*;
+pub(crate) use broker_connection::BrokerConnection;
 pub use controllers::{ControllerError, Controllers};
 pub use metadata_fetcher::Metadata;
 pub use registration::{AdvertisedListener, BrokerStatus};

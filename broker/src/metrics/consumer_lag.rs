@@ -11,12 +11,12 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
-use wire::client::Client;
 use wire::ids::{BrokerId, Offset, TopicName, TopicPartition};
 use wire::messages::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 use super::exposition::{Exposition as _, keep_largest};
 use crate::api::broker::Broker;
+use crate::lifecycle::BrokerConnection;
 
 const INTERVAL: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -72,7 +72,11 @@ fn commits(groups: &Groups) -> Vec<Commits> {
 }
 
 /// Sends one request to each leader. `clients` keeps the connections that have worked.
-async fn end_offsets(broker: &Broker, commits: &[Commits], clients: &mut HashMap<BrokerId, Client>) -> Ends {
+async fn end_offsets(
+    broker: &Broker,
+    commits: &[Commits],
+    clients: &mut HashMap<BrokerId, BrokerConnection>,
+) -> Ends {
     let image = broker.image();
     let mut ends = Ends::new();
     let mut wanted = BTreeMap::<BrokerId, Wanted<'_>>::new();
@@ -90,7 +94,7 @@ async fn end_offsets(broker: &Broker, commits: &[Commits], clients: &mut HashMap
     }
     let mut previous = std::mem::take(clients);
     let requests = wanted.into_iter().map(|(leader, wanted)| {
-        let request = request_ends(broker, leader, previous.remove(&leader), wanted);
+        let request = request_ends(broker, leader, previous.remove(&leader).unwrap_or_default(), wanted);
         async move {
             (leader, tokio::time::timeout(TIMEOUT, request).await.unwrap_or_else(|late| Err(late.into())))
         }
@@ -110,21 +114,14 @@ async fn end_offsets(broker: &Broker, commits: &[Commits], clients: &mut HashMap
 async fn request_ends(
     broker: &Broker,
     leader: BrokerId,
-    client: Option<Client>,
+    mut connection: BrokerConnection,
     wanted: Wanted<'_>,
-) -> anyhow::Result<(Client, Ends)> {
-    let client = match client.filter(|client| !client.is_closed()) {
-        Some(client) => client,
-        None => {
-            let endpoint = broker.replicas.endpoint(leader, &broker.node.inter_broker_listener);
-            let endpoint = endpoint.ok_or_else(|| anyhow::anyhow!("it has no inter-broker listener"))?;
-            broker
-                .replicas
-                .connector()
-                .connect_to(leader, endpoint, &format!("consumer-lag-{}", broker.node_id))
-                .await?
-        }
-    };
+) -> anyhow::Result<(BrokerConnection, Ends)> {
+    let address = broker.replicas.endpoint(leader, &broker.node.inter_broker_listener);
+    let address = address.ok_or_else(|| anyhow::anyhow!("it has no inter-broker listener"))?;
+    let client_id = format!("consumer-lag-{}", broker.node_id);
+    let client = connection.get_or_connect(broker.replicas.connector(), leader, address, &client_id).await?;
+
     let latest =
         |partition_index| ListOffsetsPartition { partition_index, timestamp: LATEST, ..Default::default() };
     let topics = wanted.into_iter().map(|(name, partitions)| ListOffsetsTopic {
@@ -139,7 +136,7 @@ async fn request_ends(
             found.map(|it| (TopicPartition::new(topic.name.as_str(), it.partition_index), it.offset)),
         );
     }
-    Ok((client, ends))
+    Ok((connection, ends))
 }
 
 impl Measurement {

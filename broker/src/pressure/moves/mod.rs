@@ -13,12 +13,12 @@ mod transfer;
 use std::time::{Duration, Instant};
 
 use metadata::pressure::PlannedMove;
-use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId};
 
 use super::Pressure;
 use super::publish::RETRY_PAUSE;
 use super::report::PressureReport;
+use crate::lifecycle::BrokerConnection;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout for another broker's report.
@@ -66,26 +66,23 @@ impl Pressure {
     }
 
     /// A broker's report, over `connection` if that is open. One that does not respond has none.
-    async fn report_of(&self, broker: BrokerId, connection: &mut Option<Client>) -> Option<PressureReport> {
+    async fn report_of(&self, broker: BrokerId, connection: &mut BrokerConnection) -> Option<PressureReport> {
         if broker == self.node_id {
             return Some(self.report());
         }
         let request = async {
-            let client = match connection.take() {
-                Some(client) => client,
-                None => {
-                    let address = self.replicas.endpoint(broker, &self.listener)?;
-                    self.replicas
-                        .connector()
-                        .connect_to(broker, address, &format!("pressure-{}", self.node_id))
-                        .await
-                        .ok()?
-                }
-            };
-            let report = PressureReport::request(&client).await.ok()?;
-            *connection = Some(client);
-            report
+            let address = self.replicas.endpoint(broker, &self.listener)?;
+            let client_id = format!("pressure-{}", self.node_id);
+            let client = connection
+                .get_or_connect(self.replicas.connector(), broker, address, &client_id)
+                .await
+                .ok()?;
+            PressureReport::request(&client).await.ok()
         };
-        tokio::time::timeout(REPORT_TIMEOUT, request).await.ok()?
+        let Ok(Some(report)) = tokio::time::timeout(REPORT_TIMEOUT, request).await else {
+            connection.close();
+            return None;
+        };
+        report
     }
 }

@@ -12,6 +12,7 @@ use super::Mover;
 use super::plan::{Candidate, Target, Targets};
 use crate::config::PressureConfig;
 use crate::coordinators::internal_topics::is_internal;
+use crate::lifecycle::BrokerConnection;
 use crate::pressure::publish::ChangeError;
 use crate::pressure::report::DirectoryPressure;
 use crate::pressure::trend::TopicGrowth;
@@ -65,7 +66,8 @@ impl Mover<'_> {
         });
         let brokers: Vec<_> = brokers.map(|broker| broker.id).collect();
         let reports = brokers.into_iter().map(|broker| async move {
-            let report = self.pressure.report_of(broker, &mut None).await.unwrap_or_default();
+            let report =
+                self.pressure.report_of(broker, &mut BrokerConnection::default()).await.unwrap_or_default();
             report.directories.into_iter().map(move |directory| Target {
                 broker,
                 directory: directory.id,

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant, SystemTime};
 use metadata::pressure::PlannedMove;
 use metadata::{Holds, Movement, PartitionImage};
 use storage::Pace;
-use wire::client::Client;
 use wire::ids::{DirectoryId, TopicPartition};
 
 use super::step::{Conditions, Progress, Step};
 use super::{Leaving, Mover};
 use crate::config::PressureConfig;
+use crate::lifecycle::BrokerConnection;
 use crate::pressure::Pressure;
 use crate::pressure::publish::ChangeError;
 
@@ -27,7 +27,7 @@ pub(super) struct Supervised {
     planned: PlannedMove,
     has_begun: bool,
     confirmed_at: Instant,
-    connection: Option<Client>,
+    connection: BrokerConnection,
     /// The replica's directory and size, and the delay of its removal, as last seen before it left.
     source: Option<(DirectoryId, u64, Duration)>,
 }
@@ -87,7 +87,13 @@ impl Mover<'_> {
 
 impl Supervised {
     fn new(planned: PlannedMove) -> Self {
-        Self { planned, has_begun: false, confirmed_at: Instant::now(), connection: None, source: None }
+        Self {
+            planned,
+            has_begun: false,
+            confirmed_at: Instant::now(),
+            connection: BrokerConnection::default(),
+            source: None,
+        }
     }
 
     /// Determines the move's conditions, and applies the current pace to a move between directories.

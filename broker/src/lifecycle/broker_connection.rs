@@ -1,0 +1,95 @@
+//! A lasting connection to another broker, which follows the address in its registration.
+//!
+//! A connection that still works may be the wrong one: a process with the broker's id can respond at the old address,
+//! such as the original of a restored copy.
+
+use std::sync::Arc;
+
+use wire::client::{Client, ConnectError};
+use wire::ids::BrokerId;
+
+use crate::network::Connector;
+
+type Address = (String, u16);
+
+/// It is opened on first use.
+#[derive(Debug, Default)]
+pub(crate) struct BrokerConnection(Option<(Address, Arc<Client>)>);
+
+impl BrokerConnection {
+    /// The connection, if it is open and was made to `address`.
+    pub(crate) fn get(&self, address: &Address) -> Option<Arc<Client>> {
+        let (dialled, client) = self.0.as_ref()?;
+        (dialled == address && !client.is_closed()).then(|| Arc::clone(client))
+    }
+
+    /// The connection to the broker's current `address`. One to another address closes when its calls have ended.
+    pub(crate) async fn get_or_connect(
+        &mut self,
+        connector: &Connector,
+        broker: BrokerId,
+        address: Address,
+        client_id: &str,
+    ) -> Result<Arc<Client>, ConnectError> {
+        if let Some(client) = self.get(&address) {
+            return Ok(client);
+        }
+        self.close();
+        let client = Arc::new(connector.connect_to(broker, address.clone(), client_id).await?);
+        self.0 = Some((address, Arc::clone(&client)));
+        Ok(client)
+    }
+
+    pub(crate) fn close(&mut self) {
+        self.0 = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
+    use tokio::io::AsyncWriteExt as _;
+    use tokio::net::TcpListener;
+    use tokio::task::JoinHandle;
+    use wire::frame::FrameReader;
+    use wire::request::{RequestHeader, encode_response};
+
+    use super::*;
+
+    /// Serves ApiVersions on one connection until the client closes it. The throttle time identifies the server.
+    async fn serve(number: i32) -> (Address, JoinHandle<()>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = ("127.0.0.1".to_owned(), listener.local_addr().unwrap().port());
+        let serving = tokio::spawn(async move {
+            let (reader, mut writer) = listener.accept().await.unwrap().0.into_split();
+            let mut frames = FrameReader::new(reader, 1000);
+            let response = ApiVersionsResponse::default().with_throttle_time_ms(number);
+            while let Ok(Some(mut frame)) = frames.next().await {
+                let header = RequestHeader::take(&mut frame).unwrap();
+                let frame = encode_response::<ApiVersionsRequest>(
+                    header.correlation_id,
+                    header.api_version,
+                    &response,
+                );
+                writer.write_all(&frame.unwrap()).await.unwrap();
+            }
+        });
+        (address, serving)
+    }
+
+    #[tokio::test]
+    async fn a_working_connection_is_replaced_when_the_address_changes() {
+        let (old, old_server) = serve(1).await;
+        let (new, _new_server) = serve(2).await;
+        let connector = Connector::default();
+        let mut connection = BrokerConnection::default();
+
+        for (address, number) in [(&old, 1), (&old, 1), (&new, 2), (&new, 2)] {
+            let client =
+                connection.get_or_connect(&connector, BrokerId(1), address.clone(), "test").await.unwrap();
+            let response = client.call_at(ApiVersionsRequest::default(), 3).await.unwrap();
+            assert_eq!(response.throttle_time_ms, number);
+        }
+        old_server.await.unwrap();
+    }
+}
