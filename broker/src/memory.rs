@@ -31,7 +31,7 @@ pub(crate) static BUDGET: LazyLock<Budget> = LazyLock::new(|| {
 });
 
 impl Budget {
-    /// The part for each of the tail caches, the cache of remote reads, and uploads.
+    /// The part for each of the tail caches, the cache of remote reads, uploads, and followers' fetches.
     pub(crate) fn cache_bytes(self) -> usize {
         self.limit(usize::MAX) / 2
     }

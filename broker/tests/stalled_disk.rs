@@ -92,3 +92,24 @@ async fn a_fetch_returns_the_records_of_the_other_directory() {
     assert_eq!(seen, [(0, true), (0, false)]);
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partition_that_pauses_behind_a_blocked_append_resumes() {
+    let ([disk, _other], cluster) = two_disks(&[1, 2]).await;
+    cluster.create_topic_on("paused", &[1, 2]).await;
+    cluster.produce_until_accepted("paused", "before", 100).await;
+    assert!(disk.path().join("paused-0").exists());
+
+    disk.faults().add(Rule::new("hang", Effect::Hang).on([Operation::Write])).unwrap();
+    tokio::join!(cluster.produce_until_accepted("blocked", "during", 100), async {
+        until("the append hangs", async || disk.faults().wait_for_hits("hang", 1, Duration::ZERO)).await;
+        tokio::join!(cluster.produce_until_accepted("paused", "during", 100), async {
+            for _ in 0..3 {
+                cluster.produce_until_accepted("healthy", "during", 100).await;
+            }
+            disk.faults().clear();
+        });
+    });
+    assert_eq!(cluster.read_all("paused").await, ["before", "during"]);
+    cluster.stop().await;
+}

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::ReplicaState;
@@ -16,9 +17,10 @@ use wire::ids::BrokerId;
 
 use super::fetch_session::{FetchSession, Key};
 use super::fetch_state::PartitionFetchState;
+use super::fetcher_memory::{BlockedDirectories, ResponseMemory, Share};
 use super::partition::Partition;
 use super::throttle::Throttles;
-use crate::lifecycle::{BrokerStatus, Metadata};
+use crate::lifecycle::{BrokerConnection, BrokerStatus, Metadata};
 use crate::network::{Backoff, Connector};
 
 /// The replica fetcher settings.
@@ -70,6 +72,7 @@ pub(super) struct FetcherContext {
     pub(super) metadata: watch::Receiver<Metadata>,
     pub(super) broker_status: watch::Receiver<BrokerStatus>,
     pub(super) throttles: Arc<Throttles>,
+    pub(super) memory: ResponseMemory,
 }
 
 /// The partitions of a fetcher that has stopped.
@@ -95,9 +98,11 @@ pub(super) struct Fetcher {
     session: FetchSession,
     busy_until: Instant,
     swept: Instant,
-    client: Option<Arc<Client>>,
-    /// The leader's address at the last fetch.
-    address: Option<(String, u16)>,
+    connection: BrokerConnection,
+    memory: ResponseMemory,
+    /// Held while the fetcher has partitions.
+    share: Option<Share>,
+    blocked_directories: BlockedDirectories,
     /// Appends that wait for a blocked disk. Their partitions are left out of the session until they
     /// complete.
     blocked: JoinSet<(PartitionFetchState, bool)>,
@@ -109,7 +114,7 @@ impl Fetcher {
         source: BrokerId,
         added: mpsc::UnboundedReceiver<Arc<Partition>>,
     ) -> Self {
-        let FetcherContext { me, config, connector, metadata, broker_status, throttles } = context;
+        let FetcherContext { me, config, connector, metadata, broker_status, throttles, memory } = context;
         Self {
             me,
             source,
@@ -124,8 +129,10 @@ impl Fetcher {
             session: FetchSession::default(),
             busy_until: Instant::now(),
             swept: Instant::now(),
-            client: None,
-            address: None,
+            connection: BrokerConnection::default(),
+            memory,
+            share: None,
+            blocked_directories: BlockedDirectories::default(),
             blocked: JoinSet::new(),
         }
     }
@@ -135,19 +142,21 @@ impl Fetcher {
         let mut backoff = Backoff::up_to(self.config.backoff);
         while !(self.added.is_closed() && self.added.is_empty()) {
             if self.fetch_states.is_empty() && self.blocked.is_empty() {
-                self.client = None;
+                self.connection.close();
+                self.share = None;
                 match self.added.recv().await {
                     Some(partition) => self.add(partition),
                     None => break,
                 }
             }
+            self.share.get_or_insert_with(|| self.memory.share());
             match self.fetch_once().await {
                 Ok(()) => backoff.reset(),
                 Err(error) => {
                     if backoff.failures() == 0 {
                         tracing::info!(leader = %self.source, %error, "cannot fetch from the leader; retrying");
                     }
-                    self.client = None;
+                    self.connection.close();
                     backoff.wait().await;
                     self.sweep();
                 }
@@ -214,6 +223,7 @@ impl Fetcher {
                 self.reschedule(fetch_state, is_applied);
             }
         }
+        self.blocked_directories.sweep();
 
         let now = Instant::now();
         if now > self.swept + SWEEP {
@@ -225,15 +235,7 @@ impl Fetcher {
             return self.wait_for_work(resume_at).await;
         }
 
-        self.update_address();
-        let client = match self.client.take() {
-            Some(client) => client,
-            None => {
-                let client = Arc::new(self.connect().await?);
-                self.begin_session();
-                client
-            }
-        };
+        let client = self.connected().await?;
 
         let is_busy = now < self.busy_until;
         let wait = if is_busy { BUSY_WAIT } else { self.config.wait_max };
@@ -247,6 +249,7 @@ impl Fetcher {
                 result.map_err(|_| FetchError::Timeout)??
             }
             added = self.added.recv(), if !is_busy => {
+                self.connection.close();
                 added.into_iter().for_each(|partition| self.add(partition));
                 return Ok(());
             }
@@ -267,7 +270,6 @@ impl Fetcher {
             ) => self.begin_session(),
             Some(error) => return Err(FetchError::Refused(error)),
         }
-        self.client = Some(client);
         Ok(())
     }
 
@@ -288,21 +290,22 @@ impl Fetcher {
         keys.into_iter().for_each(|key| self.want(key));
     }
 
-    /// Drops the connection if the leader has another address now. A process with its id may still respond at the old one.
-    fn update_address(&mut self) {
-        let metadata = self.metadata.borrow();
-        let endpoint = metadata.image.endpoint(self.source, &self.config.listener);
-        let current = endpoint.map(|endpoint| (&endpoint.host, endpoint.port));
-        if current != self.address.as_ref().map(|(host, port)| (host, *port)) {
-            self.address = current.map(|(host, port)| (host.clone(), port));
-            self.client = None;
+    /// The connection to the leader's current address. A new connection begins a new session.
+    async fn connected(&mut self) -> Result<Arc<Client>, FetchError> {
+        let address = {
+            let metadata = self.metadata.borrow();
+            let endpoint = metadata.image.endpoint(self.source, &self.config.listener);
+            endpoint.map(|endpoint| (endpoint.host.clone(), endpoint.port)).ok_or(FetchError::NoListener)?
+        };
+        if let Some(client) = self.connection.get(&address) {
+            return Ok(client);
         }
-    }
 
-    async fn connect(&self) -> Result<Client, FetchError> {
-        let address = self.address.clone().ok_or(FetchError::NoListener)?;
         let client_id = format!("replica-fetcher-{}", self.me);
-        Ok(self.connector.connect_to(self.source, address, &client_id).await?)
+        let client =
+            self.connection.get_or_connect(&self.connector, self.source, address, &client_id).await?;
+        self.begin_session();
+        Ok(client)
     }
 
     fn request(&mut self, wait: Duration) -> FetchRequest {
@@ -313,7 +316,7 @@ impl Fetcher {
             )
             .with_max_wait_ms(i32::try_from(wait.as_millis()).unwrap_or(i32::MAX))
             .with_min_bytes(1)
-            .with_max_bytes(self.config.response_bytes);
+            .with_max_bytes(self.memory.limit(self.config.response_bytes));
         self.session.fill(request)
     }
 
@@ -326,6 +329,15 @@ impl Fetcher {
         let appends = responses.filter_map(|(key, data)| {
             let mut fetch_state = self.fetch_states.remove(&key)?;
             let log = fetch_state.partition.log().clone();
+            if data.records.as_ref().is_some_and(|records| !records.is_empty())
+                && let Some(unblocked) = self.blocked_directories.unblocked(log.directory())
+            {
+                // The records are fetched again, because they would keep one more response in memory.
+                self.session.forget(key);
+                self.blocked.spawn(unblocked.map(|()| (fetch_state, true)));
+                return None;
+            }
+
             let leader = Arc::clone(leader);
             let throttles = Arc::clone(&self.throttles);
             let mut append = Box::pin(async move {
@@ -336,7 +348,7 @@ impl Fetcher {
                 tokio::select! {
                     biased;
                     done = &mut append => Ok(done),
-                    () = log.writes_blocked() => Err((key, append)),
+                    () = log.writes_blocked() => Err((key, log.directory(), append)),
                 }
             })
         });
@@ -348,12 +360,13 @@ impl Fetcher {
             let Some(outcome) = running.next().await else { break };
             outcomes.push(outcome);
         }
+
         for outcome in outcomes {
             match outcome {
                 Ok((fetch_state, is_applied)) => self.reschedule(fetch_state, is_applied),
-                Err((key, append)) => {
+                Err((key, directory, append)) => {
                     self.session.forget(key);
-                    self.blocked.spawn(append);
+                    self.blocked.spawn(self.blocked_directories.track(directory, &self.memory, append));
                 }
             }
         }

@@ -27,6 +27,7 @@ use self::log_report::LogReporter;
 use super::directories::{self, Placed};
 use super::error::ReplicaError;
 use super::fetcher::{FetcherConfig, FetcherContext};
+use super::fetcher_memory::ResponseMemory;
 use super::fetchers::Fetchers;
 use super::isr_changer::{self, Proposal};
 use super::partition::Partition;
@@ -36,6 +37,7 @@ use super::saturation::ReplicaView;
 use super::throttle::Throttles;
 use crate::lifecycle::placed::healthy_in_sync;
 use crate::lifecycle::{Lifecycle, Metadata};
+use crate::memory::BUDGET;
 
 /// The replica settings.
 #[derive(Clone, Debug)]
@@ -108,6 +110,7 @@ impl ReplicaManager {
                 metadata: lifecycle.metadata(),
                 broker_status,
                 throttles: Arc::clone(&throttles),
+                memory: ResponseMemory::new(BUDGET.cache_bytes()),
             }),
             throttles,
             config,

@@ -9,6 +9,7 @@ pub(crate) mod fetch;
 mod fetch_session;
 mod fetch_state;
 mod fetcher;
+mod fetcher_memory;
 mod fetchers;
 mod isr;
 mod isr_changer;

@@ -1,0 +1,124 @@
+//! Bounds the memory of the responses that a broker's replica fetchers receive.
+//!
+//! A fetcher never waits for memory: it requests less. Produce requests keep their memory until they are replicated,
+//! so two brokers that follow each other would deadlock if fetchers waited for that. Nor does a fetcher wait for
+//! another one, whose leader may be idle or gone.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use tokio::sync::watch;
+use wire::ids::DirectoryId;
+
+/// With smaller responses, replication would spend its time on round trips.
+const RESPONSE_BYTES_MIN: usize = 64 << 10;
+
+/// The memory for responses, divided evenly among the holders of a [`Share`].
+#[derive(Clone, Debug)]
+pub(super) struct ResponseMemory {
+    bytes: usize,
+    shares: Arc<AtomicUsize>,
+}
+
+/// The room for one response, until it is dropped.
+#[derive(Debug)]
+pub(super) struct Share(Arc<AtomicUsize>);
+
+impl ResponseMemory {
+    pub(super) fn new(bytes: usize) -> Self {
+        Self { bytes, shares: Arc::default() }
+    }
+
+    pub(super) fn share(&self) -> Share {
+        self.shares.fetch_add(1, Ordering::Relaxed);
+        Share(Arc::clone(&self.shares))
+    }
+
+    /// The `max_bytes` of the next fetch. A leader sends a larger first batch all the same (KIP-74).
+    pub(super) fn limit(&self, configured_bytes: i32) -> i32 {
+        let share_bytes = self.bytes / self.shares.load(Ordering::Relaxed).max(1);
+        configured_bytes.min(share_bytes.max(RESPONSE_BYTES_MIN).try_into().unwrap_or(i32::MAX))
+    }
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// The log directories in which one fetcher's appends wait for the disk. An append's records keep their whole response
+/// in memory, so a directory gets no further records until those appends have ended.
+///
+/// Each append holds a receiver of its directory's channel, whose value is the share for their response.
+#[derive(Debug, Default)]
+pub(super) struct BlockedDirectories(HashMap<DirectoryId, watch::Sender<Share>>);
+
+impl BlockedDirectories {
+    /// Counts `directory` as blocked until `append` ends.
+    pub(super) fn track<F: Future>(
+        &mut self,
+        directory: DirectoryId,
+        memory: &ResponseMemory,
+        append: F,
+    ) -> impl Future<Output = F::Output> + use<F> {
+        let pending =
+            self.0.entry(directory).or_insert_with(|| watch::Sender::new(memory.share())).subscribe();
+        async move {
+            let _pending = pending;
+            append.await
+        }
+    }
+
+    /// Waits until the directory's blocked appends have ended; `None` if it has none.
+    pub(super) fn unblocked(&self, directory: DirectoryId) -> Option<impl Future<Output = ()> + use<>> {
+        let appends = self.0.get(&directory).filter(|appends| !appends.is_closed())?.clone();
+        Some(async move { appends.closed().await })
+    }
+
+    /// Returns the shares of the directories whose appends have ended.
+    pub(super) fn sweep(&mut self) {
+        self.0.retain(|_, appends| !appends.is_closed());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn fetchers_divide_the_memory_and_each_can_always_fetch() {
+        let memory = ResponseMemory::new(16 << 20);
+        for (fetchers, expected) in [(8, 2 << 20), (1000, 64 << 10), (1, 10 << 20)] {
+            let _shares = Vec::from_iter((0..fetchers).map(|_| memory.share()));
+            assert_eq!(memory.limit(10 << 20), expected);
+            assert_eq!(memory.limit(100), 100);
+        }
+        assert_eq!(ResponseMemory::new(usize::MAX).limit(i32::MAX), i32::MAX);
+    }
+
+    #[test]
+    fn a_blocked_directory_holds_one_share_until_its_last_append_ends() {
+        let [stalled, healthy] = [1001, 1002].map(|id| DirectoryId(uuid::Uuid::from_u128(id)));
+        let memory = ResponseMemory::new(16 << 20);
+        let _fetcher = memory.share();
+        let mut directories = BlockedDirectories::default();
+        let appends = [(); 3].map(|()| directories.track(stalled, &memory, async {}));
+        assert!(directories.unblocked(healthy).is_none());
+
+        let mut unblocked = Box::pin(directories.unblocked(stalled).unwrap());
+        for append in appends {
+            directories.sweep();
+            assert_eq!(memory.limit(i32::MAX), 8 << 20);
+            assert!((&mut unblocked).now_or_never().is_none());
+            append.now_or_never().unwrap();
+        }
+
+        assert!(unblocked.now_or_never().is_some() && directories.unblocked(stalled).is_none());
+        directories.sweep();
+        assert_eq!(memory.limit(i32::MAX), 16 << 20);
+    }
+}
