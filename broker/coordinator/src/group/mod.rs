@@ -12,6 +12,7 @@ mod describe;
 mod driver;
 mod expire;
 mod kind;
+mod members;
 mod offsets;
 mod replay;
 mod runtime;

@@ -69,7 +69,7 @@ impl GroupSpec {
         })
     }
 
-    pub(crate) fn wants(&self, member: &StrBytes, topic: &TopicId) -> bool {
+    fn wants(&self, member: &StrBytes, topic: &TopicId) -> bool {
         self.members.get(member).is_some_and(|topics| topics.contains(topic))
     }
 }

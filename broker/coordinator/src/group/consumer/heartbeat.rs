@@ -14,11 +14,11 @@ use crate::group::classic::Client;
 use crate::group::{Context, FIRST_EPOCH};
 use crate::journal::{AppendError, Millis, owned_text};
 
-use super::assignor::{Assignment, Assignor, GroupSpec, Partitions};
+use super::assignor::{Assignment, Assignor, Partitions};
 use super::classic_member::ClassicMetadata;
 use super::filter::TopicFilter;
 use super::pattern;
-use super::state::{GroupState, Matches, Member, MemberState, STATIC_LEAVE_EPOCH};
+use super::state::{GroupState, Matches, Member, MemberState, STATIC_LEAVE_EPOCH, topics_hash};
 use super::topics::Topics;
 
 /// A member's epoch when it joins, and when it leaves permanently.
@@ -270,7 +270,7 @@ impl GroupState {
         self.patterns.retain(|pattern, _| self.members.uses_pattern(pattern));
         let known = self.subscribed_topics().filter_map(|name| topics.by_name(name));
         let topics = known.map(|topic| (topic.id, topic.partitions)).collect();
-        let topics_hash = GroupSpec { topics, ..GroupSpec::default() }.topics_hash();
+        let topics_hash = topics_hash(&topics);
         if self.topics_hash != topics_hash {
             self.topics_hash = topics_hash;
             self.epoch = self.epoch.max(epoch + 1);

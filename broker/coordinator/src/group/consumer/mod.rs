@@ -33,10 +33,8 @@ pub use topics::{Topic, Topics};
 pub(crate) use assignor::{Assignment, GroupSpec, Partitions, shared};
 pub(crate) use classic_member::ClassicMetadata;
 pub(crate) use heartbeat::HeartbeatError;
-pub(crate) use record::{
-    by_topic, changes, differences, encode_for_first_release, from_target, tombstones, with_epochs,
-};
-pub(crate) use state::{GroupState, Member, MemberState};
+pub(crate) use record::{by_topic, changes, encode_for_first_release, from_target, tombstones, with_epochs};
+pub(crate) use state::{GroupState, Member, MemberState, topics_hash};
 
 use heartbeat::{HeartbeatResult, Policy, assignment, is_complete, owned_partitions};
 

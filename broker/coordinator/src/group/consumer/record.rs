@@ -17,10 +17,10 @@ use wire::records::group::{
 };
 
 use crate::group::classic::{Client, protocol};
+use crate::group::members::{self, Difference};
 
 use super::assignor::{Assignor, Partitions};
 use super::classic_member::ClassicMetadata;
-use super::members::{self, Difference};
 use super::state::{GroupState, Matches, Member, MemberState};
 
 /// The records that lead from `former` to `next`.
@@ -109,7 +109,7 @@ fn group_key(group_id: &StrBytes) -> ConsumerGroupMetadataKey {
 }
 
 /// The keys that differ between the maps, each with its value in `next`.
-pub(crate) fn differences<'a, V: PartialEq>(
+fn differences<'a, V: PartialEq>(
     former: &'a BTreeMap<StrBytes, V>,
     next: &'a BTreeMap<StrBytes, V>,
 ) -> impl Iterator<Item = (StrBytes, Option<&'a V>)> {
@@ -251,13 +251,13 @@ impl GroupState {
                 (self.epoch, self.topics_hash) = (value.epoch, value.metadata_hash);
             }
             GroupRecord::ConsumerGroupMemberMetadata(key, Some(value)) => {
-                self.replay_member(key.member_id, |member| member.describe(value));
+                self.members.upsert(key.member_id, |member| member.describe(value));
             }
             GroupRecord::ConsumerGroupMemberMetadata(key, None) => {
                 self.members.remove(&key.member_id);
             }
             GroupRecord::ConsumerGroupCurrentMemberAssignment(key, Some(value)) => {
-                self.replay_member(key.member_id, |member| member.assign(&value));
+                self.members.upsert(key.member_id, |member| member.assign(&value));
             }
             // The member metadata tombstone removes the member.
             GroupRecord::ConsumerGroupCurrentMemberAssignment(_, None) => {}
@@ -281,12 +281,6 @@ impl GroupState {
             }
             _ => {}
         }
-    }
-
-    fn replay_member(&mut self, member_id: StrBytes, change: impl FnOnce(&mut Member)) {
-        let mut member = self.members.get(&member_id).map(|member| Member::clone(member)).unwrap_or_default();
-        change(&mut member);
-        self.members.insert(member_id, member);
     }
 }
 

@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::Arc;
 
-use imbl::OrdMap;
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::TopicId;
 
 use crate::group::classic::Client;
+use crate::group::members::ByMember;
 use crate::journal::Millis;
 
 use super::assignor::{Assignor, GroupSpec, Partitions};
@@ -28,7 +27,7 @@ pub(crate) struct GroupState {
     pub(crate) target_epoch: i32,
     pub(crate) target_at: Millis,
     /// The target assignment of every member.
-    pub(crate) target: OrdMap<StrBytes, Arc<Partitions>>,
+    pub(crate) target: ByMember<Partitions>,
     /// The regular expressions that members subscribe to, and what they match.
     pub(crate) patterns: BTreeMap<StrBytes, Matches>,
 }
@@ -83,6 +82,9 @@ pub(crate) struct Member {
     /// The epoch in which each partition of `assigned` and `revoking` was assigned.
     pub(crate) assignment_epochs: BTreeMap<(TopicId, i32), i32>,
 }
+
+// The protocol's types in `classic_metadata` hold only strings and bytes, but do not derive `Eq`.
+impl Eq for Member {}
 
 /// The epoch of a static member that has left temporarily.
 pub(crate) const STATIC_LEAVE_EPOCH: i32 = -2;
@@ -150,14 +152,12 @@ impl GroupState {
     }
 }
 
-impl GroupSpec {
-    /// A hash of the topic ids and partition counts.
-    pub(crate) fn topics_hash(&self) -> i64 {
-        if self.topics.is_empty() {
-            return 0;
-        }
-        let mut hasher = DefaultHasher::new();
-        self.topics.iter().for_each(|(topic, partitions)| (topic, partitions).hash(&mut hasher));
-        hasher.finish().cast_signed()
+/// A hash of the topic ids and partition counts.
+pub(crate) fn topics_hash(topics: &BTreeMap<TopicId, i32>) -> i64 {
+    if topics.is_empty() {
+        return 0;
     }
+    let mut hasher = DefaultHasher::new();
+    topics.iter().for_each(|(topic, partitions)| (topic, partitions).hash(&mut hasher));
+    hasher.finish().cast_signed()
 }

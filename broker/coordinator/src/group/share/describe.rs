@@ -6,7 +6,8 @@ use wire::ids::TopicId;
 
 use crate::group::consumer::{Partitions, Topics, by_topic};
 
-use super::state::{Member, ShareGroupState};
+use super::members::Member;
+use super::state::ShareGroupState;
 
 /// The name of the only share group assignor.
 const ASSIGNOR: &str = "simple";

@@ -5,7 +5,9 @@
 //! queue behind it.
 
 mod admin_operation;
+mod assignor;
 mod describe;
+mod members;
 mod persister_request;
 mod record;
 mod state;
@@ -31,6 +33,8 @@ pub(crate) use record::changes;
 pub(crate) use state::ShareGroupState;
 
 use admin_operation::AdminOperation;
+use assignor::Assignor;
+use state::InitializedTopic;
 
 /// A start offset that the partition's leader resolves by `share.auto.offset.reset`.
 const UNINITIALIZED_OFFSET: Offset = Offset(-1);
@@ -67,6 +71,7 @@ enum Stage {
 pub(crate) struct ShareGroup {
     pub(crate) id: StrBytes,
     state: Arc<ShareGroupState>,
+    assignor: Assignor,
     waiting: Vec<Heartbeat>,
     admin_operations: VecDeque<(AdminOperation, ResultReply)>,
     /// The admin requests that came behind a queued join. They are refused once its member is committed.
@@ -88,6 +93,7 @@ impl ShareGroup {
         Self {
             id,
             state,
+            assignor: Assignor::default(),
             waiting: Vec::new(),
             admin_operations: VecDeque::new(),
             refused_operations: Vec::new(),
@@ -131,11 +137,11 @@ impl ShareGroup {
 
     /// A renewal for every member, which restarts its session.
     pub(crate) fn renewals(&self, context: &Context<'_>) -> Vec<Renewal> {
-        self.state.members.keys().filter_map(|member_id| self.renewal(member_id, context)).collect()
+        self.state.members.ids().filter_map(|member_id| self.renewal(member_id, context)).collect()
     }
 
     fn renewal(&self, member_id: &StrBytes, context: &Context<'_>) -> Option<Renewal> {
-        self.state.members.contains_key(member_id).then(|| Renewal {
+        self.state.members.contains(member_id).then(|| Renewal {
             member_id: member_id.clone(),
             session_ms: context.config.share_session_timeout_ms,
             revocation: Revocation::Ends,
@@ -152,13 +158,13 @@ impl ShareGroup {
     }
 
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<String> {
-        self.state.members.values().flat_map(|member| &member.topics).map(ToString::to_string).collect()
+        self.state.members.topics().map(ToString::to_string).collect()
     }
 
     /// The initialized partitions, with their topic ids.
     pub(crate) fn initialized(&self) -> Vec<(TopicId, TopicPartition)> {
         let topics = self.state.initialized.iter();
-        let of_topic = |(id, initialized): (&TopicId, &state::InitializedTopic)| {
+        let of_topic = |(id, initialized): (&TopicId, &InitializedTopic)| {
             let id = *id;
             let name = initialized.name.clone();
             let partition = move |partition: &i32| (id, TopicPartition::new(name.as_str(), *partition));
@@ -254,7 +260,7 @@ impl ShareGroup {
     }
 
     fn remove_expired(&mut self, context: &mut Context<'_>) {
-        let is_member = |member_id: &StrBytes| self.state.members.contains_key(member_id);
+        let is_member = |member_id: &StrBytes| self.state.members.contains(member_id);
         for member_id in context.runtime.sessions.take_expired(&self.id, context.now, is_member) {
             Arc::make_mut(&mut self.state).remove(&member_id);
             self.topics_version = -1;
@@ -288,16 +294,16 @@ impl ShareGroup {
         state.mark_initialized(epoch, &newly_initialized, context.topics);
         // Newly initialized partitions get an epoch of their own, as in Kafka.
         let epoch = if newly_initialized.is_empty() { previous_epoch } else { state.epoch };
-        let spec = state.update_subscriptions(epoch, context.topics);
+        let assignable = state.update_subscriptions(epoch, context.topics);
 
         // A member that joins does not wait for the interval: that would leave it idle for a whole heartbeat.
         let interval_ms = context.topics.protocol_settings(&self.id).share_assignment_interval_ms;
         let is_due = may_assign(state.target_at, interval_ms, context.wall);
         let mut epochs = accepted.iter().map(|(heartbeat, _)| heartbeat.request.member_epoch);
         if epochs.any(|epoch| epoch == 0 || (epoch > 0 && is_due)) {
-            state.assign(&spec, context.wall);
+            state.assign(&mut self.assignor, &assignable, context.wall);
         }
-        accepted.iter().for_each(|(heartbeat, _)| state.catch_up(&heartbeat.request.member_id, &spec));
+        accepted.iter().for_each(|(heartbeat, _)| state.catch_up(&heartbeat.request.member_id, &assignable));
 
         for (heartbeat, previous) in accepted {
             self.accept(heartbeat, previous.as_ref(), context);
@@ -385,7 +391,7 @@ impl ShareGroup {
 
     /// The uninitialized partitions that current or queued members subscribe to.
     fn new_partitions(&self, topics: &dyn Topics) -> Vec<(TopicId, i32)> {
-        let known = self.state.members.values().flat_map(|member| &member.topics);
+        let known = self.state.members.topics();
         let data = self.waiting.iter().filter_map(|waiting| waiting.request.subscribed_topic_names.as_ref());
         let names: BTreeSet<&str> =
             known.map(|name| name.as_str()).chain(data.flatten().map(|name| name.0.as_str())).collect();
@@ -399,8 +405,10 @@ impl ShareGroup {
                     .is_some_and(|initialized| initialized.partitions.contains(&partition))
         };
         let known = names.into_iter().filter_map(|name| topics.by_name(name));
-        let partitions =
-            known.flat_map(|topic| (0..topic.partitions).map(move |partition| (topic.id, partition)));
+        let partitions = known.flat_map(|topic| {
+            let first = self.state.initialized.get(&topic.id).map_or(0, InitializedTopic::complete_below);
+            (first..topic.partitions).map(move |partition| (topic.id, partition))
+        });
         partitions.filter(|(topic, partition)| !has_state(*topic, *partition)).collect()
     }
 

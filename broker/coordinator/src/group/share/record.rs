@@ -1,13 +1,17 @@
 //! A share group's records: the difference between two states, and its replay.
 
+use std::sync::Arc;
+
 use kafka_protocol::protocol::StrBytes;
 use wire::records::group::{GroupRecord, TargetPartitions};
 use wire::records::share_group::*;
 
 use crate::group::classic::Client;
-use crate::group::consumer::{by_topic, differences, from_target};
+use crate::group::consumer::{by_topic, from_target};
+use crate::group::members::{Difference, differences};
 
-use super::state::{InitializedTopic, Member, ShareGroupState};
+use super::members::Member;
+use super::state::{InitializedTopic, ShareGroupState};
 
 /// Share group members are always stable.
 const STABLE: i8 = 0;
@@ -21,9 +25,11 @@ pub(crate) fn changes(
     let group_id = group_id.clone();
     let exists = next.exists();
     let mut records = Vec::new();
+    let (removed, changed): (Vec<_>, Vec<_>) =
+        former.members.differences(&next.members).into_iter().partition(|it| it.after.is_none());
 
     // Kafka's loader demands this order of a removed member's tombstones.
-    for member_id in former.members.keys().filter(|id| !next.members.contains_key(*id)) {
+    for Difference { member_id, .. } in removed {
         let group_id = || group_id.clone();
         let member_id = || member_id.clone();
         let current = ShareGroupCurrentMemberAssignmentKey { group_id: group_id(), member_id: member_id() };
@@ -36,8 +42,8 @@ pub(crate) fn changes(
         ]);
     }
 
-    for (member_id, member) in differences(&former.members, &next.members).filter(|(_, now)| now.is_some()) {
-        let before = former.members.get(&member_id);
+    for Difference { member_id, before, after: member } in changed {
+        let member_id = member_id.clone();
         let key = ShareGroupMemberMetadataKey { group_id: group_id.clone(), member_id: member_id.clone() };
         let metadata = member.map(ShareGroupMemberMetadataValue::from);
         if metadata != before.map(Into::into) {
@@ -51,8 +57,11 @@ pub(crate) fn changes(
     }
 
     // A member that has left and joined again has no target until the next assignment.
-    let targets = differences(&former.target, &next.target).filter(|(id, _)| next.members.contains_key(id));
-    for (member_id, partitions) in targets {
+    let mut targets = differences(&former.target, &next.target);
+    targets.retain(|it| next.members.contains(it.member_id));
+    targets.sort_by_key(|it| it.after.is_some());
+    for Difference { member_id, after: partitions, .. } in targets {
+        let member_id = member_id.clone();
         let key = ShareGroupTargetAssignmentMemberKey { group_id: group_id.clone(), member_id };
         let value = partitions.map(|partitions| ShareGroupTargetAssignmentMemberValue {
             topic_partitions: by_topic(partitions, |topic_id, partitions| TargetPartitions {
@@ -136,25 +145,27 @@ impl ShareGroupState {
                 (self.epoch, self.topics_hash) = (value.epoch, value.metadata_hash);
             }
             GroupRecord::ShareGroupMemberMetadata(key, Some(value)) => {
-                let member = self.members.entry(key.member_id).or_default();
-                member.rack_id = value.rack_id;
-                member.client = Client { id: value.client_id, host: value.client_host };
-                member.topics = value.subscribed_topic_names.into_iter().collect();
+                self.members.upsert(key.member_id, |member| {
+                    member.rack_id = value.rack_id;
+                    member.client = Client { id: value.client_id, host: value.client_host };
+                    member.topics = value.subscribed_topic_names.into_iter().collect();
+                });
             }
             GroupRecord::ShareGroupMemberMetadata(key, None) => {
                 self.members.remove(&key.member_id);
             }
             GroupRecord::ShareGroupCurrentMemberAssignment(key, Some(value)) => {
-                let member = self.members.entry(key.member_id).or_default();
-                (member.epoch, member.previous_epoch) = (value.member_epoch, value.previous_member_epoch);
-                member.assigned = from_target(&value.assigned_partitions);
+                self.members.upsert(key.member_id, |member| {
+                    (member.epoch, member.previous_epoch) = (value.member_epoch, value.previous_member_epoch);
+                    member.assigned = from_target(&value.assigned_partitions);
+                });
             }
             GroupRecord::ShareGroupTargetAssignmentMetadata(_, value) => {
                 let value = value.unwrap_or_default();
                 (self.target_epoch, self.target_at) = (value.assignment_epoch, value.assignment_timestamp);
             }
             GroupRecord::ShareGroupTargetAssignmentMember(key, Some(value)) => {
-                self.target.insert(key.member_id, from_target(&value.topic_partitions));
+                self.target.insert(key.member_id, Arc::new(from_target(&value.topic_partitions)));
             }
             GroupRecord::ShareGroupTargetAssignmentMember(key, None) => {
                 self.target.remove(&key.member_id);
@@ -165,7 +176,7 @@ impl ShareGroupState {
                     let partitions = topic.partitions.into_iter().collect();
                     (topic.topic_id, InitializedTopic { name: topic.topic_name, partitions })
                 });
-                self.initialized = initialized.collect();
+                self.initialized = Arc::new(initialized.collect());
                 let deleting = value.deleting_topics.into_iter();
                 self.deleting = deleting.map(|topic| (topic.topic_id, topic.topic_name)).collect();
             }

@@ -1,6 +1,7 @@
 //! A share group's persistent state.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ShareGroupHeartbeatRequest;
@@ -9,8 +10,12 @@ use wire::ids::TopicId;
 
 use crate::group::FIRST_EPOCH;
 use crate::group::classic::Client;
-use crate::group::consumer::{Assignment, GroupSpec, HeartbeatError, Partitions, Topics, shared};
+use crate::group::consumer::{HeartbeatError, Partitions, Topics, topics_hash};
+use crate::group::members::ByMember;
 use crate::journal::{Millis, owned_text};
+
+use super::assignor::Assignor;
+use super::members::{AssignableTopics, Member, Members};
 
 /// A member's epoch when it joins, and when it leaves.
 const JOIN_EPOCH: i32 = 0;
@@ -23,14 +28,14 @@ pub(crate) struct ShareGroupState {
     pub(super) epoch: i32,
     /// A hash of the subscribed topics' metadata, to detect changes.
     pub(super) topics_hash: i64,
-    pub(super) members: BTreeMap<StrBytes, Member>,
+    pub(super) members: Members,
     /// The group epoch that `target` was made for.
     pub(super) target_epoch: i32,
     pub(super) target_at: Millis,
     /// The target assignment. Members can share a partition, so none waits for a revocation.
-    pub(super) target: Assignment,
+    pub(super) target: ByMember<Partitions>,
     /// The partitions whose share state is initialized.
-    pub(super) initialized: BTreeMap<TopicId, InitializedTopic>,
+    pub(super) initialized: Arc<BTreeMap<TopicId, InitializedTopic>>,
     /// The ids and names of the topics whose share state is being deleted.
     pub(super) deleting: BTreeMap<TopicId, StrBytes>,
 }
@@ -42,16 +47,13 @@ pub(super) struct InitializedTopic {
     pub(super) partitions: BTreeSet<i32>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Member {
-    pub(super) rack_id: Option<StrBytes>,
-    pub(super) client: Client,
-    pub(super) topics: BTreeSet<StrBytes>,
-    /// The last group epoch sent to the member.
-    pub(super) epoch: i32,
-    /// The previous member epoch, kept in case the last response was lost.
-    pub(super) previous_epoch: i32,
-    pub(super) assigned: Partitions,
+impl InitializedTopic {
+    /// A partition below which all are initialized. Only AlterShareGroupOffsets can leave gaps.
+    pub(super) fn complete_below(&self) -> i32 {
+        let count = i32::try_from(self.partitions.len()).unwrap_or(0);
+        let has_no_gaps = self.partitions.first() == Some(&0) && self.partitions.last() == Some(&(count - 1));
+        if has_no_gaps { count } else { 0 }
+    }
 }
 
 impl ShareGroupState {
@@ -66,7 +68,7 @@ impl ShareGroupState {
         request: &ShareGroupHeartbeatRequest,
         client: &Client,
     ) -> Result<(), HeartbeatError> {
-        let known = self.members.get(&request.member_id);
+        let known: Option<&Member> = self.members.get(&request.member_id).map(Arc::as_ref);
         let mut member = match (known, request.member_epoch) {
             (known, JOIN_EPOCH) => known.cloned().unwrap_or_default(),
             (None, _) => return Err(HeartbeatError::UNKNOWN_MEMBER),
@@ -104,49 +106,49 @@ impl ShareGroupState {
     }
 
     /// Looks up the subscribed topics. If they have changed, raises the group epoch above `epoch`.
-    pub(super) fn update_subscriptions(&mut self, epoch: i32, topics: &dyn Topics) -> GroupSpec {
-        let mut spec = GroupSpec::default();
-        for (id, member) in &self.members {
-            let known: Vec<_> = member.topics.iter().filter_map(|name| topics.by_name(name)).collect();
-            let known = known.iter().filter(|topic| self.initialized.contains_key(&topic.id));
-            spec.topics.extend(known.clone().map(|topic| (topic.id, topic.partitions)));
-            spec.members.insert(id.clone(), known.map(|topic| topic.id).collect());
+    pub(super) fn update_subscriptions(&mut self, epoch: i32, topics: &dyn Topics) -> AssignableTopics {
+        let mut assignable = AssignableTopics::default();
+        for name in self.members.topics() {
+            let Some(topic) = topics.by_name(name) else { continue };
+            let Some(initialized) = self.initialized.get(&topic.id) else { continue };
+            // Assign only initialized partitions. Lowering the count is enough, since the uninitialized ones
+            // are the newest.
+            let count = i32::try_from(initialized.partitions.len()).unwrap_or(i32::MAX);
+            assignable.ids.insert(name.clone(), topic.id);
+            assignable.partitions.insert(topic.id, count.min(topic.partitions));
         }
-        // Assign only initialized partitions. Lowering the count is enough, since the uninitialized ones are
-        // the newest.
-        for (topic, count) in &mut spec.topics {
-            let initialized =
-                self.initialized.get(topic).map_or(0, |initialized| initialized.partitions.len());
-            *count = i32::try_from(initialized).unwrap_or(i32::MAX).min(*count);
-        }
-        let topics_hash = spec.topics_hash();
+
+        let topics_hash = topics_hash(&assignable.partitions);
         if self.topics_hash != topics_hash {
             self.topics_hash = topics_hash;
             self.epoch = self.epoch.max(epoch + 1);
         }
-        spec
+        assignable
     }
 
     /// Computes a new target assignment if the group epoch has advanced.
-    pub(super) fn assign(&mut self, spec: &GroupSpec, now: Millis) {
+    pub(super) fn assign(&mut self, assignor: &mut Assignor, topics: &AssignableTopics, now: Millis) {
         if self.epoch > self.target_epoch {
-            self.target = shared(spec, &self.target);
+            debug_assert_eq!(*self.members.index(), self.members.rebuilt_index());
+            self.target = assignor.assign(&self.members, topics, &self.target);
             self.target_epoch = self.epoch;
             self.target_at = now;
         }
     }
 
     /// Moves a member to its target assignment.
-    pub(super) fn catch_up(&mut self, member_id: &StrBytes, spec: &GroupSpec) {
+    pub(super) fn catch_up(&mut self, member_id: &StrBytes, topics: &AssignableTopics) {
         let target = self.target.get(member_id).cloned().unwrap_or_default();
-        let Some(member) = self.members.get_mut(member_id) else { return };
-        if member.epoch != self.target_epoch {
-            member.previous_epoch = member.epoch;
-            member.epoch = self.target_epoch;
-            member.assigned = target;
-        }
-        // The target can be older than the subscription, while the assignment interval runs.
-        member.assigned.retain(|(topic, _)| spec.wants(member_id, topic));
+        self.members.update(member_id, |member| {
+            if member.epoch != self.target_epoch {
+                member.previous_epoch = member.epoch;
+                member.epoch = self.target_epoch;
+                member.assigned = Arc::unwrap_or_clone(target);
+            }
+            // The target can be older than the subscription, while the assignment interval runs.
+            let subscribed = topics.subscribed_by(member);
+            member.assigned.retain(|(topic, _)| subscribed.contains(topic));
+        });
     }
 
     /// Marks partitions as initialized, and raises the group epoch to their state epoch.
@@ -158,7 +160,7 @@ impl ShareGroupState {
     ) {
         for (topic, partition) in partitions {
             let Some(known) = topics.by_id(*topic) else { continue };
-            let initialized = self.initialized.entry(*topic).or_default();
+            let initialized = Arc::make_mut(&mut self.initialized).entry(*topic).or_default();
             initialized.name = known.name.to_string().into();
             initialized.partitions.insert(*partition);
         }
@@ -169,7 +171,7 @@ impl ShareGroupState {
     pub(super) fn mark_deleting(&mut self, is_selected: impl Fn(&TopicId) -> bool) {
         let gone: Vec<_> = self.initialized.keys().copied().filter(is_selected).collect();
         for topic in gone {
-            if let Some(initialized) = self.initialized.remove(&topic) {
+            if let Some(initialized) = Arc::make_mut(&mut self.initialized).remove(&topic) {
                 self.deleting.insert(topic, initialized.name);
             }
         }

@@ -8,7 +8,7 @@ use wire::messages::streams::{CopartitionGroup, Status, Subtopology, TopicInfo};
 use super::status::{StreamsError, StreamsStatus, summarize};
 use super::topology::{GroupTopology, inputs, internal_topics};
 use crate::group::Topics;
-use crate::group::consumer::GroupSpec;
+use crate::group::consumer::topics_hash;
 
 /// The limit of the partitions that all subtopologies read together, and so of the tasks.
 const INPUT_PARTITIONS_MAX: i64 = 100_000;
@@ -46,16 +46,16 @@ enum Fault {
 impl ConfiguredTopology {
     pub(super) fn new(topology: &GroupTopology, topics: &dyn Topics) -> Result<Self, StreamsError> {
         let mut configured = Self::default();
-        let mut spec = GroupSpec::default();
+        let mut counts_by_id = BTreeMap::new();
         for sub in topology.subtopologies() {
             for name in sub.source_topics.iter().chain(internal_topics(sub).map(|topic| &topic.name)) {
                 if let Some(topic) = topics.by_name(name) {
                     configured.counts.insert(name.clone(), topic.partitions);
-                    spec.topics.insert(topic.id, topic.partitions);
+                    counts_by_id.insert(topic.id, topic.partitions);
                 }
             }
         }
-        configured.topics_hash = spec.topics_hash();
+        configured.topics_hash = topics_hash(&counts_by_id);
         match configured.derive(topology.subtopologies()) {
             Ok(()) => Ok(configured),
             Err(Fault::NotReady(status)) => Ok(Self { status: Some(status), ..configured }),

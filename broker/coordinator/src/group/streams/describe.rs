@@ -46,7 +46,11 @@ impl StreamsState {
             task_offsets: offsets(&member.offsets),
             task_end_offsets: offsets(&member.end_offsets),
             assignment: tasks::assignment(&member.current.assigned),
-            target_assignment: self.target.get(member_id).map(tasks::assignment).unwrap_or_default(),
+            target_assignment: self
+                .target
+                .get(member_id)
+                .map(|target| tasks::assignment(target))
+                .unwrap_or_default(),
             is_classic: false,
         }
     }

@@ -42,17 +42,20 @@ impl StreamsState {
         }
 
         let member_id = owned_text(&request.member_id);
-        let former = self.members.remove(&former_id).unwrap_or_default();
+        let former = self.members.get(&former_id).cloned().unwrap_or_default();
         let member = former.updated(heartbeat, former_id != member_id);
         let inputs = AssignmentInputs::new(&topology, &configured, settings);
         if inputs != self.inputs || needs_assignment(&former.metadata, &member.metadata) {
             self.epoch += 1;
         }
         (self.inputs, self.topology) = (inputs, Some(topology));
-        self.members.insert(member_id.clone(), member);
-        if let Some(target) = self.target.remove(&former_id) {
-            self.target.insert(member_id.clone(), target);
+        if former_id != member_id {
+            self.members.remove(&former_id);
+            if let Some(target) = self.target.remove(&former_id) {
+                self.target.insert(member_id.clone(), target);
+            }
         }
+        self.members.insert(member_id.clone(), member);
 
         self.assign(settings, context);
         self.reconcile(&member_id, owned.as_ref());
@@ -126,10 +129,12 @@ impl StreamsState {
         else {
             return;
         };
+        debug_assert_eq!(*self.members.index(), self.members.rebuilt_index());
+
         let none = Tasks::new();
         let members = self.members.iter().map(|(id, member)| MemberSpec {
             process_id: &member.metadata.process_id,
-            previous: self.target.get(id).unwrap_or(&none),
+            previous: self.target.get(id).map_or(&none, Arc::as_ref),
             offsets: &member.offsets,
         });
         let assigned = assignor::assign(
@@ -137,7 +142,7 @@ impl StreamsState {
             &members.collect::<Vec<_>>(),
             settings.standby_replicas,
         );
-        self.target = self.members.keys().cloned().zip(assigned).collect();
+        self.target = self.members.ids().cloned().zip(assigned.into_iter().map(Arc::new)).collect();
         (self.target_epoch, self.target_at) = (self.epoch, context.wall);
     }
 }

@@ -36,7 +36,7 @@ impl StreamsState {
         }
 
         let same_instance =
-            request.instance_id.as_ref().and_then(|instance_id| self.static_member(instance_id));
+            request.instance_id.as_ref().and_then(|instance_id| self.members.by_instance(instance_id));
         let former_id = same_instance.unwrap_or(&request.member_id);
         match self.members.get(former_id) {
             None if self.members.len() >= settings.group_size_max => {
@@ -58,14 +58,15 @@ impl StreamsState {
 
     fn identify(&self, request: &StreamsGroupHeartbeatRequest) -> Outcome<&Member> {
         if let Some(instance_id) = &request.instance_id
-            && *self.static_member(instance_id).ok_or_else(StreamsError::unknown_member)? != request.member_id
+            && *self.members.by_instance(instance_id).ok_or_else(StreamsError::unknown_member)?
+                != request.member_id
         {
             return Err(StreamsError::new(
                 ResponseError::FencedInstanceId,
                 "Another member has this group.instance.id.",
             ));
         }
-        self.members.get(&request.member_id).ok_or_else(StreamsError::unknown_member)
+        self.members.get(&request.member_id).map(|member| &**member).ok_or_else(StreamsError::unknown_member)
     }
 
     pub(super) fn leave(&mut self, request: &StreamsGroupHeartbeatRequest) -> Outcome<HeartbeatResult> {
@@ -73,15 +74,16 @@ impl StreamsState {
         if request.shutdown_application {
             self.shutdown_by.get_or_insert_with(|| owned_text(&request.member_id));
         }
-        match self.members.get_mut(&request.member_id) {
+        if request.member_epoch == STATIC_LEAVE_EPOCH {
             // A static member keeps its tasks until its session expires.
-            Some(Member { current, .. }) if request.member_epoch == STATIC_LEAVE_EPOCH => {
+            self.members.update(&request.member_id, |Member { current, .. }| {
                 (current.epoch, current.state, current.revoking) =
                     (STATIC_LEAVE_EPOCH, MemberState::Stable, Tasks::new());
                 let active = current.assigned.iter().filter(|(role, _)| *role == Role::Active);
                 current.assignment_epochs = active.map(|(_, task)| (task.clone(), 0)).collect();
-            }
-            _ => self.remove(&request.member_id),
+            });
+        } else {
+            self.remove(&request.member_id);
         }
         let member_id = request.member_id.clone();
         let member_epoch = request.member_epoch;

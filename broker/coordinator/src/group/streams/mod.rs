@@ -7,6 +7,7 @@ mod describe;
 mod description;
 mod heartbeat;
 mod member;
+mod members;
 mod membership;
 mod offsets;
 mod reconcile;
@@ -106,7 +107,7 @@ impl StreamsGroup {
     /// A renewal for every member, which restarts its timeouts.
     pub(crate) fn renewals(&self, context: &Context<'_>) -> Vec<Renewal> {
         let settings = self.settings(context);
-        self.state.members.keys().filter_map(|id| self.renewal(id, None, &settings)).collect()
+        self.state.members.ids().filter_map(|id| self.renewal(id, None, &settings)).collect()
     }
 
     fn renewal(
@@ -115,7 +116,7 @@ impl StreamsGroup {
         was_revoking: Option<&Tasks>,
         settings: &StreamsSettings,
     ) -> Option<Renewal> {
-        let Member { current, metadata, .. } = self.state.members.get(member_id)?;
+        let Member { current, metadata, .. } = &**self.state.members.get(member_id)?;
         Some(Renewal {
             member_id: member_id.clone(),
             session_ms: settings.session_timeout_ms,
@@ -193,7 +194,7 @@ impl StreamsGroup {
     /// Removes the members whose session or rebalance timeout has expired, and ends the initial rebalance
     /// delay.
     pub(crate) fn tick(&mut self, context: &mut Context<'_>) {
-        let is_member = |member_id: &StrBytes| self.state.members.contains_key(member_id);
+        let is_member = |member_id: &StrBytes| self.state.members.contains(member_id);
         for member_id in context.runtime.sessions.take_expired(&self.id, context.now, is_member) {
             Arc::make_mut(&mut self.state).remove(&member_id);
         }

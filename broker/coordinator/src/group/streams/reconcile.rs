@@ -4,7 +4,7 @@
 use kafka_protocol::protocol::StrBytes;
 
 use super::state::StreamsState;
-use super::tasks::{ROLES, Role, TaskId, Tasks};
+use super::tasks::{Role, TaskId, Tasks};
 use crate::group::consumer::MemberState;
 
 impl StreamsState {
@@ -19,10 +19,10 @@ impl StreamsState {
             return;
         }
 
-        let target = self.target.get(member_id).cloned().unwrap_or_default();
+        let target = self.target.get(member_id).map(|target| Tasks::clone(target)).unwrap_or_default();
         // As in Kafka, a task that the member has just revoked comes back only with its next heartbeat.
         let wanted = &(&target - &current.assigned) - &current.revoking;
-        let free = self.released(member_id, &member.metadata.process_id, wanted);
+        let free: Tasks = wanted.into_iter().filter(|task| self.members.is_released(member, task)).collect();
         let as_active = |task: &TaskId| (Role::Active, task.clone());
 
         // A replica that is to become active is not closed: it changes its role in place, and so does an
@@ -42,7 +42,7 @@ impl StreamsState {
         assigned.extend(waiting);
 
         let target_epoch = self.target_epoch;
-        let Some(current) = self.members.get_mut(member_id).map(|member| &mut member.current) else { return };
+        let mut current = current.clone();
         current.previous_epoch = current.epoch;
         if must_revoke {
             // A further revocation gets an epoch, and with it a rebalance timeout, of its own.
@@ -62,23 +62,6 @@ impl StreamsState {
         let active = assigned.iter().chain(&current.revoking).filter(|(role, _)| *role == Role::Active);
         current.assignment_epochs = active.map(|(_, task)| (task.clone(), since(task))).collect();
         current.assigned = assigned;
-    }
-
-    /// The `tasks` that the member can start now. A task can be active on only one member, and a process can
-    /// hold it in only one role, because it has one state directory for it.
-    fn released(&self, member_id: &StrBytes, process_id: &StrBytes, mut tasks: Tasks) -> Tasks {
-        for (_, other) in self.members.iter().filter(|(id, _)| *id != member_id) {
-            let is_same_process = other.metadata.process_id == *process_id;
-            for held in other.current.assigned.iter().chain(&other.current.revoking) {
-                if is_same_process {
-                    for role in ROLES {
-                        tasks.remove(&(role, held.1.clone()));
-                    }
-                } else if held.0 == Role::Active {
-                    tasks.remove(held);
-                }
-            }
-        }
-        tasks
+        self.members.update(member_id, |member| member.current = current);
     }
 }

@@ -12,7 +12,8 @@ use wire::records::streams_group::{
 use super::state::{AssignmentInputs, CurrentAssignment, StreamsState};
 use super::tasks::{self, ROLES, Role, Tasks};
 use super::topology::GroupTopology;
-use crate::group::consumer::{MemberState, differences, with_epochs};
+use crate::group::consumer::{MemberState, with_epochs};
+use crate::group::members::{Difference, differences};
 
 /// Kafka's numbers for the member states.
 const STATES: [(i8, MemberState); 3] =
@@ -23,15 +24,18 @@ pub(crate) fn changes(group_id: &StrBytes, former: &StreamsState, next: &Streams
     let group = || GroupKey { group_id: group_id.clone() };
     let key = |member_id: &StrBytes| MemberKey { group_id: group_id.clone(), member_id: member_id.clone() };
     let mut records = Vec::new();
+    let (removed, changed): (Vec<_>, Vec<_>) =
+        former.members.differences(&next.members).into_iter().partition(|it| it.after.is_none());
+    let changed = changed.iter().filter_map(|it| Some((it.member_id, it.before, it.after?)));
 
-    for id in former.members.keys().filter(|id| !next.members.contains_key(*id)) {
+    for Difference { member_id: id, .. } in removed {
         records.push(Record::CurrentAssignment(key(id), None));
         records.push(Record::TargetAssignment(key(id), None));
         records.push(Record::MemberMetadata(key(id), None));
     }
 
-    for (id, member) in &next.members {
-        if former.members.get(id).is_none_or(|before| before.metadata != member.metadata) {
+    for (id, before, member) in changed.clone() {
+        if before.is_none_or(|before| before.metadata != member.metadata) {
             records.push(Record::MemberMetadata(key(id), Some(member.metadata.clone())));
         }
     }
@@ -51,11 +55,12 @@ pub(crate) fn changes(group_id: &StrBytes, former: &StreamsState, next: &Streams
         records.push(Record::Metadata(group(), Some(value)));
     }
 
-    for (id, target) in differences(&former.target, &next.target) {
-        // A member that has left and joined again has no target until the next assignment.
-        if next.members.contains_key(&id) {
-            records.push(Record::TargetAssignment(key(&id), target.map(tasks::assignment)));
-        }
+    // A member that has left and joined again has no target until the next assignment.
+    let mut targets = differences(&former.target, &next.target);
+    targets.retain(|it| next.members.contains(it.member_id));
+    targets.sort_by_key(|it| it.after.is_some());
+    for Difference { member_id, after: target, .. } in targets {
+        records.push(Record::TargetAssignment(key(member_id), target.map(tasks::assignment)));
     }
 
     if former.target_epoch != next.target_epoch {
@@ -66,8 +71,8 @@ pub(crate) fn changes(group_id: &StrBytes, former: &StreamsState, next: &Streams
         records.push(Record::TargetAssignmentMetadata(group(), Some(value)));
     }
 
-    for (id, member) in &next.members {
-        if former.members.get(id).is_none_or(|before| before.current != member.current) {
+    for (id, before, member) in changed {
+        if before.is_none_or(|before| before.current != member.current) {
             records.push(Record::CurrentAssignment(key(id), Some(member.current.value())));
         }
     }
@@ -102,13 +107,14 @@ impl StreamsState {
             }
             Record::MemberMetadata(key, Some(mut value)) => {
                 value.client_tags.sort_by(|one, other| one.key.cmp(&other.key));
-                self.members.entry(key.member_id).or_default().metadata = value;
+                self.members.upsert(key.member_id, |member| member.metadata = value);
             }
             Record::MemberMetadata(key, None) => {
                 self.members.remove(&key.member_id);
             }
             Record::CurrentAssignment(key, Some(value)) => {
-                self.members.entry(key.member_id).or_default().current = CurrentAssignment::from_value(value);
+                self.members
+                    .upsert(key.member_id, |member| member.current = CurrentAssignment::from_value(value));
             }
             // The member's other tombstone follows.
             Record::CurrentAssignment(_, None) => {}
@@ -119,7 +125,7 @@ impl StreamsState {
             Record::TargetAssignment(key, Some(value)) => {
                 let tasks =
                     tasks::from_lists([&value.active_tasks, &value.standby_tasks, &value.warmup_tasks]);
-                self.target.insert(key.member_id, tasks);
+                self.target.insert(key.member_id, Arc::new(tasks));
             }
             Record::TargetAssignment(key, None) => {
                 self.target.remove(&key.member_id);

@@ -51,7 +51,7 @@ impl Groups {
         let Some(Kind::Streams(StreamsGroup { state, description, .. })) = kind else {
             return Err(not_found());
         };
-        if !state.members.contains_key(&request.member_id) {
+        if !state.members.contains(&request.member_id) {
             return Err(StreamsError::unknown_member());
         }
         if state.topology.as_ref().is_none_or(|topology| topology.epoch() != request.topology_epoch) {

@@ -85,7 +85,7 @@ impl StreamsState {
                 ),
             })
         };
-        self.members.values().filter_map(endpoint).collect()
+        self.members.with_endpoint().filter_map(endpoint).collect()
     }
 }
 

@@ -8,9 +8,11 @@ use wire::messages::streams::KeyValue;
 use wire::records::streams_group::MemberMetadataValue;
 
 use super::configure::ConfiguredTopology;
+use super::members::Members;
 use super::tasks::{TaskId, Tasks};
 use super::topology::GroupTopology;
 use crate::group::consumer::MemberState;
+use crate::group::members::ByMember;
 use crate::journal::Millis;
 
 /// The member epochs with which a member joins, leaves, and leaves to return as a static member.
@@ -25,11 +27,11 @@ pub(crate) struct StreamsState {
     /// The inputs for which `epoch` was last raised.
     pub(super) inputs: AssignmentInputs,
     pub(super) topology: Option<Arc<GroupTopology>>,
-    pub(super) members: BTreeMap<StrBytes, Member>,
+    pub(super) members: Members,
     /// The group epoch that `target` was computed for, and the time of that.
     pub(super) target_epoch: i32,
     pub(super) target_at: Millis,
-    pub(super) target: BTreeMap<StrBytes, Tasks>,
+    pub(super) target: ByMember<Tasks>,
 
     // The remaining fields are not in the log.
     /// The topology as resolved against the topics at that [`version`](crate::group::Topics::version).
@@ -60,6 +62,9 @@ pub(super) struct Member {
     pub(super) end_offsets: Arc<BTreeMap<TaskId, i64>>,
 }
 
+// The record in `metadata` holds no floating-point numbers, but does not derive `Eq`.
+impl Eq for Member {}
+
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct CurrentAssignment {
     pub(super) epoch: i32,
@@ -73,11 +78,6 @@ pub(super) struct CurrentAssignment {
 }
 
 impl StreamsState {
-    pub(super) fn static_member(&self, instance_id: &StrBytes) -> Option<&StrBytes> {
-        let has_it = |member: &Member| member.metadata.instance_id.as_ref() == Some(instance_id);
-        self.members.iter().find(|(_, member)| has_it(member)).map(|(id, _)| id)
-    }
-
     pub(super) fn is_reconciled(&self, member: &Member) -> bool {
         member.current.state == MemberState::Stable && member.current.epoch == self.target_epoch
     }
@@ -101,7 +101,7 @@ impl StreamsState {
             "NotReady"
         } else if self.epoch > self.target_epoch {
             "Assigning"
-        } else if self.members.values().all(|member| self.is_reconciled(member)) {
+        } else if self.members.iter().all(|(_, member)| self.is_reconciled(member)) {
             "Stable"
         } else {
             "Reconciling"
