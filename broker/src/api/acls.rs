@@ -1,6 +1,7 @@
 //! DescribeAcls, which brokers and controllers answer alike.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
@@ -8,8 +9,12 @@ use kafka_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use metadata::MetadataImage;
 use metadata::controller::ApiError;
 use security::acl::AclFilter;
+use wire::records::metadata::AccessControlEntryRecord;
 
 use super::policy::Authorization;
+
+/// A longer name is not looked up by each of its prefixes, which takes quadratic time.
+const PREFIXES_MAX: usize = 256;
 
 pub(super) fn security_disabled() -> ApiError {
     ApiError::new(
@@ -38,16 +43,35 @@ pub(super) fn describe(
         permission_type: request.permission_type,
     };
     let refusal = match (authorization.is_enabled(), filter.is_valid()) {
-        (true, true) => return DescribeAclsResponse::default().with_resources(select(image, &filter)),
+        (true, true) => return DescribeAclsResponse::default().with_resources(resources(image, &filter)),
         (true, false) => invalid_filter(),
         (false, _) => security_disabled(),
     };
     DescribeAclsResponse::default().with_error_code(refusal.error.code()).with_error_message(refusal.text())
 }
 
-fn select(image: &MetadataImage, filter: &AclFilter<'_>) -> Vec<DescribeAclsResource> {
+/// The ACLs that match. Only a filter that no index serves visits all of them.
+pub(super) fn select<'a>(
+    image: &'a MetadataImage,
+    filter: &AclFilter<'_>,
+) -> Vec<&'a AccessControlEntryRecord> {
+    let mut candidates = match (filter.resource_name, filter.principal) {
+        (Some(name), _) if filter.pattern_type != AclFilter::MATCH => image.acls_named(name),
+        (Some(name), _) if name.len() <= PREFIXES_MAX => {
+            let prefixes = (0..=name.len()).filter_map(|length| name.get(..length));
+            let names: BTreeSet<_> = prefixes.chain(["*"]).collect();
+            names.into_iter().flat_map(|name| image.acls_named(name)).collect()
+        }
+        (_, Some(principal)) => image.acls_of(principal),
+        (_, None) => image.access().rules.values().map(Arc::as_ref).collect(),
+    };
+    candidates.retain(|acl| filter.matches(acl));
+    candidates
+}
+
+fn resources(image: &MetadataImage, filter: &AclFilter<'_>) -> Vec<DescribeAclsResource> {
     let mut resources = BTreeMap::<_, Vec<_>>::new();
-    for acl in image.access().rules.values().filter(|acl| filter.matches(acl)) {
+    for acl in select(image, filter) {
         resources.entry((acl.resource_type, &acl.resource_name, acl.pattern_type)).or_default().push(
             AclDescription::default()
                 .with_principal(acl.principal.clone().into())

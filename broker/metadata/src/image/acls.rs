@@ -2,52 +2,55 @@
 
 use std::sync::Arc;
 
-use imbl::OrdSet;
 use imbl::ordmap::DiffItem;
+use imbl::{OrdMap, OrdSet};
 use uuid::Uuid;
 use wire::records::metadata::AccessControlEntryRecord;
 
 use super::{AccessImage, MetadataImage};
 
-/// Pairs of a text and the id of an ACL that has it.
-type Ids = OrdSet<(Arc<str>, Uuid)>;
-
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct AclIndex {
-    by_name: Ids,
-    by_principal: Ids,
+    by_name: OrdSet<(Arc<str>, Uuid)>,
+    /// A principal usually has many ACLs, so its name is stored and compared once. No set is empty.
+    by_principal: OrdMap<Arc<str>, OrdSet<Uuid>>,
 }
 
 impl MetadataImage {
     pub(super) fn add_acl(&mut self, acl: AccessControlEntryRecord) {
         self.remove_acl(acl.id);
         self.acl_index.by_name.insert((acl.resource_name.as_str().into(), acl.id));
-        self.acl_index.by_principal.insert((acl.principal.as_str().into(), acl.id));
+        self.acl_index.by_principal.entry(acl.principal.as_str().into()).or_default().insert(acl.id);
         self.access.rules.insert(acl.id, Arc::new(acl));
     }
 
     pub(super) fn remove_acl(&mut self, id: Uuid) {
         let Some(acl) = self.access.rules.remove(&id) else { return };
         self.acl_index.by_name.remove(&(acl.resource_name.as_str().into(), id));
-        self.acl_index.by_principal.remove(&(acl.principal.as_str().into(), id));
+        if let Some(ids) = self.acl_index.by_principal.get_mut(acl.principal.as_str()) {
+            ids.remove(&id);
+            if ids.is_empty() {
+                self.acl_index.by_principal.remove(acl.principal.as_str());
+            }
+        }
     }
 
     /// The ACLs with exactly this resource name.
     #[must_use]
     pub fn acls_named(&self, name: &str) -> Vec<&AccessControlEntryRecord> {
-        self.acls_with(&self.acl_index.by_name, name)
+        let name = Arc::<str>::from(name);
+        let entries = self.acl_index.by_name.range((name.clone(), Uuid::nil())..=(name, Uuid::max()));
+        self.acls_with(entries.map(|(_, id)| id))
     }
 
     /// The ACLs with exactly this principal.
     #[must_use]
     pub fn acls_of(&self, principal: &str) -> Vec<&AccessControlEntryRecord> {
-        self.acls_with(&self.acl_index.by_principal, principal)
+        self.acls_with(self.acl_index.by_principal.get(principal).into_iter().flatten())
     }
 
-    fn acls_with(&self, ids: &Ids, text: &str) -> Vec<&AccessControlEntryRecord> {
-        let text = Arc::<str>::from(text);
-        let ids = ids.range((text.clone(), Uuid::nil())..=(text, Uuid::max()));
-        ids.filter_map(|(_, id)| self.access.rules.get(id).map(Arc::as_ref)).collect()
+    fn acls_with<'a>(&self, ids: impl Iterator<Item = &'a Uuid>) -> Vec<&AccessControlEntryRecord> {
+        ids.filter_map(|id| self.access.rules.get(id).map(Arc::as_ref)).collect()
     }
 }
 
@@ -69,5 +72,31 @@ impl AccessImage {
             DiffItem::Remove(_, removed) => (Some(&**removed), None),
             DiffItem::Update { old: (_, removed), new: (_, added) } => (Some(&**removed), Some(&**added)),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_index_follows_replacements_and_removals() {
+        let acl = |id, name: &str, principal: &str| AccessControlEntryRecord {
+            id: Uuid::from_u128(id),
+            resource_name: name.into(),
+            principal: principal.into(),
+            ..Default::default()
+        };
+        let mut image = MetadataImage::default();
+        image.add_acl(acl(1, "t", "User:a"));
+        image.add_acl(acl(2, "t", "User:a"));
+        image.add_acl(acl(1, "u", "User:b"));
+        assert_eq!(image.acls_named("t"), [&acl(2, "t", "User:a")]);
+        assert_eq!(image.acls_of("User:a"), [&acl(2, "t", "User:a")]);
+        assert_eq!(image.acls_of("User:b"), [&acl(1, "u", "User:b")]);
+
+        image.remove_acl(Uuid::from_u128(1));
+        image.remove_acl(Uuid::from_u128(2));
+        assert!(image.acl_index == AclIndex::default());
     }
 }

@@ -10,6 +10,7 @@ use kafka_protocol::messages::{CreateAclsRequest, CreateAclsResponse};
 use metadata::METADATA_VERSION;
 use metadata::MetadataImage;
 use metadata::controller::{ApiError, Draft};
+use uuid::Uuid;
 use wire::records::metadata::AccessControlEntryRecord;
 
 use super::{CHANGES_MAX, not_controller, too_many};
@@ -46,8 +47,9 @@ pub(in crate::api::controller) fn refused(
 impl Decision for CreateAclsRequest {
     fn decide(self, draft: &mut Draft<'_>) -> CreateAclsResponse {
         let checked: Vec<_> = self.creations.iter().map(|creation| check(draft.image(), creation)).collect();
-        for acl in new_ones(draft.image(), checked.iter().flatten()) {
-            draft.push(acl);
+        let new = new_ones(draft.image(), checked.iter().flatten());
+        for (acl, id) in new.into_iter().zip(adjacent_ids()) {
+            draft.push(AccessControlEntryRecord { id, ..acl });
         }
         CreateAclsResponse::default()
             .with_results(checked.iter().map(|acl| result(acl.as_ref().err())).collect())
@@ -58,9 +60,17 @@ impl Decision for CreateAclsRequest {
     }
 }
 
+/// Ids that differ from a random one only in their lowest bits. The image orders ACLs by id, and a batch copies
+/// each tree node that it changes. With unrelated ids, that would be a node for every ACL.
+fn adjacent_ids() -> impl Iterator<Item = Uuid> {
+    let base = wire::ids::random_uuid().as_u128();
+    (0..).map(move |number: u128| Uuid::from_u128(base ^ number))
+}
+
+/// The record of a valid ACL, without its id.
 fn check(image: &MetadataImage, creation: &AclCreation) -> Result<AccessControlEntryRecord, ApiError> {
     let acl = AccessControlEntryRecord {
-        id: wire::ids::random_uuid(),
+        id: Uuid::nil(),
         resource_type: creation.resource_type,
         resource_name: creation.resource_name.to_string(),
         pattern_type: creation.resource_pattern_type,

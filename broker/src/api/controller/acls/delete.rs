@@ -6,21 +6,18 @@ use std::sync::Arc;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
 use kafka_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
-use metadata::MetadataImage;
 use metadata::controller::{ApiError, Draft};
 use security::acl::AclFilter;
 use wire::records::metadata::{AccessControlEntryRecord, RemoveAccessControlEntryRecord};
 
 use super::{CHANGES_MAX, not_controller, too_many};
-use crate::api::acls::{invalid_filter, security_disabled};
+use crate::api::acls::{invalid_filter, security_disabled, select};
 use crate::api::controller::ControllerNode;
 use crate::api::controller::decisions::{self, Decision};
 use crate::network::{Answer, RequestContext};
 
 /// The limit of a response, in which overlapping filters repeat ACLs.
 const MATCHES_MAX: usize = 10 * CHANGES_MAX;
-/// A longer name is not looked up by each of its prefixes, which takes quadratic time.
-const PREFIXES_MAX: usize = 256;
 
 pub(in crate::api::controller) async fn handle(
     node: &Arc<ControllerNode>,
@@ -74,21 +71,6 @@ impl Decision for DeleteAclsRequest {
     fn elsewhere(&self) -> DeleteAclsResponse {
         refused(self, &not_controller())
     }
-}
-
-fn select<'a>(image: &'a MetadataImage, filter: &AclFilter<'_>) -> Vec<&'a AccessControlEntryRecord> {
-    let mut candidates = match (filter.resource_name, filter.principal) {
-        (Some(name), _) if filter.pattern_type != AclFilter::MATCH => image.acls_named(name),
-        (Some(name), _) if name.len() <= PREFIXES_MAX => {
-            let prefixes = (0..=name.len()).filter_map(|length| name.get(..length));
-            let names: BTreeSet<_> = prefixes.chain(["*"]).collect();
-            names.into_iter().flat_map(|name| image.acls_named(name)).collect()
-        }
-        (_, Some(principal)) => image.acls_of(principal),
-        (_, None) => image.access().rules.values().map(Arc::as_ref).collect(),
-    };
-    candidates.retain(|acl| filter.matches(acl));
-    candidates
 }
 
 fn filter(requested: &DeleteAclsFilter) -> AclFilter<'_> {
