@@ -9,6 +9,7 @@ use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
 use wire::client::Client;
+use wire::messages::streams::{StreamsGroupHeartbeatRequest, Subtopology, Topology};
 
 use crate::Costs;
 use crate::Growth::{Constant, Linear};
@@ -67,6 +68,30 @@ pub(crate) async fn share_members(node: &mut Node, size: usize) -> Costs {
             .with_member_id(name(member))
             .with_member_epoch(epoch)
             .with_subscribed_topic_names((epoch == 0).then(|| vec![name(0)]));
+        let response = node.call(request).await;
+        assert_eq!(response.error_code, 0, "{response:?}");
+        response.member_epoch
+    })
+    .await
+}
+
+pub(crate) async fn streams_members(node: &mut Node, size: usize) -> Costs {
+    let subtopology =
+        Subtopology { subtopology_id: name(0), source_topics: vec![name(0)], ..Subtopology::default() };
+    let topology = Topology { epoch: 0, subtopologies: vec![subtopology] };
+    members(node, size, async |member, epoch| {
+        let request = StreamsGroupHeartbeatRequest {
+            group_id: name(GROUP),
+            member_id: name(member),
+            member_epoch: epoch,
+            rebalance_timeout_ms: if epoch == 0 { TIMEOUT_MS } else { -1 },
+            topology: (epoch == 0).then(|| topology.clone()),
+            process_id: (epoch == 0).then(|| name(member)),
+            active_tasks: Some(Vec::new()),
+            standby_tasks: Some(Vec::new()),
+            warmup_tasks: Some(Vec::new()),
+            ..StreamsGroupHeartbeatRequest::default()
+        };
         let response = node.call(request).await;
         assert_eq!(response.error_code, 0, "{response:?}");
         response.member_epoch

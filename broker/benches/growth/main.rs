@@ -37,7 +37,7 @@ impl Growth {
 type Costs = Vec<(&'static str, Growth, Duration)>;
 type Measure = fn(&mut Node, usize) -> LocalBoxFuture<'_, Costs>;
 
-const DIMENSIONS: [(&str, usize, Measure); 9] = [
+const DIMENSIONS: [(&str, usize, Measure); 10] = [
     ("topics", 1000, |node, size| Box::pin(metadata::topics(node, size))),
     ("acls", 5000, |node, size| Box::pin(metadata::acls(node, size))),
     ("segments", 1000, |node, size| Box::pin(records::segments(node, size))),
@@ -46,6 +46,7 @@ const DIMENSIONS: [(&str, usize, Measure); 9] = [
     ("groups", 2000, |node, size| Box::pin(groups::groups(node, size))),
     ("consumer-members", 200, |node, size| Box::pin(groups::consumer_members(node, size))),
     ("share-members", 100, |node, size| Box::pin(groups::share_members(node, size))),
+    ("streams-members", 200, |node, size| Box::pin(groups::streams_members(node, size))),
     ("classic-members", 200, |node, size| Box::pin(groups::classic_members(node, size))),
 ];
 

@@ -48,6 +48,7 @@ pub(crate) async fn acls(node: &mut Node, size: usize) -> Costs {
     vec![
         ("create all", Linear, node.cost(create_all).await),
         ("create one", Constant, node.cost_of_one(create_one).await),
+        ("describe one", Constant, node.cost_of_one(async |it| describe_acl(node, it).await).await),
         ("describe a topic", Constant, node.cost_of_one(async |_| describe_topic(node, 0).await).await),
         ("delete one", Constant, node.cost_of_one(delete_one).await),
         ("delete all", Linear, node.cost(delete_all).await),
@@ -97,6 +98,18 @@ async fn create_acls(node: &Node, numbers: Range<usize>) {
     let acls = numbers.map(|number| acl.clone().with_resource_name(name(number)));
     let response = node.call(CreateAclsRequest::default().with_creations(acls.collect())).await;
     response.results.iter().for_each(|result| assert_eq!(result.error_code, 0));
+}
+
+async fn describe_acl(node: &Node, number: usize) {
+    let request = DescribeAclsRequest::default()
+        .with_resource_type_filter(TOPIC_RESOURCE)
+        .with_resource_name_filter(Some(name(number)))
+        .with_pattern_type_filter(LITERAL)
+        .with_principal_filter(None)
+        .with_host_filter(None)
+        .with_operation(ALL_OPERATIONS)
+        .with_permission_type(ALLOW);
+    assert_eq!(node.call(request).await.resources.len(), 1);
 }
 
 async fn delete_acls(node: &Node, numbers: Range<usize>) {

@@ -11,7 +11,7 @@ use wire::client::Client;
 /// The number of runs of a job whose cost should be constant.
 pub(crate) const REPEATS: usize = 200;
 
-const SETTINGS: [&str; 7] = [
+const SETTINGS: [&str; 8] = [
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "allow.everyone.if.no.acl.found=true",
     "offsets.topic.num.partitions=1",
@@ -19,6 +19,7 @@ const SETTINGS: [&str; 7] = [
     "share.coordinator.state.topic.num.partitions=1",
     "group.share.max.size=1000",
     "group.initial.rebalance.delay.ms=500",
+    "group.streams.initial.rebalance.delay.ms=0",
 ];
 
 pub(crate) struct Node {
