@@ -59,3 +59,26 @@ async fn open_and_hanging_transactions_are_listed_and_aborted() {
     assert_eq!(shell.ok("plimsoll topic consume t").await, "value\nafter\n");
     setup.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hidden_transaction_with_old_timestamps_is_aborted_only_by_force() {
+    let setup = Setup::start_with(&[
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("allow.everyone.if.no.acl.found", "true"),
+    ])
+    .await;
+    let shell = Shell::new(setup.node.addresses()[0].1);
+    // The record's timestamp is in 1970.
+    begin(&setup, "id").await;
+    shell.ok("plimsoll acl add --principal User:other --operation write --transactional-id id").await;
+    until("the ACL hides the id", async || !shell.ok("plimsoll transaction list").await.contains("Ongoing"))
+        .await;
+    assert_eq!(column(&shell.json("plimsoll transaction list").await, "state"), json!(["Unknown"]));
+
+    let listed = shell.ok("plimsoll transaction list --hanging").await;
+    let abort = listed.lines().last().unwrap();
+    shell.fails(&format!("{abort} --yes"), "needs --force: ACLs may hide").await;
+    shell.ok(&format!("{abort} --yes --force")).await;
+    assert_eq!(shell.json("plimsoll transaction list").await, json!([]));
+    setup.node.stop().await;
+}

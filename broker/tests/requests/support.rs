@@ -25,9 +25,13 @@ pub(crate) type Producer = (i64, i16);
 impl Setup {
     /// Starts a node whose topic `t` has one record, and whose transaction coordinator is known.
     pub(crate) async fn start() -> Self {
+        Self::start_with(&[]).await
+    }
+
+    pub(crate) async fn start_with(properties: &[(&str, &str)]) -> Self {
         let directory = tempfile::tempdir().unwrap();
         one_node::format(directory.path());
-        let (node, client) = one_node::start(directory.path()).await;
+        let (node, client) = one_node::start_with(directory.path(), properties).await;
         let topic_id = one_node::create(&client, "t").await;
         let mut first = request(None, "", [batch().build()]);
         first.topic_data[0].topic_id = topic_id.0;

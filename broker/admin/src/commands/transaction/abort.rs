@@ -80,7 +80,7 @@ impl Abort {
         if let Some(owner) = survey.owner(open) {
             return Ok(Subject::Known(owner.clone()));
         }
-        if let Some(doubt) = survey.doubt(open).filter(|_| !self.force) {
+        if let Some(doubt) = survey.doubt().filter(|_| !self.force) {
             let causes = String::from_iter(failures.lines().iter().map(|line| format!("\n  {line}")));
             bail!("a coordinator may still commit the transaction, so this needs --force: {doubt}{causes}");
         }

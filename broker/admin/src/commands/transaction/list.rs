@@ -10,8 +10,6 @@ use crate::client::{Admin, OpenTransaction, Topic, Transaction};
 use crate::commands::{arguments, now_ms, topic};
 use crate::terminal::{Failures, Output, Table, duration, list, or_dash, quote};
 
-const HANGING: &str = "Hanging";
-
 #[derive(Debug, Args)]
 pub struct List {
     /// List only the transactions that have written to this topic.
@@ -54,16 +52,20 @@ impl List {
             !self.hanging && self.topic.as_ref().is_none_or(has_topic)
         };
         let orphans: Vec<_> = survey.open.iter().filter(|open| survey.owner(open).is_none()).collect();
-        let state = |open| if survey.doubt(open).is_none() { HANGING } else { "Unknown" };
-        let orphan_rows = orphans.iter().map(|open| Row::orphan(open, state(open)));
+        let state = if survey.doubt().is_none() { "Hanging" } else { "Unknown" };
+        let orphan_rows = orphans.iter().map(|open| Row::orphan(open, state));
         let rows: Vec<_> = orphan_rows.chain(survey.known.iter().filter(is_wanted).map(Row::known)).collect();
 
         let headings = ["TRANSACTIONAL ID", "PRODUCER", "STATE", "AGE", "TIMEOUT", "PARTITIONS"];
         let mut text = Table::new(headings, rows.iter().map(Row::cells)).to_string();
-        let hanging = Vec::from_iter(orphans.iter().filter(|open| state(open) == HANGING));
-        if !hanging.is_empty() {
+        if !orphans.is_empty() {
+            if let Some(doubt) = survey.doubt() {
+                text += &format!(
+                    "\nAn Unknown transaction may still commit, so aborting it needs --force: {doubt}."
+                );
+            }
             text += "\nA hanging transaction stops read_committed consumers and compaction. To abort it:\n";
-            text.extend(hanging.iter().map(|open| {
+            text.extend(orphans.iter().map(|open| {
                 let partition = quote(&format!("--partition={}", open.partition));
                 let connection = admin.options().arguments();
                 format!(

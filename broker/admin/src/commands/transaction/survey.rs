@@ -3,11 +3,7 @@
 use wire::ids::TopicPartition;
 
 use crate::client::{Admin, Error, OpenTransaction, Transaction};
-use crate::commands::now_ms;
 use crate::terminal::Failures;
-
-/// The default of `transaction.max.timeout.ms`, after which a coordinator has ended any transaction that it knows.
-const TIMEOUT_MAX_MS: i64 = 15 * 60 * 1000;
 
 pub(super) struct Survey {
     pub(super) known: Vec<Transaction>,
@@ -43,13 +39,16 @@ impl Survey {
     }
 
     /// The reason why a transaction without an [owner](Self::owner) may not be hanging.
-    pub(super) fn doubt(&self, open: &OpenTransaction) -> Option<&'static str> {
+    ///
+    /// Its age proves nothing, because DescribeProducers reports only a timestamp that the producer chose.
+    pub(super) fn doubt(&self) -> Option<&'static str> {
         if !self.is_complete {
             return Some("not every coordinator has responded");
         }
-        let is_recent = open.last_time_ms.is_none_or(|time_ms| time_ms > now_ms() - TIMEOUT_MAX_MS);
-        (self.may_be_filtered && is_recent)
-            .then_some("ACLs may hide its id, and it has written in the last 15 minutes")
+        self.may_be_filtered.then_some(
+            "ACLs may hide its id. It is hanging if this user may describe every transactional id, or if it \
+             stays open for longer than transaction.max.timeout.ms",
+        )
     }
 
     /// The transaction whose coordinator will write the marker.
@@ -88,14 +87,5 @@ mod tests {
         assert!(
             !has_owner(8, "Ongoing", 0) && !has_owner(7, "CompleteCommit", 0) && !has_owner(7, "Ongoing", 1)
         );
-
-        let filtered =
-            Survey { known: Vec::new(), is_complete: true, may_be_filtered: true, open: Vec::new() };
-        let is_hanging = |age_ms| {
-            filtered
-                .doubt(&OpenTransaction { last_time_ms: Some(now_ms() - age_ms), ..open.clone() })
-                .is_none()
-        };
-        assert!(!is_hanging(0) && is_hanging(2 * TIMEOUT_MAX_MS));
     }
 }
