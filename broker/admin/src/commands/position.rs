@@ -28,8 +28,8 @@ impl FromStr for Position {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         Self::parse(text, now_ms()).ok_or(
-            "a position is start, end, an offset, an age such as 2h, or a UTC time such as 2030-01-31 or \
-             2030-01-31T18:00:00Z",
+            "a position is start, end, an offset, an age such as 2h, or a time such as 2030-01-31 (UTC), \
+             2030-01-31T18:00:00Z or 2030-01-31T18:00:00+09:00",
         )
     }
 }

@@ -19,7 +19,8 @@ use crate::terminal::{Consent, Failures, Output, Table, count, or_dash};
 pub struct Reset {
     /// The group. With --topic, one that does not exist is created as a consumer group.
     group: String,
-    /// Go to start, end, an offset, an age such as 2h, or a UTC time such as 2030-01-31T18:00:00Z.
+    /// Go to start, end, an offset, an age such as 2h, or a time such as 2030-01-31T18:00:00. A time is in
+    /// UTC unless it ends in a time zone offset such as +09:00.
     #[arg(long, group = "target", value_name = "POSITION")]
     to: Option<Position>,
     /// Go forward by this many offsets, or back if it is negative.

@@ -34,7 +34,8 @@ pub struct Consume {
     /// The topic.
     #[arg(value_parser = arguments::topic)]
     topic: String,
-    /// Begin at start, end, an offset, an age such as 2h, or a UTC time such as 2030-01-31T18:00:00Z.
+    /// Begin at start, end, an offset, an age such as 2h, or a time such as 2030-01-31T18:00:00. A time is in
+    /// UTC unless it ends in a time zone offset such as +09:00.
     #[arg(long, default_value = "start", value_name = "POSITION")]
     from: Position,
     /// Begin this many offsets before the end of each partition.

@@ -22,7 +22,8 @@ pub struct Trim {
     /// The topic.
     #[arg(value_parser = arguments::topic)]
     topic: String,
-    /// Delete the records before an offset, an age such as 2h, a UTC time such as 2030-01-31T18:00:00Z, or end.
+    /// Delete the records before an offset, an age such as 2h, a time such as 2030-01-31T18:00:00, or end. A time is in
+    /// UTC unless it ends in a time zone offset such as +09:00.
     #[arg(long, group = "limit", value_name = "POSITION", conflicts_with_all = ["offsets", "consumed", "group"])]
     before: Option<Position>,
     /// Delete the records before an offset in each of these partitions, such as 0=1200,1=1180.
