@@ -5,6 +5,7 @@
 //! reservations}` and `advice`. The other modules gather their inputs and carry them out.
 
 pub(crate) mod advice;
+mod deletable;
 mod early_deletion;
 mod inodes;
 mod monitor;

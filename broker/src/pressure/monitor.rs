@@ -8,6 +8,7 @@ use storage::{DirectoryStatus, LogManager, State, Steering};
 use wire::ids::DirectoryId;
 
 use super::Pressure;
+use super::deletable::missing_bytes;
 use super::inodes::InodeHistory;
 use super::report::DirectoryPressure;
 use super::trend::{TopicBytes, Trend, Usage};
@@ -76,16 +77,6 @@ fn topic_bytes(logs: &LogManager) -> HashMap<DirectoryId, TopicBytes> {
     by_directory
 }
 
-/// At least the space of all users' logs. Every directory counts, because they may share a filesystem.
-fn deletable_bytes(logs: &LogManager) -> u64 {
-    /// Indexes, snapshots and partly used blocks.
-    const SEGMENT_OVERHEAD_BYTES: u64 = 32 << 10;
-    let deletable = logs.partitions().into_iter().filter(|log| !log.topic_partition().topic.is_internal());
-    deletable
-        .map(|log| log.size_bytes() / 64 * 65 + log.segment_count() as u64 * SEGMENT_OVERHEAD_BYTES)
-        .sum()
-}
-
 impl History {
     fn observe(
         &mut self,
@@ -121,10 +112,8 @@ impl History {
 
         let exit_bytes = if level >= Level::High { watermarks.exit_bytes(Level::High) } else { 0 };
         let wanted_bytes = if is_saturated { exit_bytes + logs.return_bytes(id) } else { exit_bytes };
-        // A directory that is returning has written its ballast again.
-        let missing_bytes = logs.return_bytes(id).saturating_sub(usable_bytes.saturating_add(ballast_bytes));
         let has_room_to_return = is_saturated
-            && missing_bytes == 0
+            && missing_bytes(logs, id, &status) == 0
             && logs.inodes(id).is_none_or(|it| it.free.saturating_add(it.ballast) >= it.needed_to_return);
 
         let directory = DirectoryPressure {
@@ -140,7 +129,6 @@ impl History {
             watermarks,
             excess_bytes: wanted_bytes.saturating_sub(usable_bytes),
             has_room_to_return,
-            is_full_without_logs: is_saturated && missing_bytes > deletable_bytes(logs),
             forecast,
             is_full_soon: are_bytes_full_soon || is_soon(inodes.and_then(|inodes| inodes.seconds_to_full)),
             ..DirectoryPressure::default()

@@ -70,7 +70,8 @@ pub(crate) struct DirectoryPressure {
     /// Whether it is saturated, but has the bytes and the inodes to come back online.
     #[serde(default)]
     pub(crate) has_room_to_return: bool,
-    /// Whether it would stay saturated if the broker had no logs, because other files take the space.
+    /// Whether it would stay saturated if the broker had no logs, because other files take the space. Only a
+    /// [`PressureRequest`] has it measured.
     #[serde(default)]
     pub(crate) is_full_without_logs: bool,
     pub(crate) forecast: Forecast,

@@ -106,3 +106,25 @@ async fn a_small_topic_is_offered_if_it_is_consumed_or_named() {
     assert_eq!(shell.json("plimsoll free --dry-run --topic named").await["options"][0]["topic"], "named");
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_are_deleted_only_if_the_files_of_all_logs_are_enough() {
+    let cluster = start(1).await;
+    write(&cluster, "t", &[1], 2).await;
+    let outside = disk(&cluster, 1).path().join("large");
+    std::fs::write(&outside, vec![1; 8 * MIB as usize]).unwrap();
+    saturate(&cluster, 1, "t").await;
+
+    let shell = Shell::new(cluster.address(1));
+    crate::cluster::until("the logs are known to be too small", async || {
+        shell.json("plimsoll free --dry-run").await["directories"][0]["is_full_without_logs"] == true
+    })
+    .await;
+    shell.fails("plimsoll free --up-to whole-topic --yes", "would not be enough").await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..8));
+
+    std::fs::rename(outside, disk(&cluster, 1).path().join("t-0/large")).unwrap();
+    shell.ok("plimsoll free --up-to whole-topic --yes").await;
+    until_directory(&cluster, 1, 0, "state", "online").await;
+    cluster.stop().await;
+}

@@ -7,6 +7,9 @@ use wire::ids::TopicPartition;
 use super::usage::{Cut, Freed, ReplicaUsage, SegmentUsage};
 use super::{Action, Advice, Note, Remedy, Risk, Snapshot};
 
+/// A replica without records takes less than this, unless it has preallocated space or large snapshots.
+const EMPTY_BYTES_MAX: u64 = 1 << 20;
+
 pub(super) struct TopicAdvisor<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) topic: &'a str,
@@ -49,10 +52,12 @@ impl<'a> TopicAdvisor<'a> {
         advice.remedies.extend(self.delete_topic());
     }
 
-    /// Deleting a topic without records here would stop its clients for a few blocks, so only inodes justify it.
+    /// Deleting a topic that is empty here would stop its clients for a few blocks, so only inodes justify it.
     fn delete_topic(&self) -> Option<Remedy> {
         let is_worthwhile = |replica: &&ReplicaUsage| {
-            let is_empty = !replica.segments.is_empty() && replica.size_bytes() == 0;
+            let is_empty = !replica.segments.is_empty()
+                && replica.size_bytes() == 0
+                && replica.space().bytes < EMPTY_BYTES_MAX;
             !is_empty || self.snapshot.holders.short_of_inodes.contains(&replica.directory)
         };
         if !self.here.iter().any(is_worthwhile) {

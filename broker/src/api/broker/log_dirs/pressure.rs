@@ -12,7 +12,8 @@ pub(in crate::api::broker) async fn handle(
     _context: &RequestContext,
     _request: PressureRequest,
 ) -> PressureResponse {
+    let report = broker.pressure.detailed_report().await;
     let remote_storage = broker.tiering.as_ref().map(|tiering| tiering.report(&broker.replicas));
     let problems = (broker.problems)();
-    PressureResponse(to_json(&PressureReport { remote_storage, problems, ..broker.pressure.report() }))
+    PressureResponse(to_json(&PressureReport { remote_storage, problems, ..report }))
 }

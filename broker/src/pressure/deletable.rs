@@ -1,0 +1,155 @@
+//! Decides whether deleting records can bring a saturated directory back online.
+
+use std::collections::HashSet;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+use storage::{DirectoryStatus, LogManager, PartitionLog};
+use wire::ids::DirectoryId;
+
+use super::Pressure;
+use super::report::PressureReport;
+
+/// The longest time for which a slow disk delays a report.
+const MEASURE_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Pressure {
+    /// The [report](Self::report) with `is_full_without_logs`, which may take I/O.
+    pub(crate) async fn detailed_report(&self) -> PressureReport {
+        let mut report = self.report();
+        let statuses = self.logs.directories();
+        let deadline = tokio::time::Instant::now() + MEASURE_TIMEOUT;
+
+        for directory in report.directories.iter_mut().filter(|it| it.is_saturated && !it.has_room_to_return)
+        {
+            let Some(status) = statuses.iter().find(|it| it.id == Some(directory.id)) else { continue };
+            let is_enough = can_free(&self.logs, missing_bytes(&self.logs, directory.id, status));
+            // After a timeout the estimate stands, so that `plimsoll free` deletes nothing in vain.
+            directory.is_full_without_logs =
+                !tokio::time::timeout_at(deadline, is_enough).await.unwrap_or(false);
+        }
+        report
+    }
+}
+
+/// The space that a saturated directory lacks to come back online.
+pub(super) fn missing_bytes(logs: &LogManager, id: DirectoryId, status: &DirectoryStatus) -> u64 {
+    // A directory that is returning has written its ballast again.
+    logs.return_bytes(id).saturating_sub(status.usable_bytes.saturating_add(status.ballast_bytes))
+}
+
+/// Whether deleting all users' logs may free `wanted_bytes`. Every directory counts, because they may share a
+/// filesystem.
+async fn can_free(logs: &LogManager, wanted_bytes: u64) -> bool {
+    let mut open = logs.partitions();
+    open.retain(|log| !log.topic_partition().topic.is_internal());
+    // This settles the usual case without I/O, and bounds the number of segments that are measured.
+    if open.iter().map(estimated_bytes).sum::<u64>() >= wanted_bytes {
+        return true;
+    }
+
+    let mut bytes = unopened_bytes(logs, &open).await;
+    for log in &open {
+        if bytes >= wanted_bytes {
+            break;
+        }
+        // The logs of an offline or stalled directory cannot be deleted either.
+        let Ok(usage) = log.usage().await else { continue };
+        bytes += usage.other_bytes + usage.segments.iter().map(|it| it.disk_bytes).sum::<u64>();
+    }
+    bytes >= wanted_bytes
+}
+
+/// The space of a log without preallocation or large producer snapshots.
+fn estimated_bytes(log: &PartitionLog) -> u64 {
+    /// Indexes, small snapshots and partly used blocks.
+    const SEGMENT_OVERHEAD_BYTES: u64 = 32 << 10;
+    log.size_bytes() / 64 * 65 + log.segment_count() as u64 * SEGMENT_OVERHEAD_BYTES
+}
+
+/// The space of the users' logs that will be opened once there is room. Those with unreadable files do not count,
+/// because the advice never offers to delete them.
+async fn unopened_bytes(logs: &LogManager, open: &[PartitionLog]) -> u64 {
+    let unopenable = logs.unopenable();
+    let mut excluded: HashSet<_> = open.iter().map(PartitionLog::topic_partition).collect();
+    excluded.extend(unopenable.iter().map(|(name, _)| name));
+    let mut names = logs.names();
+    names.retain(|name| !name.topic.is_internal() && !excluded.contains(name));
+
+    let mut paths = Vec::new();
+    for directory in logs.directories().iter().filter(|it| it.state.accepts_administration() && !it.stalled) {
+        paths.extend(names.iter().map(|name| directory.path.join(name.to_string())));
+    }
+    let measure = move || paths.iter().map(|path| allocated_bytes(path)).sum();
+    tokio::task::spawn_blocking(measure).await.unwrap_or(0)
+}
+
+/// The blocks of the files in a directory, which may not exist. A file with another hard link frees nothing.
+fn allocated_bytes(directory: &Path) -> u64 {
+    let Ok(entries) = directory.read_dir() else { return 0 };
+    let files = entries.filter_map(|entry| entry.ok()?.metadata().ok());
+    files.filter(|file| file.nlink() == 1).map(|file| file.blocks() * 512).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use quotafs::QuotaDir;
+    use quotafs::quota::Limits;
+    use storage::{LogConfig, Placement, StorageConfig};
+    use wire::ids::{TopicId, TopicIdPartition, TopicPartition};
+
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    async fn start(disk: &QuotaDir) -> Arc<LogManager> {
+        let config = StorageConfig {
+            log_dirs: vec![disk.path().to_owned()],
+            cluster_id: Some("test".to_owned()),
+            ballast_bytes: 0,
+            ..StorageConfig::default()
+        };
+        LogManager::start(config).await.unwrap()
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn preallocation_and_snapshots_count_unless_the_topic_is_internal() {
+        let disk = QuotaDir::builder().quota(64 * MIB).build().unwrap();
+        let logs = start(&disk).await;
+        for topic in ["t", "__consumer_offsets"] {
+            let partition = TopicIdPartition {
+                topic_id: TopicId::random(),
+                topic_partition: TopicPartition::new(topic, 0),
+            };
+            let config = LogConfig { preallocate: true, segment_bytes: 4 * MIB, ..LogConfig::default() };
+            logs.create(&partition, Placement::Any, config).await.unwrap();
+        }
+        assert!(can_free(&logs, 4 * MIB).await);
+        assert!(!can_free(&logs, 5 * MIB).await);
+
+        let snapshot = disk.path().join("t-0/00000000000000000000.snapshot");
+        std::fs::write(snapshot, vec![1; 2 * MIB as usize]).unwrap();
+        assert!(can_free(&logs, 6 * MIB).await);
+        logs.stop(None).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_log_that_has_no_room_to_open_counts() {
+        let disk = QuotaDir::builder().quota(64 * MIB).build().unwrap();
+        start(&disk).await.stop(None).await;
+        // Opening this log has to create a segment, for which there is no inode.
+        std::fs::create_dir(disk.path().join("t-0")).unwrap();
+        std::fs::write(disk.path().join("t-0/00000000000000000000.index"), "").unwrap();
+        std::fs::write(disk.path().join("t-0/other"), vec![1; 2 * MIB as usize]).unwrap();
+        disk.volume().set_limits(Limits { inodes: Some(1), ..disk.volume().limits() }).unwrap();
+
+        let logs = start(&disk).await;
+        assert!(logs.partitions().is_empty());
+        assert!(can_free(&logs, 2 * MIB).await);
+        assert!(!can_free(&logs, 3 * MIB).await);
+        logs.stop(None).await;
+    }
+}
