@@ -3,14 +3,18 @@
 use std::fmt;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
 use std::process::{Command, ExitStatus};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rustix::event::Timespec;
-use rustix::process::Pid;
 
-use super::reaper::Reaper;
+use super::injector::Injector;
+use super::reaper::{Reaper, Streams};
+use crate::sync_calls::SyncCalls;
 
 /// The interval at which the timeout and an interruption are checked.
 const TICK: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
@@ -50,28 +54,64 @@ impl fmt::Display for Exit {
     }
 }
 
-/// Runs a command in a new process group, and passes the group's ID to `watch`. Fails with `Interrupted` once
-/// `stop` is set.
-pub(super) fn run(
-    command: &mut Command,
-    (timeout, stop): (Duration, &AtomicBool),
-    watch: &dyn Fn(Option<Pid>),
-) -> io::Result<Exit> {
-    let mut reaper = Reaper::spawn(command).map_err(|error| {
-        io::Error::new(error.kind(), format!("cannot start {}: {error}", command.get_program().display()))
-    })?;
-    watch(Some(reaper.command()));
-    let status = wait(&mut reaper, timeout, stop);
-    watch(None);
-    reaper.kill_all()?;
-    Ok(match status? {
-        None => Exit::TimedOut(timeout),
-        Some(status) => status.code().map_or_else(|| Exit::Signal(status.signal().unwrap_or(0)), Exit::Code),
-    })
+/// Runs the commands of one mount, one at a time.
+#[derive(Debug)]
+pub(super) struct Launcher {
+    plain: Reaper,
+    /// Runs the commands that have an injector. Only they get the seccomp filter, which disables setuid programs
+    /// for an unprivileged user.
+    filtered: Reaper,
+    sync_calls: SyncCalls,
+    injector: Arc<Mutex<Weak<Injector>>>,
+}
+
+impl Launcher {
+    pub(super) fn start(mountpoint: &Path) -> io::Result<Self> {
+        let injector = Arc::new(Mutex::new(Weak::<Injector>::new()));
+        let current = injector.clone();
+        let on_sync = move |process| {
+            if let Some(injector) = current.lock().upgrade() {
+                injector.sync_all(process);
+            }
+        };
+        let (plain, ()) = Reaper::start(|_| Ok(()))?;
+        let (filtered, sync_calls) = Reaper::start(|reaper| SyncCalls::watch(reaper, mountpoint, on_sync))?;
+        Ok(Self { plain, filtered, sync_calls, injector })
+    }
+
+    /// Whether injectors see `sync(2)` and `syncfs(2)`.
+    pub(super) fn sees_sync_calls(&self) -> bool {
+        !self.sync_calls.is_unseen()
+    }
+
+    /// Runs a command in a new process group. Fails with `Interrupted` once `stop` is set.
+    pub(super) fn run(
+        &self,
+        command: &Command,
+        streams: Streams<'_>,
+        injector: Option<&Arc<Injector>>,
+        timeout: Duration,
+        stop: &AtomicBool,
+    ) -> io::Result<Exit> {
+        *self.injector.lock() = injector.map(Arc::downgrade).unwrap_or_default();
+        let reaper = if injector.is_some() { &self.filtered } else { &self.plain };
+        let group = reaper.spawn(command, streams).map_err(|error| {
+            io::Error::new(error.kind(), format!("cannot start {}: {error}", command.get_program().display()))
+        })?;
+
+        let watch = |group| injector.into_iter().for_each(|injector| injector.watch(group));
+        watch(Some(group));
+        let status = wait(reaper, timeout, stop);
+        watch(None);
+        reaper.kill_all()?;
+
+        let Some(status) = status? else { return Ok(Exit::TimedOut(timeout)) };
+        Ok(status.code().map_or_else(|| Exit::Signal(status.signal().unwrap_or(0)), Exit::Code))
+    }
 }
 
 /// The command's status, if it exits in time.
-fn wait(reaper: &mut Reaper, timeout: Duration, stop: &AtomicBool) -> io::Result<Option<ExitStatus>> {
+fn wait(reaper: &Reaper, timeout: Duration, stop: &AtomicBool) -> io::Result<Option<ExitStatus>> {
     let start = Instant::now();
     while !stop.load(Ordering::Relaxed) {
         let status = reaper.wait(&TICK)?;

@@ -3,24 +3,24 @@
 //! The mount stays and its content is replaced, which is faster than mounting. Each job runs the setup on its
 //! own disk, so absolute paths in the data stay valid.
 
-use std::cell::Cell;
+use std::cell::OnceCell;
 use std::fs::{self, File};
 use std::hash::BuildHasher as _;
 use std::io::{self, Write};
+use std::os::fd::AsFd as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::child::{self, Exit};
+use super::child::{Exit, Launcher};
 use super::injector::{History, Injector};
 use super::step::{Action, Context};
 use super::{Error, Fault, Point, Step, Sweep, tree};
 use crate::control::socket_of;
 use crate::durability::{Loss, Snapshot, Survives, Survivors};
 use crate::fault::{Faults, Operation};
-use crate::sync_calls::SyncCalls;
 use crate::volume::Volume;
 use crate::watched::Watched;
 
@@ -49,8 +49,8 @@ pub(super) struct Job<'a> {
     /// again before each check.
     pub(super) repeats_workload: bool,
     has_checked_since_workload: bool,
-    /// Whether a command's `sync(2)` could not be watched.
-    pub(super) misses_sync_calls: Cell<bool>,
+    /// Started by a mount's first command, because steps that are functions need none.
+    launcher: OnceCell<Launcher>,
 }
 
 /// The disk at a power loss.
@@ -110,13 +110,13 @@ impl<'a> Job<'a> {
             timeout,
             repeats_workload: false,
             has_checked_since_workload: false,
-            misses_sync_calls: Cell::new(false),
+            launcher: OnceCell::new(),
         };
         job.mount()?;
 
         if let Some(setup) = &sweep.setup {
             let output = job.create(OUTPUT)?;
-            let exit = job.execute(setup, None, (&output, &output), |_| Ok(()), None)?;
+            let exit = job.execute(setup, None, (&output, &output), |_| None, None)?;
             if exit != Exit::SUCCESS {
                 return Err(Error::Setup { exit: exit.to_string(), output: job.tail(OUTPUT) });
             }
@@ -126,6 +126,7 @@ impl<'a> Job<'a> {
     }
 
     fn mount(&mut self) -> Result<(), Error> {
+        self.launcher.take();
         self.disk = None;
         let volume = Volume::open(&self.home.join("backing"), self.sweep.limits, &mut |_| ());
         let volume = volume.map_err(io::Error::other)?.with_model(self.sweep.model).disposable();
@@ -272,12 +273,7 @@ impl<'a> Job<'a> {
         let output = self.create(OUTPUT)?;
         let errors = self.create(ERRORS)?;
         let injector = self.injector(point, OUTPUT)?;
-        let input = |command: &mut Command| {
-            if let Some(input) = &self.sweep.input {
-                command.stdin(File::open(input)?);
-            }
-            Ok(())
-        };
+        let input = |_: &mut Command| self.sweep.input.clone();
         let workload =
             self.execute(&self.sweep.workload, None, (&output, &errors), input, Some(&injector))?;
 
@@ -307,29 +303,31 @@ impl<'a> Job<'a> {
         injector: Option<&Arc<Injector>>,
     ) -> io::Result<Exit> {
         let output = self.create(CHECK_OUTPUT)?;
-        let describe = |command: &mut Command| self.describe_run(command, point, workload);
+        let describe = |command: &mut Command| {
+            self.describe_run(command, point, workload);
+            Some(self.path(OUTPUT))
+        };
         self.execute(&self.sweep.check, point, (&output, &output), describe, injector)
     }
 
     /// Passes the workload's output, exit status and fault to the check command.
-    fn describe_run(&self, command: &mut Command, point: Option<Point>, workload: Exit) -> io::Result<()> {
+    fn describe_run(&self, command: &mut Command, point: Option<Point>, workload: Exit) {
         let text = |text: Option<String>| text.unwrap_or_else(|| "none".to_owned());
         command
-            .stdin(File::open(self.path(OUTPUT))?)
             .env("QUOTAFS_OUTPUT", self.path(OUTPUT))
             .env("QUOTAFS_OUTPUT_BEFORE_FAULT", self.path(OUTPUT_BEFORE_FAULT))
             .env("QUOTAFS_STATUS", workload.status().to_string())
             .env("QUOTAFS_POINT", text(point.map(|point| point.to_string())))
             .env("QUOTAFS_FAULT", text(point.map(|point| point.fault().to_string())));
-        Ok(())
     }
 
+    /// Runs a step. `prepare` sets a command's variables, and returns the file for its standard input.
     fn execute(
         &self,
         step: &Step,
         point: Option<Point>,
         (output, mut errors): (&File, &File),
-        prepare: impl FnOnce(&mut Command) -> io::Result<()>,
+        prepare: impl FnOnce(&mut Command) -> Option<PathBuf>,
         injector: Option<&Arc<Injector>>,
     ) -> io::Result<Exit> {
         let disk = self.disk()?;
@@ -352,25 +350,31 @@ impl<'a> Job<'a> {
         let words = step.words().unwrap_or_default();
         let (program, arguments) =
             words.split_first().ok_or_else(|| io::Error::other("a command is empty"))?;
+        if words.iter().any(|word| word.as_encoded_bytes().contains(&0)) {
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, "a command contains a NUL byte"));
+        }
         let mut command = Command::new(program);
         command.args(arguments).current_dir(directory).env("PWD", directory);
-        command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(errors.try_clone()?);
         // Python would otherwise buffer its acknowledgements until it exits.
         command.env("QUOTAFS_JOB", self.number.to_string()).env("PYTHONUNBUFFERED", "1");
         disk.export(directory, &mut command);
-        prepare(&mut command)?;
+        let input = File::open(prepare(&mut command).unwrap_or_else(|| "/dev/null".into()))?;
 
-        let sync_calls = injector.map(Arc::downgrade).map(|injector| {
-            let sync_all = move |process| injector.upgrade().into_iter().for_each(|it| it.sync_all(process));
-            SyncCalls::watch(&mut command, directory, sync_all)
-        });
-        let sync_calls = sync_calls.transpose()?;
-        let watch = |group| injector.into_iter().for_each(|injector| injector.watch(group));
-        let exit = child::run(&mut command, (self.timeout, &self.sweep.stop), &watch)?;
-        if sync_calls.is_some_and(|calls| calls.is_unseen()) {
-            self.misses_sync_calls.set(true);
+        let streams = [&input, output, errors].map(File::as_fd);
+        self.launcher()?.run(&command, streams, injector, self.timeout, &self.sweep.stop)
+    }
+
+    fn launcher(&self) -> io::Result<&Launcher> {
+        if let Some(launcher) = self.launcher.get() {
+            return Ok(launcher);
         }
-        Ok(exit)
+        let launcher = Launcher::start(self.disk()?.mount.path())?;
+        Ok(self.launcher.get_or_init(|| launcher))
+    }
+
+    /// Whether the `sync(2)` of the commands that have run was watched.
+    pub(super) fn sees_sync_calls(&self) -> bool {
+        self.launcher.get().is_some_and(Launcher::sees_sync_calls)
     }
 
     /// Move the description of the last run to a new directory on the same filesystem.
@@ -392,6 +396,7 @@ impl<'a> Job<'a> {
 
 impl Drop for Job<'_> {
     fn drop(&mut self) {
+        self.launcher.take();
         self.disk = None;
         if let Err(error) = tree::remove(&self.home) {
             tracing::warn!(%error, path = %self.home.display(), "cannot remove a job's directory");

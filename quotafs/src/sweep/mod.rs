@@ -26,6 +26,7 @@ mod job;
 mod junit;
 mod point;
 mod reaper;
+mod reaper_process;
 mod recording;
 mod report;
 mod runner;

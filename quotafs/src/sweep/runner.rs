@@ -66,7 +66,7 @@ pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
         return Err(Error::NoPoints);
     }
 
-    let misses_sync_calls = job.misses_sync_calls.get() || sweep.workload.words().is_none();
+    let misses_sync_calls = !job.sees_sync_calls() || sweep.workload.words().is_none();
     let (next, has_error, results, verdicts) = Default::default();
     let runner = Runner { sweep, work: &work, recording, points, next, has_error, results, verdicts };
     let interrupted = match runner.run_jobs(job, setup_timeout) {
