@@ -6,11 +6,9 @@ use super::summary::{Comparison, Stored, label, rounded, size_label};
 
 const WIDTH: f64 = 860.0;
 const TOP: f64 = 70.0;
-/// The position of the ratio 1, and the width of a factor of 2.
-const PARITY_X: f64 = 400.0;
-const OCTAVE: f64 = 80.0;
-/// Bars are clamped to this range of ratios. Their labels show the real value.
-const RANGE: (f64, f64) = (0.5, 32.0);
+/// The left end and the width of the axis.
+const AXIS_X: f64 = 320.0;
+const AXIS_WIDTH: f64 = 480.0;
 const BAR: f64 = 11.0;
 const COLORS: [&str; 3] = ["#1f6feb", "#d97706", "#16a34a"];
 
@@ -26,8 +24,28 @@ fn is_more_better(name: &str) -> Option<bool> {
     }
 }
 
-fn x(ratio: f64) -> f64 {
-    (PARITY_X + ratio.clamp(RANGE.0, RANGE.1).log2() * OCTAVE).round()
+/// The exponents of the powers of two at the ends of the axis.
+struct Axis {
+    first: i32,
+    last: i32,
+}
+
+impl Axis {
+    fn covering(ratios: impl Iterator<Item = f64>) -> Self {
+        ratios.map(f64::log2).fold(Self { first: -1, last: 1 }, |axis, exponent| Self {
+            first: axis.first.min(exponent.floor() as i32),
+            last: axis.last.max(exponent.ceil() as i32),
+        })
+    }
+
+    fn x(&self, ratio: f64) -> f64 {
+        let fraction = (ratio.log2() - f64::from(self.first)) / f64::from(self.last - self.first);
+        (AXIS_X + fraction * AXIS_WIDTH).round()
+    }
+
+    fn ticks(&self) -> impl Iterator<Item = f64> {
+        (self.first..=self.last).map(|exponent| 2_f64.powi(exponent))
+    }
 }
 
 pub(crate) fn chart(figures: &[Stored]) -> String {
@@ -35,6 +53,15 @@ pub(crate) fn chart(figures: &[Stored]) -> String {
     let other = comparison.others.first().copied().unwrap_or_default();
     let names = comparison.names.iter().filter_map(|name| Some((*name, is_more_better(name)?)));
     let names: Vec<_> = names.collect();
+
+    let times_better = |&(name, is_more_better): &(&str, bool), nodes: &Option<u8>| {
+        let (own, other) = comparison.pair(name, *nodes, other)?;
+        // A figure of zero has no place on a logarithmic axis.
+        Some(if is_more_better { own / other } else { other / own }).filter(|ratio| ratio.is_normal())
+    };
+    let ratios =
+        names.iter().flat_map(|figure| comparison.sizes.iter().map(|nodes| times_better(figure, nodes)));
+    let axis = Axis::covering(ratios.flatten());
 
     let line = BAR * comparison.sizes.len() as f64 + 8.0;
     let height = TOP + line * names.len() as f64 + 8.0;
@@ -51,16 +78,16 @@ pub(crate) fn chart(figures: &[Stored]) -> String {
                 rect x=(12 + 90 * place) y="40" width=(BAR) height=(BAR) fill=(color) {}
                 text x=(28 + 90 * place) y="50" { (size_label(*nodes)) }
             }
-            @for ratio in [0.5, 1.0, 2.0, 4.0, 8.0, 16.0, 32.0] {
-                path d=(format!("M{} {} V{height}", x(ratio), TOP - 6.0)) stroke=(if ratio == 1.0 { "#1f2328" } else { "#d0d7de" }) {}
-                text x=(x(ratio)) y=(TOP - 12.0) text-anchor="middle" { (ratio) "×" }
+            @for ratio in axis.ticks() {
+                path d=(format!("M{} {} V{height}", axis.x(ratio), TOP - 6.0)) stroke=(if ratio == 1.0 { "#1f2328" } else { "#d0d7de" }) {}
+                text x=(axis.x(ratio)) y=(TOP - 12.0) text-anchor="middle" { (ratio) "×" }
             }
-            @for (row, (name, is_more_better)) in names.iter().enumerate() {
+            @for (row, figure) in names.iter().enumerate() {
                 @let top = TOP + line * row as f64;
-                text x=(x(RANGE.0) - 10.0) y=(top + line / 2.0) text-anchor="end" { (label(name)) }
+                text x=(AXIS_X - 10.0) y=(top + line / 2.0) text-anchor="end" { (label(figure.0)) }
                 @for (place, (nodes, color)) in series() {
-                    @if let Some((own, other)) = comparison.pair(name, *nodes, other) {
-                        (bar(if *is_more_better { own / other } else { other / own }, top + BAR * place as f64, color))
+                    @if let Some(ratio) = times_better(figure, nodes) {
+                        (bar(&axis, ratio, top + BAR * place as f64, color))
                     }
                 }
             }
@@ -69,9 +96,9 @@ pub(crate) fn chart(figures: &[Stored]) -> String {
     svg.into_string() + "\n"
 }
 
-fn bar(ratio: f64, y: f64, color: &str) -> Markup {
-    let from = x(ratio).min(PARITY_X);
-    let to = x(ratio).max(PARITY_X);
+fn bar(axis: &Axis, ratio: f64, y: f64, color: &str) -> Markup {
+    let from = axis.x(ratio).min(axis.x(1.0));
+    let to = axis.x(ratio).max(axis.x(1.0));
     html! {
         rect x=(from) y=(y) width=(to - from) height=(BAR - 1.0) fill=(color) {}
         text x=(to + 4.0) y=(y + BAR - 2.0) font-size="10" { (rounded(ratio)) }
@@ -88,7 +115,22 @@ mod tests {
         let figures =
             [("a", "x, MiB/s", 8.0), ("b", "x, MiB/s", 2.0), ("a", "p99, ms", 4.0), ("b", "p99, ms", 2.0)];
         let svg = chart(&figures.map(|(target, name, median)| stored(target, name, median, 1)));
-        assert!(svg.contains(r#"<rect x="400" y="70" width="160""#), "{svg}");
-        assert!(svg.contains(r#"<rect x="320" y="89" width="80""#), "{svg}");
+        assert!(svg.contains(r#"<rect x="480" y="70" width="320""#), "{svg}");
+        assert!(svg.contains(r#"<rect x="320" y="89" width="160""#), "{svg}");
+    }
+
+    #[test]
+    fn the_axis_covers_every_ratio() {
+        let figures = [
+            ("a", "x/s", 512.0),
+            ("b", "x/s", 1.0),
+            ("a", "y/s", 1.0),
+            ("b", "y/s", 8.0),
+            ("a", "z/s", 1.0),
+            ("b", "z/s", 0.0),
+        ];
+        let svg = chart(&figures.map(|(target, name, median)| stored(target, name, median, 1)));
+        assert!(svg.contains(r#"<rect x="440" y="70" width="360""#), "{svg}");
+        assert!(svg.contains(r#"<rect x="320" y="89" width="120""#), "{svg}");
     }
 }

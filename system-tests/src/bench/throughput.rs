@@ -15,7 +15,7 @@ use crate::wait::{self, Probe, TIMEOUT};
 pub(super) const RAW_PRODUCED: [&str; 2] = ["raw: produced, MiB/s", "raw: broker CPU s per GiB produced"];
 /// 64,000 bytes of 100-byte records.
 const SMALL_RECORDS: Shape = Shape::new(640, 100);
-/// Plimsoll does not verify batches that were appended within this time, so a backlog must be older.
+/// Plimsoll serves newer batches without any check, so a backlog must be older than this.
 const BACKLOG_AGE: Duration = Duration::from_millis(200);
 
 pub(super) fn raw(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
