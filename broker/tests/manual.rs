@@ -99,7 +99,7 @@ fn the_configuration_reference_is_current() {
             "## Client metrics subscription",
             &inheriting(CLIENT_METRICS),
             "## Kafka's other broker keys",
-            "Every other broker key of Kafka 3.9 to 4.4 is in one of these classes. See also\n\
+            "Every other broker key of Kafka 3.9 to 4.4 is in one of these classes, or is described in\n\
              [server.properties](server-properties.md).",
             "### Refused",
             "Start-up stops, unless the key is empty or has the value shown.",

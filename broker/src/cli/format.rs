@@ -222,7 +222,7 @@ fn add_users(
         return Ok(());
     }
     if has_begun(&quorum_path(config)) {
-        println!("--add-scram adds no users to a cluster that has metadata: use kafka-configs");
+        println!("--add-scram adds no users to a cluster that has metadata: use `plimsoll user add`");
     }
     let directory = metadata_dir(config);
     bootstrap::write(&directory, users)

@@ -74,7 +74,7 @@ enum Command {
     ///
     /// It lists the ways to free space, from harmless to destructive, and carries out those that you pick. With
     /// --lossless or --up-to it picks them itself, the least harmful first, until no directory is full. If none is
-    /// full to begin with, it works on those that are past their high watermark.
+    /// full to begin with, it works on those that are past their high disk watermark.
     Free(free::Free),
     /// List, create, trim and delete topics, and write and read their records.
     Topic(Noun<TopicCommand>),

@@ -180,7 +180,7 @@ keys! {
 
     /// Maximum request size. A larger request closes its connection.
     socket_request_max_bytes: i32 = "socket.request.max.bytes", Int(1), Some("104857600"), ReadOnly;
-    /// Memory for in-flight requests and unsent responses over all connections; -1 for no limit.
+    /// Memory for in-flight requests and unsent responses over all connections. An eighth of the memory budget is the limit if that is less, or if this is -1.
     queued_max_request_bytes: i64 = "queued.max.request.bytes", Long(i64::MIN), Some("536870912"), ReadOnly;
     /// SO_SNDBUF of each connection; -1 lets the operating system size it.
     socket_send_buffer_bytes: i32 = "socket.send.buffer.bytes", Int(-1), Some("-1"), ReadOnly;

@@ -21,7 +21,7 @@ keys! {
     low_max_free_bytes: i64 = "log.dir.watermark.low.max.free.bytes", Long(0), Some("214748364800"), ClusterWide;
     /// Used fraction above which log.dir.pressure.move.scope and disk.pressure.retention.ms apply; 1 for never.
     high_ratio: f64 = "log.dir.watermark.high.ratio", Ratio, Some("0.9"), ClusterWide;
-    /// Free space that is always enough for the high watermark.
+    /// Free space that is always enough for the high disk watermark.
     high_max_free_bytes: i64 = "log.dir.watermark.high.max.free.bytes", Long(0), Some("107374182400"), ClusterWide;
     /// Used fraction above which log.dir.pressure.produce.bytes.per.second applies; 1 for never.
     critical_ratio: f64 = "log.dir.watermark.critical.ratio", Ratio, Some("0.95"), ClusterWide;
@@ -32,7 +32,7 @@ keys! {
     /// Rate shared by the producers of all partitions with a replica in a directory that is past the critical
     /// watermark; -1 for no limit, 0 to refuse their records.
     produce_bytes_per_second: i64 = "log.dir.pressure.produce.bytes.per.second", Long(-1), Some("-1"), ClusterWide;
-    /// Where replicas move automatically from a directory that is past the high watermark: none, to other
+    /// Where replicas move automatically from a directory that is past the high disk watermark: none, to other
     /// directories of the broker, or to any in the cluster.
     move_scope: String = "log.dir.pressure.move.scope", OneOf(&["none", "broker", "cluster"]), Some("none"), ClusterWide;
     /// Rate at which a broker receives replicas that move automatically.

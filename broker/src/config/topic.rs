@@ -53,7 +53,7 @@ keys! {
     "compression.zstd.level", Between(-131_072, 22), defaults::COMPRESSION_ZSTD_LEVEL.text, &[("compression.zstd.level", 1)];
     /// Time for which compaction retains tombstones.
     "delete.retention.ms", Long(0), defaults::DELETE_RETENTION_MS.text, &[("log.cleaner.delete.retention.ms", 1)];
-    /// Age from which the oldest segments may be deleted ahead of retention while their directory is past its high watermark; -1 for never.
+    /// Age from which the oldest segments may be deleted ahead of retention while their directory is past its high disk watermark; -1 for never.
     "disk.pressure.retention.ms", Long(-1), "-1", &[];
     /// Whether share groups may use the topic as their dead-letter queue.
     "errors.deadletterqueue.group.enable", Boolean, "false", &[];

@@ -40,7 +40,7 @@ pub struct Situation {
     pub is_leader: bool,
     /// The number of replicas that should copy before this one does: 0 for the leader.
     pub rank: u32,
-    /// Whether its directory is past the high watermark.
+    /// Whether its directory is past the high disk watermark.
     pub is_short_of_space: bool,
     /// Whether its directory is saturated.
     pub is_saturated: bool,

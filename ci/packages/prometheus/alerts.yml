@@ -81,7 +81,7 @@ groups:
         expr: plimsoll_log_directory_watermark_level >= 2
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.path }} on {{ $labels.instance }} is past its high watermark"
+          summary: "{{ $labels.path }} on {{ $labels.instance }} is past its high disk watermark"
           runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsolllogdirectorynearlyfull
 
       - alert: PlimsollLogDirectoryFailed

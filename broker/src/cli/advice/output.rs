@@ -204,7 +204,7 @@ impl fmt::Display for BrokerAdvice {
             let total = bytes(directory.total_bytes);
             writeln!(f, "{path} of broker {} is {state}: {usable} of {total} are free.", self.broker)?;
             if let Some(excess) = directory.excess_bytes.filter(|bytes| *bytes > 0) {
-                writeln!(f, "With {} more it is online and below its high watermark.", bytes(excess))?;
+                writeln!(f, "With {} more it is online and below its high disk watermark.", bytes(excess))?;
             }
             if let Some(inodes) = directory.inodes.filter(|inodes| inodes.is_short) {
                 writeln!(

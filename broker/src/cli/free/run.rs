@@ -194,7 +194,7 @@ impl Run<'_> {
     fn ensure_none(&self, is_short: impl Fn(&Disk) -> bool, reason: &str) -> anyhow::Result<()> {
         let mut failures = Failures::default();
         for disk in self.survey.directories.iter().filter(|disk| is_short(disk)) {
-            let state = if disk.is_full() { "still saturated" } else { "still past the high watermark" };
+            let state = if disk.is_full() { "still saturated" } else { "still past the high disk watermark" };
             failures.add(&disk.place, format_args!("{state}; {reason}"));
         }
         failures.finish()
@@ -209,7 +209,7 @@ impl Run<'_> {
         .to_owned();
         for disk in self.survey.directories.iter().filter(|disk| was_full && disk.excess_bytes > 0) {
             let excess = bytes(disk.excess_bytes);
-            text += &format!("{} needs {excess} more to get below its high watermark.\n", disk.place);
+            text += &format!("{} needs {excess} more to get below its high disk watermark.\n", disk.place);
         }
         text
     }
