@@ -56,7 +56,7 @@ pub struct Admission {
     is_controller: bool,
     /// The dynamic limits, and the time at which the creation rate admitted the last connection.
     dynamic: Mutex<Option<(ConnectionLimits, Instant)>>,
-    connections: Mutex<HashMap<IpAddr, usize>>,
+    connections: Mutex<Connections>,
     queued_bytes: AtomicUsize,
     /// Notified when the queued bytes fall below their limit.
     has_room: Notify,
@@ -65,6 +65,12 @@ pub struct Admission {
     has_response_room: Notify,
     /// Held by the one request that may continue to be read while the limit is exceeded.
     exception: Arc<Semaphore>,
+}
+
+#[derive(Debug, Default)]
+struct Connections {
+    total: usize,
+    by_ip: HashMap<IpAddr, usize>,
 }
 
 /// Counts a connection against the limits until it is dropped.
@@ -146,12 +152,12 @@ impl Admission {
         let per_ip = self.overrides.get(&ip.to_canonical()).unwrap_or(&self.limits.connections_per_ip_max);
         let (total_max, per_ip_max) = dynamic.unwrap_or((self.limits.connections_max, *per_ip));
         let mut connections = self.connections.lock();
-        let total: usize = connections.values().sum();
-        let from_ip = connections.get(&ip).copied().unwrap_or_default();
-        if total >= total_max || from_ip >= per_ip_max {
+        let from_ip = connections.by_ip.get(&ip).copied().unwrap_or_default();
+        if connections.total >= total_max || from_ip >= per_ip_max {
             return None;
         }
-        connections.insert(ip, from_ip + 1);
+        connections.total += 1;
+        connections.by_ip.insert(ip, from_ip + 1);
         Some(ConnectionPermit { admission: Arc::clone(self), ip })
     }
 
@@ -197,7 +203,7 @@ impl Admission {
     /// The number of open connections.
     #[must_use]
     pub fn connections(&self) -> usize {
-        self.connections.lock().values().sum()
+        self.connections.lock().total
     }
 }
 
@@ -235,11 +241,12 @@ impl Drop for RequestMemory {
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let mut connections = self.admission.connections.lock();
-        debug_assert!(connections.contains_key(&self.ip), "every open connection is counted");
-        if let Some(count) = connections.get_mut(&self.ip) {
+        debug_assert!(connections.by_ip.contains_key(&self.ip), "every open connection is counted");
+        connections.total -= 1;
+        if let Some(count) = connections.by_ip.get_mut(&self.ip) {
             *count -= 1;
             if *count == 0 {
-                connections.remove(&self.ip);
+                connections.by_ip.remove(&self.ip);
             }
         }
     }
@@ -255,8 +262,8 @@ pub(super) fn subtract(count: &AtomicUsize, bytes: usize, max: usize, has_room: 
 }
 
 pub(super) async fn wait_until(changed: &Notify, condition: impl Fn() -> bool) {
-    loop {
-        // Register before checking, so that a concurrent release is not missed.
+    while !condition() {
+        // Register before checking again, so that a concurrent release is not missed.
         let changed = changed.notified();
         if condition() {
             return;

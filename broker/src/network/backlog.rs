@@ -1,10 +1,12 @@
 //! The memory of one connection's unanswered requests and unsent responses.
 
+use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use kafka_protocol::messages::ApiKey;
 use tokio::sync::Notify;
+use tokio::time::{Instant, Sleep};
 
 use super::admission::{Admission, subtract, wait_until};
 
@@ -71,11 +73,14 @@ impl<'a> Backlog<'a> {
         }
     }
 
-    /// Returns when this connection has held response memory for too long while others wait for it.
-    pub(super) async fn overdue(&self) {
+    /// Returns when this connection has held response memory for too long while others wait for it. The caller
+    /// keeps `timer` between calls, because postponing a timer is cheaper than creating one.
+    pub(super) async fn overdue(&self, mut timer: Pin<&mut Sleep>) {
         loop {
             let unsent_bytes = self.unsent_bytes();
-            tokio::time::sleep(GRACE + Duration::from_secs((unsent_bytes / PACE_BYTES_PER_S) as u64)).await;
+            let allowed = GRACE + Duration::from_secs((unsent_bytes / PACE_BYTES_PER_S) as u64);
+            timer.as_mut().reset(Instant::now() + allowed);
+            timer.as_mut().await;
             if unsent_bytes > 0 && self.admission.is_full_of_responses() {
                 return;
             }

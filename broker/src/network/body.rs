@@ -31,6 +31,10 @@ pub(super) async fn read(
     let mut frame = frames.begin(length);
     memory.holds(frame.len());
 
+    if frame.len() == length {
+        return Ok(Some((frame.freeze(), memory)));
+    }
+
     let mut deadline = Instant::now() + max_wait;
     while frame.len() < length {
         memory.wait_for_capacity().await;

@@ -1,5 +1,6 @@
 //! One connection: frames in, responses out in the same order.
 
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,23 +11,24 @@ use kafka_protocol::messages::{ApiVersionsRequest, ProduceRequest};
 use kafka_protocol::protocol::Request;
 use tokio::io::AsyncRead;
 use tokio::net::TcpStream;
-use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use tracing::{Instrument as _, Span};
 use wire::frame::{FrameError, FrameReader};
 use wire::request::{CodecError, RequestHeader, count_elements, encode_response};
 
 use super::Server;
-use super::admission::{Admission, RequestMemory};
-use super::backlog::{Backlog, InFlightPermit, ResponseMemory};
+use super::admission::Admission;
+use super::backlog::Backlog;
 use super::body::{self, PACE_BYTES_PER_S};
+use super::connection_error::ConnectionError;
 use super::peer::Peer;
 use super::request_errors::shortened;
-use super::sender::{SendError, Sender};
-use super::service::{Api, Frame, Principal, Reply, RequestContext, Service};
+use super::responses::{self, InFlightRequest};
+use super::sender::Sender;
+use super::service::{Api, Frame, Reply, RequestContext, Service};
 use super::session::{Outcome, SASL_APIS, Session};
-use super::spans::RequestSpans;
+use super::spans::{RequestSpans, within};
+use super::task_queue::TaskQueue;
 use super::throttle::{Throttle, timed};
 use super::transport::Transport;
 
@@ -40,56 +42,10 @@ const ELEMENT_BYTES: usize = 256;
 const SHORT_BYTES: usize = 4 << 10;
 /// The time that a new connection has for its TLS handshake, and then for SASL.
 const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(15);
+/// An idle timeout that is never reached, and does not overflow an `Instant`.
+const IDLE_UNLIMITED: Duration = Duration::from_secs(u32::MAX as u64);
 /// The time that a stopping node waits for in-flight responses.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
-
-#[derive(Debug, thiserror::Error)]
-enum ConnectionError {
-    #[error(transparent)]
-    Frame(#[from] FrameError),
-    #[error(transparent)]
-    Codec(#[from] CodecError),
-    #[error("{principal} may not use API {api_key}")]
-    Forbidden { principal: Principal, api_key: i16 },
-    #[error("{0}")]
-    Refused(String),
-    #[error("timed out reading a request of {length} bytes")]
-    Stalled { length: usize },
-    #[error("timed out writing a response")]
-    Unread,
-    #[error("its responses were not read while the memory for responses was exhausted")]
-    Overdue,
-    #[error(transparent)]
-    Send(#[from] SendError),
-}
-
-/// A request that is being handled, with the resources that are released after its response.
-struct InFlightRequest<'a> {
-    reply: Reply,
-    span: Span,
-    api_key: i16,
-    request_bytes: usize,
-    since: Instant,
-    _memory: RequestMemory,
-    _permit: Option<InFlightPermit<'a>>,
-    _response: Option<ResponseMemory<'a>>,
-}
-
-impl InFlightRequest<'_> {
-    /// A reply of the connection itself, outside any API's metrics.
-    fn own(reply: Reply, admission: &Arc<Admission>) -> Self {
-        Self {
-            reply,
-            span: Span::none(),
-            api_key: -1,
-            request_bytes: 0,
-            since: Instant::now(),
-            _memory: admission.request(),
-            _permit: None,
-            _response: None,
-        }
-    }
-}
 
 /// Serves one connection until the peer closes it or violates the protocol, or until `stop`. After `stop`,
 /// in-flight requests still get their responses.
@@ -110,22 +66,32 @@ pub(super) async fn serve<S: Service>(
 
     let mut sender = Sender::new(writer);
     let backlog = Backlog::new(&server.admission);
-    let (in_flight, pending) = mpsc::channel(IN_FLIGHT_MAX);
+    let in_flight = TaskQueue::new(IN_FLIGHT_MAX);
     let frames = FrameReader::new(reader, server.admission.limits().request_bytes_max);
 
     // Reading and writing share one task, so that a ready response needs no cross-thread wake-up.
+    let idle_max = server.admission.limits().idle_max;
+    let read = async {
+        read_requests(frames, session, &peer, &server, &backlog, &in_flight, &stop).await?;
+        in_flight.close();
+        Ok(())
+    };
     let both = async {
         tokio::try_join!(
-            read_requests(frames, session, &peer, &server, &backlog, in_flight, &stop),
-            write_responses(&mut sender, &server, &backlog, pending)
+            // The writer must be polled after the reader.
+            biased;
+            read,
+            responses::write(&mut sender, &in_flight, &backlog, &server.metrics, idle_max)
         )
     };
     let served = tokio::select! {
+        biased;
         served = both => served.map(drop),
         // Bound the drain, because some responses depend on other parties, such as the rest of a group.
-        () = async { stop.cancelled().await; tokio::time::sleep(DRAIN_TIMEOUT).await } => Ok(()),
+        () = async { stop.cancelled().await; sleep(DRAIN_TIMEOUT).await } => Ok(()),
     };
 
+    drop(in_flight);
     sender.close();
     let address = peer.address;
     let listener = &peer.listener;
@@ -148,31 +114,38 @@ async fn read_requests<'a, S: Service>(
     peer: &Peer,
     server: &Arc<Server<S>>,
     backlog: &'a Backlog<'a>,
-    in_flight: mpsc::Sender<InFlightRequest<'a>>,
+    in_flight: &TaskQueue<InFlightRequest<'a>>,
     stop: &CancellationToken,
 ) -> Result<(), ConnectionError> {
     let throttle = Throttle::default();
     let mut spans = RequestSpans::new(peer.address, S::APIS);
-    let respond = |outcome| send_outcome(outcome, peer, &server.admission, &in_flight);
+    let respond = |outcome| send_outcome(outcome, peer, &server.admission, in_flight);
+    // These outlive the requests, because registering them takes a lock. Postponing a timer does not.
+    let mut stopped = pin!(stop.cancelled());
+    let mut idle_timer = pin!(sleep(Duration::ZERO));
     loop {
+        let idle_max = session.max_wait(server.admission.limits().idle_max).min(IDLE_UNLIMITED);
+        idle_timer.as_mut().reset(tokio::time::Instant::now() + idle_max);
         let length = tokio::select! {
             biased;
-            () = stop.cancelled() => return Ok(()),
-            length = timeout(session.max_wait(server.admission.limits().idle_max), frames.length()) => length,
+            () = &mut stopped => return Ok(()),
+            length = frames.length() => length,
+            () = &mut idle_timer => return Ok(()),
         };
-        let Ok(length) = length else { return Ok(()) };
         let Some(length) = length? else { return Ok(()) };
 
-        let Some(()) = stop.run_until_cancelled(throttle.wait()).await else { return Ok(()) };
+        let Some(()) = unless(stopped.as_mut(), throttle.wait()).await else { return Ok(()) };
         if let Some(refusal) = session.refuse_frame(length) {
             respond(refusal).await;
             return Ok(());
         }
 
-        let Some(permit) = stop.run_until_cancelled(backlog.admit(length)).await else { return Ok(()) };
-        let max_wait = session.max_wait(GRACE + Duration::from_secs(length as u64 / PACE_BYTES_PER_S));
-        let frame = body::read(&mut frames, length, &server.admission, max_wait).await?;
-        let (mut frame, mut memory) = frame.ok_or(ConnectionError::Stalled { length })?;
+        let Some(permit) = unless(stopped.as_mut(), backlog.admit(length)).await else { return Ok(()) };
+        let max_wait = GRACE + Duration::from_secs(length as u64 / PACE_BYTES_PER_S);
+        let frame =
+            session.within_deadline(body::read(&mut frames, length, &server.admission, max_wait)).await;
+        let (mut frame, mut memory) =
+            frame.transpose()?.flatten().ok_or(ConnectionError::Stalled { length })?;
 
         let since = Instant::now();
         let header = (!session.expects_bare_token()).then(|| RequestHeader::take(&mut frame)).transpose()?;
@@ -211,8 +184,8 @@ async fn read_requests<'a, S: Service>(
             throttle: throttle.with_meter(server.service.meter()),
         };
         let account = context.admit(length);
-        let handler = timed(account.clone(), dispatch(&server.service, context, frame));
-        let reply = match (handler.instrument(span.clone()).await?, account) {
+        let handler = pin!(dispatch(&server.service, context, frame));
+        let reply = match (timed(account.clone(), within(&span, handler)).await?, account) {
             (Reply::Later(frame), account @ Some(_)) => Reply::Later(Box::pin(timed(account, frame))),
             (reply, _) => reply,
         };
@@ -231,9 +204,16 @@ async fn read_requests<'a, S: Service>(
             _permit: Some(permit),
             _response,
         };
-        if in_flight.send(request).await.is_err() {
-            return Ok(());
-        }
+        in_flight.push(request).await;
+    }
+}
+
+/// Runs `work`; `None` if it has to wait and `stopped` completes first.
+async fn unless<T>(stopped: Pin<&mut impl Future>, work: impl Future<Output = T>) -> Option<T> {
+    tokio::select! {
+        biased;
+        done = work => Some(done),
+        _ = stopped => None,
     }
 }
 
@@ -242,24 +222,22 @@ async fn send_outcome(
     outcome: Outcome,
     peer: &Peer,
     admission: &Arc<Admission>,
-    in_flight: &mpsc::Sender<InFlightRequest<'_>>,
+    in_flight: &TaskQueue<InFlightRequest<'_>>,
 ) -> bool {
     let (response, failure) = match outcome {
         Outcome::Respond(response) => (Some(response), None),
         Outcome::Fail { response, reason } => {
             let failure = peer.failed(&reason);
-            tokio::time::sleep(peer.security.failure_delay).await;
+            sleep(peer.security.failure_delay).await;
             (response, Some(failure))
         }
     };
     let stays_open = failure.is_none();
-    let replies = [response.map(|frame| Reply::Now(Ok(Frame::Whole(frame)))), failure.map(Reply::Disconnect)];
-    for reply in replies {
-        if let Some(reply) = reply
-            && in_flight.send(InFlightRequest::own(reply, admission)).await.is_err()
-        {
-            return false;
-        }
+    if let Some(frame) = response {
+        in_flight.push(InFlightRequest::own(Reply::Now(Ok(Frame::Whole(frame))), admission)).await;
+    }
+    if let Some(reason) = failure {
+        in_flight.push(InFlightRequest::own(Reply::Disconnect(reason), admission)).await;
     }
     stays_open
 }
@@ -302,42 +280,4 @@ pub(crate) fn advertised(apis: &[Api]) -> Vec<ApiVersion> {
     let mut entries: Vec<_> = apis.iter().chain(&SASL_APIS).map(entry).collect();
     entries.sort_by_key(|entry| entry.api_key);
     entries
-}
-
-async fn write_responses<'a, S>(
-    sender: &mut Sender,
-    server: &Arc<Server<S>>,
-    backlog: &'a Backlog<'a>,
-    mut pending: mpsc::Receiver<InFlightRequest<'a>>,
-) -> Result<(), ConnectionError> {
-    let idle_max = server.admission.limits().idle_max;
-    while let Some(request) = pending.recv().await {
-        let sent_bytes = tokio::select! {
-            biased;
-            sent = write_response(sender, backlog, request.reply, idle_max).instrument(request.span) => sent?,
-            () = backlog.overdue() => return Err(ConnectionError::Overdue),
-        };
-        server.metrics.answered(request.api_key, request.request_bytes, sent_bytes, request.since.elapsed());
-    }
-    Ok(())
-}
-
-async fn write_response<'a>(
-    sender: &mut Sender,
-    backlog: &'a Backlog<'a>,
-    reply: Reply,
-    idle_max: Duration,
-) -> Result<usize, ConnectionError> {
-    let mut _memory = None;
-    let frame = match reply {
-        Reply::Now(frame) => frame?,
-        Reply::Later(frame) => {
-            frame.await.inspect(|frame| _memory = Some(backlog.hold(frame.memory_bytes())))?
-        }
-        Reply::None => Frame::Whole(Bytes::new()),
-        Reply::Disconnect(reason) => return Err(ConnectionError::Refused(reason)),
-    };
-    // Apply the idle timeout to clients that stop reading.
-    let max_wait = idle_max.saturating_add(Duration::from_secs(frame.size_bytes() as u64 / PACE_BYTES_PER_S));
-    Ok(timeout(max_wait, sender.send(frame)).await.map_err(|_| ConnectionError::Unread)??)
 }

@@ -40,27 +40,39 @@ impl Sender {
         Self { writer, socket: None }
     }
 
-    /// Sends a frame and returns its size. It uses as few packets as possible, because each one wakes the
-    /// reader.
-    pub(super) async fn send(&mut self, frame: Frame) -> Result<usize, SendError> {
-        let size_bytes = frame.size_bytes();
-        let (parts, tail) = match frame {
-            Frame::Whole(bytes) => (Vec::new(), bytes),
-            Frame::Spliced { parts, tail } => (parts, tail),
-        };
+    /// Takes the frames and sends them. It uses as few packets as possible, because each one wakes the reader.
+    pub(super) async fn send(&mut self, frames: &mut Vec<Frame>) -> Result<(), SendError> {
+        if let (Writer::Plaintext(writer), [Frame::Whole(bytes)]) = (&mut self.writer, frames.as_slice()) {
+            writer.write_all(bytes).await?;
+            frames.clear();
+            return Ok(());
+        }
+        // Boxed, because its state is large and most responses have no use for it.
+        Box::pin(self.send_pieces(frames)).await
+    }
+
+    async fn send_pieces(&mut self, frames: &mut Vec<Frame>) -> Result<(), SendError> {
         let mut pieces = Vec::new();
-        let mut in_memory = Vec::with_capacity(2 * parts.len() + 1);
-        for (before, records) in parts {
-            in_memory.push(before);
-            match records {
-                StoredRecords::Read(records) => in_memory.extend(records),
-                StoredRecords::Slice(slice, log) => {
-                    pieces.push(Piece::Memory(std::mem::take(&mut in_memory)));
-                    pieces.push(Piece::Stored(slice, log));
+        let mut in_memory = Vec::new();
+        for frame in frames.drain(..) {
+            let (parts, tail) = match frame {
+                Frame::Whole(bytes) => (Vec::new(), bytes),
+                Frame::Spliced { parts, tail } => (parts, tail),
+            };
+            in_memory.reserve(2 * parts.len() + 1);
+            for (before, records) in parts {
+                in_memory.push(before);
+                match records {
+                    StoredRecords::Read(records) => in_memory.extend(records),
+                    StoredRecords::Slice(slice, log) => {
+                        pieces.push(Piece::Memory(std::mem::take(&mut in_memory)));
+                        pieces.push(Piece::Stored(slice, log));
+                    }
                 }
             }
+            in_memory.push(tail);
         }
-        in_memory.push(tail);
+
         match &mut self.writer {
             Writer::Plaintext(writer) if pieces.is_empty() => write(writer, &in_memory).await?,
             Writer::Plaintext(writer) => {
@@ -79,7 +91,7 @@ impl Sender {
                 copy(writer, pieces).await?;
             }
         }
-        Ok(size_bytes)
+        Ok(())
     }
 
     /// Sends TLS's `close_notify` if the socket takes it at once, so that the client sees an orderly end.

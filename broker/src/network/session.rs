@@ -86,6 +86,20 @@ impl Session {
         self.deadline.map_or(limit, |deadline| deadline.saturating_duration_since(Instant::now()).min(limit))
     }
 
+    /// Runs `work`; `None` if the time for the first authentication ends before it does.
+    pub(super) fn within_deadline<F: Future>(
+        &self,
+        work: F,
+    ) -> impl Future<Output = Option<F::Output>> + use<F> {
+        let deadline = self.deadline;
+        async move {
+            match deadline {
+                Some(deadline) => tokio::time::timeout_at(deadline, work).await.ok(),
+                None => Some(work.await),
+            }
+        }
+    }
+
     /// The failure for a frame of this length, if it may not be read.
     pub(super) fn refuse_frame(&self, length: usize) -> Option<Outcome> {
         let limit = self

@@ -1,6 +1,9 @@
 //! The tracing spans that tie a log line to its request and client.
 
+use std::future::poll_fn;
 use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
 
 use kafka_protocol::protocol::StrBytes;
 use tracing::Span;
@@ -14,7 +17,8 @@ pub(super) struct RequestSpans {
     peer: SocketAddr,
     apis: &'static [Api],
     client_id: Option<String>,
-    spans: Vec<(i16, Span)>,
+    /// Cloning a `Span` itself looks it up in the subscriber.
+    spans: Vec<(i16, Arc<Span>)>,
 }
 
 impl RequestSpans {
@@ -22,7 +26,7 @@ impl RequestSpans {
         Self { peer, apis, client_id: None, spans: Vec::new() }
     }
 
-    pub(super) fn of(&mut self, header: &RequestHeader) -> Span {
+    pub(super) fn of(&mut self, header: &RequestHeader) -> Arc<Span> {
         let client = header.client_id.as_ref().map(StrBytes::as_str).map(shortened);
         if self.client_id.as_deref() != client {
             self.client_id = client.map(str::to_owned);
@@ -32,10 +36,21 @@ impl RequestSpans {
             return span.clone();
         }
 
-        let Some(api) = self.apis.iter().find(|api| api.key == header.api_key) else { return Span::none() };
+        let Some(api) = self.apis.iter().find(|api| api.key == header.api_key) else {
+            return Arc::new(Span::none());
+        };
         // At ERROR, so that it is enabled whenever a line is.
         let span = tracing::error_span!(parent: None, "request", api = api.name(), client, peer = %self.peer);
+        let span = Arc::new(span);
         self.spans.push((api.key, span.clone()));
         span
     }
+}
+
+/// Polls `work` inside `span`. Unlike `Instrument`, it neither owns the span nor enters it to drop `work`.
+pub(super) fn within<F: Future + ?Sized>(
+    span: &Span,
+    mut work: Pin<&mut F>,
+) -> impl Future<Output = F::Output> {
+    poll_fn(move |context| span.in_scope(|| work.as_mut().poll(context)))
 }

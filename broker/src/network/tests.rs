@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use kafka_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, BrokerId, HeartbeatRequest, HeartbeatResponse, MetadataRequest,
-    MetadataResponse,
+    MetadataResponse, ProduceRequest, ProduceResponse,
 };
 use prometheus_client::registry::Registry;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -31,6 +31,7 @@ apis! { Echo, permits:
     ApiVersionsRequest 0..=4 => versions,
     HeartbeatRequest 0..=4 => later,
     MetadataRequest 0..=13 => now,
+    ProduceRequest 3..=9 => produce,
 }
 
 impl<R: kafka_protocol::protocol::Request> super::Policy<Echo> for R {
@@ -87,6 +88,25 @@ mod now {
     }
 }
 
+/// With `acks=all` it waits for a Metadata request, and an invalid `acks` closes the connection.
+mod produce {
+    use super::*;
+
+    pub(super) async fn handle(
+        echo: &Arc<Echo>,
+        _: &RequestContext,
+        request: ProduceRequest,
+    ) -> Answer<ProduceResponse> {
+        let replicated = Arc::clone(&echo.requested).notified_owned();
+        match request.acks {
+            0 => Answer::None,
+            1 => Answer::Later(async { ProduceResponse::default() }.boxed()),
+            -1 => Answer::Later(replicated.map(|()| ProduceResponse::default()).boxed()),
+            _ => Answer::Disconnect("invalid acks".to_owned()),
+        }
+    }
+}
+
 struct Served {
     address: std::net::SocketAddr,
     admission: Arc<Admission>,
@@ -121,6 +141,31 @@ async fn a_request_is_handled_while_the_previous_one_waits() {
     assert_eq!(metadata.unwrap().controller_id, 7);
     served.stop.cancel();
     served.serving.await.unwrap();
+}
+
+#[tokio::test]
+async fn ready_produce_responses_are_sent_in_order_before_a_wait_or_a_close() {
+    let served = serve(Limits::default()).await;
+    let client = Client::connect(served.address, "test").await.unwrap();
+    // More than fit into the connection's queue.
+    let all_acks = [[1, 1, 0, 1, -1].repeat(3), vec![1; 200], vec![-1, 1, 1, 2]].concat();
+    let requests = (0..).zip(&all_acks).flat_map(|(correlation_id, acks)| {
+        let header =
+            wire::request::RequestHeader { api_key: 0, api_version: 9, correlation_id, client_id: None };
+        wire::request::encode(&header, &ProduceRequest::default().with_acks(*acks)).unwrap()
+    });
+    let mut stream = TcpStream::connect(served.address).await.unwrap();
+    stream.write_all(&Vec::from_iter(requests)).await.unwrap();
+
+    let mut frames = wire::frame::FrameReader::new(stream, 1000);
+    for (correlation_id, acks) in (0..).zip(all_acks).filter(|(_, acks)| *acks != 0) {
+        if acks == -1 {
+            client.call(MetadataRequest::default()).await.unwrap();
+        }
+        let frame = tokio::time::timeout(Duration::from_secs(60), frames.next()).await.unwrap().unwrap();
+        let received = frame.map(|mut frame| bytes::Buf::get_i32(&mut frame));
+        assert_eq!(received, (acks != 2).then_some(correlation_id));
+    }
 }
 
 /// Sends raw bytes; true when the server closes the connection without a response.

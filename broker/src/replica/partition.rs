@@ -1,5 +1,6 @@
 //! One partition's replica on this broker: its role, its log, and the requests that wait for it.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -262,7 +263,7 @@ impl Partition {
         // A retry of a committed batch needs no space, so acknowledge it. Otherwise the producer could retry
         // until the batch is deleted, and a replica whose log restarts after it could lead and append it
         // again.
-        let duplicate = self.log.find_duplicate(batches).await;
+        let duplicate = Box::pin(self.log.find_duplicate(batches)).await;
         let is_committed =
             |it: &Appended| self.leading(|leader| leader.high_watermark() > it.last_offset) == Some(true);
         match duplicate {
@@ -300,7 +301,10 @@ impl Partition {
         origin: Origin,
         acks: Acks,
     ) -> Result<Appending, ReplicaError> {
-        let in_flight = self.log.unless_stalled(Arc::clone(&self.appends).read_owned()).await?;
+        let in_flight = match Arc::clone(&self.appends).try_read_owned() {
+            Ok(in_flight) => in_flight,
+            Err(_) => self.log.unless_stalled(Arc::clone(&self.appends).read_owned()).await?,
+        };
         let epoch = self.admit(origin, acks)?;
         if only.is_some_and(|only| only != epoch) {
             return Err(ReplicaError::NotLeader);
@@ -314,8 +318,9 @@ impl Partition {
             }
             drop(in_flight);
         };
-        let appended =
-            self.log.unless_stalled(self.log.queue_leader(batches, epoch, origin, on_written)).await??;
+        // Pinned here, because each async function that takes a future by value stores another copy of it.
+        let queued = pin!(self.log.queue_leader(batches, epoch, origin, on_written));
+        let appended = self.log.unless_stalled(queued).await??;
         let leader = Arc::clone(self);
         let committed = async move {
             let appended = leader.log.unless_stalled(appended).await??;

@@ -1,5 +1,6 @@
-//! SCRAM users and delegation tokens on a running node.
+//! Logins, SCRAM users and delegation tokens on a running node.
 
+mod deadline;
 pub(crate) mod server;
 mod tokens;
 mod users;

@@ -71,7 +71,7 @@ async fn await_one(
     }
     if error.is_of_directory() || replica.is_some_and(|replica| replica.is_impaired()) {
         // If no other replica takes over, the client gets the directory's error.
-        let _ = timeout_at(handover_by, broker.replicas.handed_over(topic.0, topic.1, index)).await;
+        let _ = Box::pin(timeout_at(handover_by, broker.replicas.handed_over(topic.0, topic.1, index))).await;
     }
     refused(broker, topic, response, &error)
 }

@@ -1,0 +1,127 @@
+//! Awaits a connection's responses, and writes them in the order of their requests.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures::future::poll_immediate;
+use kafka_protocol::messages::ProduceRequest;
+use kafka_protocol::protocol::Request as _;
+use tokio::time::{sleep, timeout};
+use tracing::Span;
+
+use super::admission::{Admission, RequestMemory};
+use super::backlog::{Backlog, InFlightPermit, ResponseMemory};
+use super::body::PACE_BYTES_PER_S;
+use super::connection_error::ConnectionError;
+use super::metrics::ServerMetrics;
+use super::sender::Sender;
+use super::service::{Frame, Reply};
+use super::spans::within;
+use super::task_queue::TaskQueue;
+
+/// A request that is being handled, with the resources that are released after its response.
+pub(super) struct InFlightRequest<'a> {
+    pub(super) reply: Reply,
+    pub(super) span: Arc<Span>,
+    pub(super) api_key: i16,
+    pub(super) request_bytes: usize,
+    pub(super) since: Instant,
+    pub(super) _memory: RequestMemory,
+    pub(super) _permit: Option<InFlightPermit<'a>>,
+    pub(super) _response: Option<ResponseMemory<'a>>,
+}
+
+impl<'a> InFlightRequest<'a> {
+    /// A reply of the connection itself, outside any API's metrics.
+    pub(super) fn own(reply: Reply, admission: &Arc<Admission>) -> Self {
+        Self {
+            reply,
+            span: Arc::new(Span::none()),
+            api_key: -1,
+            request_bytes: 0,
+            since: Instant::now(),
+            _memory: admission.request(),
+            _permit: None,
+            _response: None,
+        }
+    }
+
+    /// Waits until the reply is complete. It is cancel-safe.
+    async fn complete(&mut self, backlog: &'a Backlog<'a>) {
+        if let Reply::Later(frame) = &mut self.reply {
+            let frame = within(&self.span, frame.as_mut()).await;
+            self._response = frame.as_ref().ok().map(|frame| backlog.hold(frame.memory_bytes()));
+            self.reply = Reply::Now(frame);
+        }
+    }
+
+    /// Whether this is a Produce whose response is ready. Other replies are not polled before their turn, because
+    /// they could then hold a lock or much memory while the client does not read.
+    async fn is_completed_produce(&mut self, backlog: &'a Backlog<'a>) -> bool {
+        self.api_key == ProduceRequest::KEY
+            && poll_immediate(self.complete(backlog)).await.is_some()
+            && matches!(self.reply, Reply::Now(Ok(_)))
+    }
+
+    fn take_frame(&mut self) -> Result<Frame, ConnectionError> {
+        match std::mem::replace(&mut self.reply, Reply::None) {
+            Reply::Now(frame) => Ok(frame?),
+            Reply::None => Ok(Frame::Whole(Bytes::new())),
+            Reply::Disconnect(reason) => Err(ConnectionError::Refused(reason)),
+            Reply::Later(_) => unreachable!("a reply is completed before it is written"),
+        }
+    }
+}
+
+/// Writes responses until `pending` is closed. Consecutive Produce responses that are ready share a system call.
+pub(super) async fn write<'a>(
+    sender: &mut Sender,
+    pending: &TaskQueue<InFlightRequest<'a>>,
+    backlog: &'a Backlog<'a>,
+    metrics: &ServerMetrics,
+    idle_max: Duration,
+) -> Result<(), ConnectionError> {
+    let mut overdue_timer = pin!(sleep(Duration::ZERO));
+    let mut next = None;
+    let mut requests = Vec::new();
+    let mut frames = Vec::new();
+
+    loop {
+        if next.is_none() {
+            next = pending.pop().await;
+        }
+        let Some(mut request) = next.take() else { return Ok(()) };
+
+        let write = async {
+            request.complete(backlog).await;
+            loop {
+                let frame = request.take_frame()?;
+                requests.push((request, frame.size_bytes()));
+                frames.push(frame);
+
+                let Some(following) = pending.try_pop() else { break };
+                request = following;
+                if !request.is_completed_produce(backlog).await {
+                    next = Some(request);
+                    break;
+                }
+            }
+
+            // Apply the idle timeout to clients that stop reading.
+            let bytes: usize = requests.iter().map(|(_, bytes)| bytes).sum();
+            let max_wait = idle_max.saturating_add(Duration::from_secs(bytes as u64 / PACE_BYTES_PER_S));
+            timeout(max_wait, sender.send(&mut frames)).await.map_err(|_| ConnectionError::Unread)
+        };
+        tokio::select! {
+            biased;
+            written = write => written??,
+            () = backlog.overdue(overdue_timer.as_mut()) => return Err(ConnectionError::Overdue),
+        }
+
+        for (request, sent_bytes) in requests.drain(..) {
+            metrics.answered(request.api_key, request.request_bytes, sent_bytes, request.since.elapsed());
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! A bounded queue between two futures of one task.
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::admission::wait_until;
+
+/// The task must poll the consumer each time after the producer, because neither `push` nor `close` wakes it. With
+/// a channel the task would wake itself, which costs another poll and wakes another of Tokio's worker threads.
+pub(super) struct TaskQueue<T> {
+    items: Mutex<VecDeque<T>>,
+    capacity: usize,
+    has_room: Notify,
+    is_closed: AtomicBool,
+}
+
+impl<T> TaskQueue<T> {
+    pub(super) fn new(capacity: usize) -> Self {
+        Self { items: Mutex::default(), capacity, has_room: Notify::new(), is_closed: AtomicBool::new(false) }
+    }
+
+    pub(super) async fn push(&self, item: T) {
+        wait_until(&self.has_room, || self.items.lock().len() < self.capacity).await;
+        self.items.lock().push_back(item);
+    }
+
+    pub(super) fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
+    }
+
+    /// The oldest item; `None` once the queue is closed and empty.
+    pub(super) fn pop(&self) -> impl Future<Output = Option<T>> {
+        poll_fn(|_| match self.try_pop() {
+            None if !self.is_closed.load(Ordering::Relaxed) => Poll::Pending,
+            item => Poll::Ready(item),
+        })
+    }
+
+    pub(super) fn try_pop(&self) -> Option<T> {
+        let mut items = self.items.lock();
+        if items.len() == self.capacity {
+            self.has_room.notify_waiters();
+        }
+        items.pop_front()
+    }
+}
