@@ -63,6 +63,8 @@ pub struct Admission {
     /// The part of `queued_bytes` that is responses.
     response_bytes: AtomicUsize,
     has_response_room: Notify,
+    /// The part of `queued_bytes` that is requests other than Produce.
+    non_produce_bytes: AtomicUsize,
     /// Held by the one request that may continue to be read while the limit is exceeded.
     exception: Arc<Semaphore>,
 }
@@ -86,6 +88,7 @@ pub(super) struct RequestMemory {
     admission: Arc<Admission>,
     bytes: usize,
     exception: Option<OwnedSemaphorePermit>,
+    is_non_produce: bool,
 }
 
 impl Admission {
@@ -117,6 +120,7 @@ impl Admission {
             has_room: Notify::new(),
             response_bytes: AtomicUsize::new(0),
             has_response_room: Notify::new(),
+            non_produce_bytes: AtomicUsize::new(0),
             exception: Arc::new(Semaphore::new(1)),
         })
     }
@@ -163,7 +167,20 @@ impl Admission {
 
     /// Starts to count the memory of a new request.
     pub(super) fn request(self: &Arc<Self>) -> RequestMemory {
-        RequestMemory { admission: Arc::clone(self), bytes: 0, exception: None }
+        RequestMemory { admission: Arc::clone(self), bytes: 0, exception: None, is_non_produce: false }
+    }
+
+    /// As [`request`](Self::request), for one that is known not to be a Produce.
+    pub(super) fn non_produce_request(self: &Arc<Self>) -> RequestMemory {
+        let mut memory = self.request();
+        memory.is_non_produce = true;
+        memory
+    }
+
+    /// The memory that other requests can always have. A Produce keeps its own until followers have fetched its
+    /// records, so their fetches must not wait for it.
+    fn non_produce_allowance_bytes(&self) -> usize {
+        self.limits.queued_bytes_max.div_ceil(4)
     }
 
     pub(super) fn hold_response(&self, bytes: usize) {
@@ -218,6 +235,12 @@ impl RequestMemory {
             if admission.queued_bytes() < admission.limits.queued_bytes_max {
                 return;
             }
+            if self.is_non_produce
+                && admission.non_produce_bytes.load(Ordering::Acquire)
+                    < admission.non_produce_allowance_bytes()
+            {
+                return;
+            }
             tokio::select! {
                 () = has_room => {}
                 exception = Arc::clone(&admission.exception).acquire_owned() => self.exception = exception.ok(),
@@ -227,14 +250,27 @@ impl RequestMemory {
 
     /// Records that the request now occupies `bytes`.
     pub(super) fn holds(&mut self, bytes: usize) {
-        self.admission.queued_bytes.fetch_add(bytes.saturating_sub(self.bytes), Ordering::AcqRel);
-        self.bytes = self.bytes.max(bytes);
+        let added_bytes = bytes.saturating_sub(self.bytes);
+        self.admission.queued_bytes.fetch_add(added_bytes, Ordering::AcqRel);
+        if self.is_non_produce {
+            self.admission.non_produce_bytes.fetch_add(added_bytes, Ordering::AcqRel);
+        }
+        self.bytes += added_bytes;
     }
 }
 
 impl Drop for RequestMemory {
     fn drop(&mut self) {
-        self.admission.release(self.bytes);
+        let admission = &self.admission;
+        admission.release(self.bytes);
+        if self.is_non_produce {
+            subtract(
+                &admission.non_produce_bytes,
+                self.bytes,
+                admission.non_produce_allowance_bytes(),
+                &admission.has_room,
+            );
+        }
     }
 }
 

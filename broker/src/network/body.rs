@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kafka_protocol::messages::ProduceRequest;
+use kafka_protocol::protocol::Request as _;
 use tokio::io::AsyncRead;
 use tokio::time::{Instant, timeout_at};
 use wire::frame::{FrameError, FrameReader};
@@ -27,8 +29,11 @@ pub(super) async fn read(
     admission: &Arc<Admission>,
     max_wait: Duration,
 ) -> Result<Option<(Bytes, RequestMemory)>, FrameError> {
-    let mut memory = admission.request();
     let mut frame = frames.begin(length);
+    let mut memory = match frame.first_chunk().copied().map(i16::from_be_bytes) {
+        Some(ProduceRequest::KEY) | None => admission.request(),
+        Some(_) => admission.non_produce_request(),
+    };
     memory.holds(frame.len());
 
     if frame.len() == length {

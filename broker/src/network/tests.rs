@@ -168,6 +168,26 @@ async fn ready_produce_responses_are_sent_in_order_before_a_wait_or_a_close() {
     }
 }
 
+#[tokio::test]
+async fn a_produce_that_holds_all_memory_does_not_block_the_request_that_it_waits_for() {
+    const BUDGET_BYTES: usize = 1 << 20;
+    let served = serve(Limits { queued_bytes_max: BUDGET_BYTES, ..Limits::default() }).await;
+    let producer = Client::connect(served.address, "test").await.unwrap();
+    let follower = Client::connect(served.address, "test").await.unwrap();
+    let produce = ProduceRequest::default()
+        .with_acks(-1)
+        .with_unknown_tagged_field(99, vec![0; 4 * BUDGET_BYTES].into());
+
+    let replicate = async {
+        while served.admission.queued_bytes() < 4 * BUDGET_BYTES {
+            tokio::task::yield_now().await;
+        }
+        follower.call(MetadataRequest::default().with_unknown_tagged_field(99, vec![0; 50_000].into())).await
+    };
+    let both = futures::future::try_join(producer.call(produce), replicate);
+    tokio::time::timeout(Duration::from_secs(60), both).await.unwrap().unwrap();
+}
+
 /// Sends raw bytes; true when the server closes the connection without a response.
 async fn is_closed_after(address: std::net::SocketAddr, bytes: &[u8]) -> bool {
     let mut stream = TcpStream::connect(address).await.unwrap();
