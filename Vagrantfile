@@ -19,7 +19,7 @@ Vagrant.configure("2") do |config|
     "--include=/target/debian/*.deb", "--include=/target/release/", "--include=/target/release/system-tests",
     "--include=/target/vagrant/", "--include=/target/vagrant/runner-key*", "--exclude=*"
   ]
-  # With it the runner reaches the brokers.
+  # The runner's SSH key for the brokers.
   config.trigger.before :up, :provision, :reload do |trigger|
     trigger.ruby do
       folder = File.join(__dir__, "target", "vagrant")
@@ -50,7 +50,7 @@ Vagrant.configure("2") do |config|
     config.vm.define name do |machine|
       machine.vm.hostname = name
       machine.vm.network :private_network, ip: address
-      # Metrics; the host's port is another one where this is taken.
+      # Metrics. Vagrant picks another host port if this one is taken.
       machine.vm.network :forwarded_port, guest: 9404, host: 19_403 + Integer(name[/\d+/]), auto_correct: true if name != "runner"
       machine.vm.provision :shell, path: "ci/vagrant/provision", args: [name, *machines.map { |pair| pair.join("=") }]
     end

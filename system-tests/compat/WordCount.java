@@ -77,7 +77,7 @@ public class WordCount {
         return streams;
     }
 
-    /** Every word stands once in each line. */
+    /** Every word occurs once in each line. */
     static void write(String bootstrap) {
         Map<String, Object> properties = Map.of(ProducerConfig.BOOTSTRAP_SERVERS_CONFIG, bootstrap);
         try (KafkaProducer<String, String> producer =

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034
-# A repository stays readable during a commit. Git syncs no directories, so it needs ext4's order of names.
+# A repository stays readable during a commit. Git syncs no directories, so it needs ext4's ordering of directory operations.
 options=(--model ext4 --faults 'power-loss,torn-write')
 cause='renamed before its data was synced'
 export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034
-# The file is whole, old or new. The library ignores a short count, so its space must be allocated first.
+# The file is whole, old or new. The library ignores a short write, so its space must be allocated first.
 cause='short count'
 
 setup() { echo old >file; }

@@ -40,7 +40,7 @@ public class Groups {
         transactions("java-transactions-consumer-protocol", Map.of("group.protocol", "consumer"));
     }
 
-    /** A consumer, and what its group has given to it and taken from it. */
+    /** A consumer that tracks its assigned and revoked partitions. */
     static final class Member implements ConsumerRebalanceListener, AutoCloseable {
         final KafkaConsumer<String, String> consumer;
         final List<String> read = new ArrayList<>();
@@ -77,7 +77,7 @@ public class Groups {
         }
     }
 
-    /** A second member takes half of the partitions, of which the first gives up `given` for that, and leaves them again. */
+    /** A second member joins, gets half of the partitions, and leaves. The join revokes `given` from the first. */
     static void rebalance(String topic, Map<String, String> settings, int given) throws Exception {
         fill(topic);
         List<String> read = new ArrayList<>();
@@ -99,7 +99,7 @@ public class Groups {
         System.out.println("ok  " + topic);
     }
 
-    /** A static member that is away for a moment finds its partitions as they were, and nobody else notices. */
+    /** A static member that restarts keeps its partitions, without a rebalance. */
     static void staticMember(String topic, Map<String, String> settings) throws Exception {
         fill(topic);
         try (Member other = new Member(topic, with(settings, "group.instance.id", "other"))) {
@@ -166,7 +166,7 @@ public class Groups {
         }
     }
 
-    /** Writes records to a topic, which is made where there is none. */
+    /** Writes records to a topic, which is created if necessary. */
     static void fill(String topic) throws Exception {
         create(topic);
         try (KafkaProducer<String, String> producer =

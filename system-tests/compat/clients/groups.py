@@ -16,7 +16,7 @@ ADDRESS = sys.argv[1]
 
 
 class Member(ConsumerRebalanceListener):
-    """A consumer, and what its group has given to it and taken from it."""
+    """A consumer that tracks its assigned and revoked partitions."""
 
     def __init__(self, topic, **settings):
         self.read, self.taken, self.changes = [], set(), 0
@@ -71,7 +71,7 @@ def create(topic):
 
 
 def fill(topic):
-    """Writes records to a topic, which is made where there is none."""
+    """Writes records to a topic, which is created if necessary."""
     create(topic)
     producer = KafkaProducer(bootstrap_servers=ADDRESS)
     for record in range(RECORDS):
@@ -81,7 +81,7 @@ def fill(topic):
 
 
 def rebalance(topic, given, **settings):
-    """A second member takes half of the partitions, of which the first gives up `given` for that, and leaves them again."""
+    """A second member joins, gets half of the partitions, and leaves. The join revokes `given` from the first."""
     fill(topic)
     with Member(topic, **settings) as first:
         until("one member has all", lambda: len(first.partitions()) == PARTITIONS, first)
@@ -96,7 +96,7 @@ def rebalance(topic, given, **settings):
 
 
 def static_member(topic):
-    """A static member that is away for a moment finds its partitions as they were, and nobody else notices."""
+    """A static member that restarts keeps its partitions, without a rebalance."""
     fill(topic)
     with Member(topic, group_instance_id="other") as other:
         with Member(topic, group_instance_id="first") as first:

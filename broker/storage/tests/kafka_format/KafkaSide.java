@@ -7,7 +7,7 @@ import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.header.internals.RecordHeader;
 
-/** What the format test lets Apache Kafka's own clients do: `write BROKER` fills topics, `read BROKER TOPIC…` prints them. */
+/** Kafka's clients for the format test: `write BROKER` fills topics, `read BROKER TOPIC…` prints them. */
 public class KafkaSide {
     static final List<String> CODECS = List.of("none", "gzip", "snappy", "lz4", "zstd");
 
@@ -54,7 +54,7 @@ public class KafkaSide {
                 else producer.commitTransaction();
             }
         }
-        Thread.sleep(3000); // the cleaner's rounds
+        Thread.sleep(3000); // Give the log cleaner time to run.
     }
 
     static Producer<byte[], byte[]> producer(String broker, String codec, String transactionalId) {

@@ -157,7 +157,7 @@ public class Record {
         return made;
     }
 
-    /** Gives a field its default again, wherever it is in the message: this version does not have it. */
+    /** Resets a field that this version lacks to its default, at any depth of the message. */
     private static boolean reset(Object message, String name) throws Exception {
         boolean found = false;
         for (Field field : message.getClass().getDeclaredFields()) {

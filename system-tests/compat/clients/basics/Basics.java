@@ -23,7 +23,7 @@ public class Basics {
             for (var codec : List.of("none", "gzip", "snappy", "lz4", "zstd")) {
                 try (var producer = producer(Map.of("compression.type", codec, "enable.idempotence", "true"))) {
                     var sent = send(producer, codec);
-                    // A new member of the same group must resume behind the previous codec's records.
+                    // A new member of the same group must resume after the previous codec's records.
                     consume(sent, null);
                 }
             }

@@ -35,7 +35,7 @@ async def main():
 
     for codec in [None, "gzip", "snappy", "lz4", "zstd"]:
         async with AIOKafkaProducer(bootstrap_servers=ADDRESS, compression_type=codec, enable_idempotence=True) as producer:
-            # A new member of the same group must resume behind the previous codec's records.
+            # A new member of the same group must resume after the previous codec's records.
             await consume(await send(producer, codec))
 
     first = TopicPartition(TOPIC, 0)

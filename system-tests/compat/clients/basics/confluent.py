@@ -47,7 +47,7 @@ while len(admin.list_topics(TOPIC).topics[TOPIC].partitions) < 3:
     time.sleep(0.05)
 
 for codec, protocol in zip(["none", "gzip", "snappy", "lz4", "zstd"], ["classic", "consumer"] * 3):
-    # A new member of the same group must resume behind the previous codec's records.
+    # A new member of the same group must resume after the previous codec's records.
     consume(send(Producer(CLUSTER | {"compression.type": codec, "enable.idempotence": True}), codec), protocol)
 
 transactional = Producer(CLUSTER | {"transactional.id": TOPIC})

@@ -46,7 +46,7 @@ async function main() {
 
   const plain = await producer({});
   for (const codec of ["None", "GZIP"]) {
-    // A new member of the same group must resume behind the previous codec's records.
+    // A new member of the same group must resume after the previous codec's records.
     await consume(await send(plain, codec, CompressionTypes[codec]));
   }
 

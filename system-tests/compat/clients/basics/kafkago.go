@@ -25,7 +25,7 @@ func main() {
 	for _, codec := range []kafka.Compression{0, kafka.Gzip, kafka.Snappy, kafka.Lz4, kafka.Zstd} {
 		sent := values(codec.String())
 		produce(ctx, codec, sent)
-		// A new member of the same group must resume behind the previous codec's records.
+		// A new member of the same group must resume after the previous codec's records.
 		consume(ctx, sent)
 	}
 

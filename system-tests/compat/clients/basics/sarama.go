@@ -40,7 +40,7 @@ func main() {
 		config := settings()
 		config.Producer.Compression = codec
 		producer := must(sarama.NewSyncProducer(brokers, config))
-		// A new member of the same group must resume behind the previous codec's records.
+		// A new member of the same group must resume after the previous codec's records.
 		consume(send(producer, codec.String()))
 		succeed(producer.Close())
 	}
