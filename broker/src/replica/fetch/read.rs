@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::{AbortedTransaction, EpochEndOffset, PartitionData};
@@ -52,6 +53,10 @@ pub(crate) struct Fetch {
 /// partitions to be read again.
 const LINGER: Duration = Duration::from_millis(5);
 
+/// The reads of a backlog that one fetch queues together, to share the wake-ups of threads. It is half of a
+/// directory's default read threads.
+const CONCURRENT_READS_MAX: usize = 4;
+
 /// Each partition's response, with a placeholder for its records, and the records.
 pub(crate) type Responses = Vec<(Key, PartitionData, StoredRecords)>;
 
@@ -67,6 +72,20 @@ fn is_enough(responses: &Responses, bytes_min: usize) -> bool {
             || response.preferred_read_replica.0 >= 0
     };
     size_bytes(responses) >= bytes_min || responses.iter().any(completes_fetch)
+}
+
+fn partition_bytes_max(requested: &FetchPartition) -> usize {
+    usize::try_from(requested.partition_max_bytes).unwrap_or_default()
+}
+
+/// How many of the next partitions to read at once; at least one. Their limits must fit into the rest of the response
+/// together, so that no read depends on the result of another.
+fn concurrent_reads(limits: impl Iterator<Item = usize>, room_bytes: usize) -> usize {
+    let fitting = limits.take(CONCURRENT_READS_MAX).scan(room_bytes, |room_bytes, limit| {
+        *room_bytes = room_bytes.checked_sub(limit)?;
+        Some(())
+    });
+    fitting.count().max(1)
 }
 
 impl Fetch {
@@ -148,16 +167,42 @@ impl Fetch {
     ) -> Responses {
         let mut responses = Responses::with_capacity(wanted.len());
         let mut total = 0;
-        for (partition, (key, requested)) in found.iter().zip(wanted) {
-            let response = match partition {
-                Ok(partition) => self.read(replicas, partition, requested, total).await,
-                Err(error) => Err(error.response_error()),
-            };
-            let (response, records) = response.unwrap_or_else(refused);
-            total += records.size_bytes();
-            responses.push((key.clone(), response.with_partition_index(requested.partition), records));
+        let mut unread = found.iter().zip(wanted);
+        while let Some((partition, first)) = unread.next() {
+            let read_count = responses.len();
+            let is_backlog = matches!(responses.last(), Some((.., StoredRecords::Slice(..))));
+            if is_backlog {
+                let limits =
+                    wanted.iter().skip(read_count).map(|(_, requested)| partition_bytes_max(requested));
+                let count = concurrent_reads(limits, self.bytes_max.saturating_sub(total));
+                let mut reads = vec![self.respond(replicas, partition, first, total)];
+                for (partition, wanted) in unread.by_ref().take(count - 1) {
+                    reads.push(self.respond(replicas, partition, wanted, total));
+                }
+                responses.extend(join_all(reads).await);
+            } else {
+                responses.push(self.respond(replicas, partition, first, total).await);
+            }
+            total +=
+                responses.iter().skip(read_count).map(|(.., records)| records.size_bytes()).sum::<usize>();
         }
         responses
+    }
+
+    /// One partition's part of a response that has `total` bytes of records so far.
+    async fn respond(
+        &self,
+        replicas: &ReplicaManager,
+        partition: &Result<Arc<Partition>, ReplicaError>,
+        (key, requested): &Wanted,
+        total: usize,
+    ) -> (Key, PartitionData, StoredRecords) {
+        let response = match partition {
+            Ok(partition) => self.read(replicas, partition, requested, total).await,
+            Err(error) => Err(error.response_error()),
+        };
+        let (response, records) = response.unwrap_or_else(refused);
+        (key.clone(), response.with_partition_index(requested.partition), records)
     }
 
     /// Rejects a follower that is not a replica, and a consumer whose last fetched epoch is ahead of the log.
@@ -222,8 +267,7 @@ impl Fetch {
             return Err(ResponseError::OffsetMovedToTieredStorage);
         }
 
-        let bytes_max = usize::try_from(requested.partition_max_bytes).unwrap_or_default();
-        let bytes_max = bytes_max.min(self.bytes_max.saturating_sub(total));
+        let bytes_max = partition_bytes_max(requested).min(self.bytes_max.saturating_sub(total));
         // The first batch of a response is sent whatever its size, so that the reader makes progress
         // (KIP-74).
         if from >= upto || (bytes_max == 0 && total > 0) {
@@ -328,4 +372,17 @@ pub(super) fn diverging(
     }
     let diverges = epoch < last || end < Offset(requested.fetch_offset);
     Ok(diverges.then(|| EpochEndOffset::default().with_epoch(epoch.0).with_end_offset(end.0)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_are_concurrent_only_while_their_limits_fit_into_the_response() {
+        let counts =
+            [0, 19, 20, 39, 1000].map(|room_bytes| concurrent_reads([10; 20].into_iter(), room_bytes));
+        assert_eq!(counts, [1, 1, 2, 3, CONCURRENT_READS_MAX]);
+        assert_eq!(concurrent_reads([10, 100, 10].into_iter(), 50), 1);
+    }
 }
