@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Entry {
-    /// The number of its first line, from 1.
+    /// The 1-based line number at which the entry starts.
     pub line: usize,
     /// The key, without escapes.
     pub key: String,
     /// The value, without escapes or trailing white space.
     pub value: String,
-    /// Whether it has a `\u` without four hexadecimal digits, which Java refuses. That is read as a `u`.
+    /// Whether the entry has a `\u` without four hexadecimal digits. Java rejects such an escape; this parser
+    /// reads it as a literal `u`.
     pub has_bad_escape: bool,
 }
 

@@ -1,6 +1,6 @@
-//! The first release's types for ShareFetch and ShareAcknowledge: kafka-protocol's version 1, with the fields
-//! of version 2 beside it. They are read and written by conversion to the messages in [`crate::messages`],
-//! which new code uses instead.
+//! Legacy ShareFetch and ShareAcknowledge types from Plimsoll's first release. Each wraps kafka-protocol's version
+//! 1 message and adds the version 2 fields. They are encoded and decoded by conversion to the messages in
+//! [`crate::messages`], which new code should use.
 
 use anyhow::Result;
 use bytes::BytesMut;

@@ -9,7 +9,7 @@ use bytes::buf::UninitSlice;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::buf::ByteBufMut;
 
-/// Larger than the request size limit, and so than any batch.
+/// The maximum length of a placeholder. It exceeds the request size limit, so any batch fits.
 const LENGTH_MAX: usize = 128 << 20;
 /// The memory behind every placeholder. It is never touched, so it takes only address space. A static array
 /// would enlarge every executable.
@@ -22,7 +22,7 @@ pub fn placeholder(length: usize) -> Option<Bytes> {
     PLACEHOLDER_BYTES.get(..length).map(Bytes::from_static)
 }
 
-/// A message with gaps.
+/// An encoded message with gaps where record batches are inserted when it is sent.
 #[derive(Debug, Default)]
 pub struct Spliced {
     /// The bytes after the last gap.

@@ -22,7 +22,7 @@ use wire::request::{RequestHeader, decode, decode_response, encode, encode_respo
 const RECORDED: &str = include_str!("kafka_messages/recorded.txt");
 const CORRELATION_ID: i32 = 7;
 
-/// A message in all versions that have the same bytes, from its header on.
+/// A recorded message, including its header, and the versions that share this encoding.
 struct Recorded {
     is_request: bool,
     api_key: i16,

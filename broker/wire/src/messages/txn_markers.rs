@@ -17,9 +17,9 @@ schema! {
         producer_id: ProducerId [0..],
         /// The producer epoch.
         producer_epoch: ProducerEpoch [0..],
-        /// Whether it is committed.
+        /// True for a commit, false for an abort.
         transaction_result: bool [0..],
-        /// The partitions that it wrote to.
+        /// The partitions that the transaction wrote to.
         topics: Vec<WritableTxnMarkerTopic> [0..],
         /// The coordinator epoch, which fences older coordinators.
         coordinator_epoch: LeaderEpoch [0..],

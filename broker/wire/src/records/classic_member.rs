@@ -11,7 +11,7 @@ use super::schema::{Field, Layout, Nullable, SchemaError, get_tagged, get_uvarin
 pub struct ClassicMemberMetadata {
     /// The session timeout.
     pub session_timeout_ms: i32,
-    /// The assignors that it knows, best first.
+    /// The member's supported assignors, in order of preference.
     pub supported_protocols: Vec<ClassicProtocol>,
 }
 

@@ -26,7 +26,7 @@ pub(super) fn split_number(input: &mut &[u8]) -> Result<i16, SchemaError> {
     Ok(i16::from_be_bytes(*number))
 }
 
-/// Keys have no versions: the number before them is their type.
+/// The encoding of every record key. Keys are unversioned: their `i16` prefix is the record type.
 pub(super) const KEY: Layout = Layout { version: 0, flexible: false };
 
 /// Declares the records of a coordinator's log by the types of their keys. A type after `or` is read too, but

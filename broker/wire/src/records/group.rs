@@ -215,7 +215,7 @@ schema! {
         subscribed_topic_regex: Option<StrBytes> [0..],
         /// The time that the member has to revoke partitions.
         rebalance_timeout_ms: i32 [0..] = -1,
-        /// The assignor that it asks for.
+        /// The member's preferred server-side assignor.
         server_assignor: Option<StrBytes> [0..],
         /// Null for the consumer protocol. An absent tag reads as metadata without protocols, as in Kafka.
         classic_member_metadata: Option<ClassicMemberMetadata> [0.., tag 0] = Some(ClassicMemberMetadata::default()),
@@ -237,9 +237,9 @@ schema! {
 
     /// The epoch and time of the target assignment.
     pub struct ConsumerGroupTargetAssignmentMetadataValue(versions 0..=0, flexible 0..) {
-        /// The group's epoch that it was made for.
+        /// The group epoch for which the assignment was computed.
         assignment_epoch: i32 [0..],
-        /// When it was made, in milliseconds since 1970.
+        /// When the assignment was computed, in milliseconds since 1970.
         assignment_timestamp: i64 [0.., tag 0],
     }
 

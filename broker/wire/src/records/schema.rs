@@ -30,7 +30,7 @@ pub enum SchemaError {
     /// The bytes end within a value.
     #[error("the record ends within a value")]
     Truncated,
-    /// A length that is negative where null is not allowed, or that no value can have.
+    /// An invalid length prefix: out of range, or negative for a non-nullable field.
     #[error("the record holds an impossible length")]
     Length,
     /// A string that is not UTF-8.
@@ -84,7 +84,7 @@ pub trait Nullable: Field {
     fn decode_nullable(layout: Layout, input: &mut &[u8]) -> Result<Option<Self>, SchemaError>;
 }
 
-/// A whole record: a struct with versions of its own.
+/// A top-level record or message, which declares its own version range.
 pub trait Versioned: Field {
     /// The versions that are understood.
     const VERSIONS: RangeInclusive<i16>;

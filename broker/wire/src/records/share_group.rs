@@ -49,9 +49,9 @@ schema! {
 
     /// The epoch and time of the target assignment.
     pub struct ShareGroupTargetAssignmentMetadataValue(versions 0..=0, flexible 0..) {
-        /// The group's epoch that it was made for.
+        /// The group epoch for which the assignment was computed.
         assignment_epoch: i32 [0..],
-        /// When it was made, in milliseconds since 1970.
+        /// When the assignment was computed, in milliseconds since 1970.
         assignment_timestamp: i64 [0.., tag 0],
     }
 

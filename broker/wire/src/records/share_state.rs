@@ -32,7 +32,7 @@ schema! {
         snapshot_epoch: i32 [0..],
         /// Increases whenever the share partition is reinitialized.
         state_epoch: i32 [0..],
-        /// The epoch of the leader that has written it.
+        /// The leader epoch of the partition leader that wrote this state.
         leader_epoch: LeaderEpoch [0..],
         /// The share-partition start offset.
         start_offset: Offset [0..],
@@ -48,9 +48,9 @@ schema! {
 
     /// An update to the state.
     pub struct ShareUpdateValue(versions 0..=0, flexible 0..) {
-        /// The snapshot that it adds to.
+        /// The epoch of the snapshot that this update applies to.
         snapshot_epoch: i32 [0..],
-        /// The epoch of the leader that has written it.
+        /// The leader epoch of the partition leader that wrote this state.
         leader_epoch: LeaderEpoch [0..],
         /// The share-partition start offset; -1 if unchanged.
         start_offset: Offset [0..],

@@ -48,7 +48,7 @@ schema! {
         member_id: StrBytes [0..],
     }
 
-    /// The group epoch, and the inputs that it was last raised for.
+    /// A streams group's epoch, and the metadata as of the last epoch bump.
     pub struct MetadataValue(versions 0..=0, flexible 0..) {
         /// The group epoch.
         epoch: i32 [0..],
@@ -78,7 +78,7 @@ schema! {
         rebalance_timeout_ms: i32 [0..] = -1,
         /// The epoch of the member's topology.
         topology_epoch: i32 [0..],
-        /// The instance that the member is a thread of.
+        /// The id of the Kafka Streams process in which the member runs.
         process_id: StrBytes [0..],
         /// `application.server`
         user_endpoint: Option<Endpoint> [0..],

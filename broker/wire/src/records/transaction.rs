@@ -38,9 +38,9 @@ schema! {
         transaction_status: i8 [0..],
         /// The transaction's partitions; null if there is no transaction.
         transaction_partitions: Option<Vec<TransactionPartitions>> [0..],
-        /// When any of this last changed, in milliseconds since 1970.
+        /// When the transaction state was last updated, in milliseconds since 1970.
         transaction_last_update_timestamp_ms: i64 [0..],
-        /// When it began, in milliseconds since 1970.
+        /// When the transaction began, in milliseconds since 1970.
         transaction_start_timestamp_ms: i64 [0..],
         /// `transaction.version` of the producer.
         client_transaction_version: i16 [1.., tag 2],

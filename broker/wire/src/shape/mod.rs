@@ -13,7 +13,7 @@ use table::{Field, Type};
 
 /// The limit on the array elements and tagged fields of a request, at all depths together.
 pub const REQUEST_ELEMENTS_MAX: usize = 500_000;
-/// The same limit for a response, which may describe a whole cluster.
+/// The limit on the array elements and tagged fields of a response, which may describe a whole cluster.
 pub const RESPONSE_ELEMENTS_MAX: usize = 4_000_000;
 /// Kafka's limit on a string, which its coordinator records rely on too.
 pub const STRING_BYTES_MAX: usize = i16::MAX as usize;
@@ -83,7 +83,8 @@ impl Walk {
                 self.count(count)?;
                 return (0..count).try_for_each(|_| self.value(element, input));
             }
-            // Decoders disagree about other values, and would then read other bytes than were checked.
+            // Reject non-standard presence bytes. Decoders interpret them differently, so a decoder could read
+            // bytes that were not validated.
             Type::Nullable(present) => match i8::decode(self.layout, input)? {
                 1 => return self.value(present, input),
                 ..=-1 => 0,
@@ -104,11 +105,13 @@ impl Walk {
         self.count(tagged as usize)?;
         for _ in 0..tagged {
             let (tag, mut bytes) = get_tagged(input)?;
-            // kafka-protocol would count such a field without writing it when the request is forwarded.
+            // Reject tags above `i32::MAX`. When re-encoding a forwarded request, kafka-protocol would count such
+            // a field but not write it.
             i32::try_from(tag).map_err(|_| ShapeError::Tag(tag))?;
             let Some(field) = fields.iter().find(|field| field.tag == Some(tag)) else { continue };
             self.value(&field.kind, &mut bytes)?;
-            // kafka-protocol ignores the size of a field that it knows.
+            // The value must fill the tagged field exactly, because kafka-protocol ignores the declared size of a
+            // known tag.
             if !bytes.is_empty() {
                 return Err(ShapeError::TagSize(tag));
             }

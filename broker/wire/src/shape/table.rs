@@ -11,7 +11,7 @@ use std::sync::LazyLock;
 
 const TEXT: &str = include_str!("messages.txt");
 
-/// By API key, and whether it is a request.
+/// The message layouts, keyed by `(api_key, is_request)`.
 static MESSAGES: LazyLock<BTreeMap<(i16, bool), Message>> =
     LazyLock::new(|| lines().filter_map(message).collect());
 

@@ -22,11 +22,11 @@ pub use heartbeat::{
 use crate::records::schema::schema;
 
 schema! {
-    /// The structure of an application, as far as the coordinator needs it. It is also a record's value.
+    /// A Kafka Streams topology, as the group coordinator sees it. Also the value of the topology record.
     pub struct Topology(versions 0..=0, flexible 0..) {
         /// The topology epoch.
         epoch: i32 [0..],
-        /// Its parts.
+        /// The subtopologies.
         subtopologies: Vec<Subtopology> [0..],
     }
 
@@ -34,21 +34,21 @@ schema! {
     pub struct Subtopology {
         /// The subtopology id.
         subtopology_id: StrBytes [0..],
-        /// The user's topics that it reads.
+        /// The source topics that the subtopology reads.
         source_topics: Vec<StrBytes> [0..],
-        /// Regular expressions for more of those.
+        /// Regular expressions that match additional source topics.
         source_topic_regex: Vec<StrBytes> [0..],
         /// The changelogs of its state stores.
         state_changelog_topics: Vec<TopicInfo> [0..],
-        /// The internal topics that it writes.
+        /// The repartition topics that the subtopology writes.
         repartition_sink_topics: Vec<StrBytes> [0..],
-        /// The internal topics that it reads.
+        /// The repartition topics that the subtopology reads.
         repartition_source_topics: Vec<TopicInfo> [0..],
         /// Sets of inputs that need equal partition counts.
         copartition_groups: Vec<CopartitionGroup> [0..],
     }
 
-    /// Inputs that are joined, as indexes into the lists of their subtopology.
+    /// Topics that must be copartitioned, as indexes into the subtopology's topic lists.
     pub struct CopartitionGroup {
         /// Indexes of source topics.
         source_topics: Vec<i16> [0..],
@@ -100,7 +100,7 @@ schema! {
         subtopology_id: StrBytes [0..],
         /// The task's input partition.
         partition: i32 [0..],
-        /// The sum.
+        /// The sum of the task's changelog offsets.
         offset: i64 [0..],
     }
 }

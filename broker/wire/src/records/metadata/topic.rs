@@ -82,6 +82,6 @@ schema! {
 }
 
 impl PartitionChangeRecord {
-    /// `leader` of a change that leaves the leader as it is.
+    /// The value of `leader` that means the leader is unchanged.
     pub const SAME_LEADER: BrokerId = BrokerId(-2);
 }
