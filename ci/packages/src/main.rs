@@ -34,7 +34,7 @@ fn write(mut command: Command, directory: &Path) -> anyhow::Result<()> {
         std::fs::write(completions.join(file), script)?;
     }
     let pages = directory.join("man");
-    // A removed subcommand must not keep its page.
+    // Delete the old man pages, so that none remains for a removed subcommand.
     match std::fs::remove_dir_all(&pages) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error.into()),
         _ => {}
@@ -44,7 +44,7 @@ fn write(mut command: Command, directory: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// `help` is a command, too, and would have a page for every other one.
+/// Disables clap's `help` subcommand, which would generate an extra man page for every other subcommand.
 fn without_help(command: Command) -> Command {
     command.disable_help_subcommand(true).mut_subcommands(without_help)
 }
