@@ -1,4 +1,4 @@
-//! Released names that have been replaced. Each is re-exported at its released path.
+//! Deprecated aliases of renamed public items. Each is re-exported at its original path.
 
 use crate::fault::AttributeOverride;
 

@@ -21,7 +21,7 @@ impl Process {
     pub(crate) fn with_id(id: u32) -> Option<Self> {
         let stat = stat_fields(id)?;
         let field = |number| field(&stat, number);
-        // A process whose first thread has exited is a zombie with other threads.
+        // A zombie that still has other threads counts as alive: only its main thread has exited.
         if matches!(field(3)?, "Z" | "X") && matches!(field(20)?, "0" | "1") {
             return None;
         }

@@ -12,7 +12,7 @@ fn existing(word: &Path) -> Option<PathBuf> {
     (word.is_relative() && word.is_file()).then(|| std::path::absolute(word).ok())?
 }
 
-/// The absolute paths for those of the leading words that name a program or script.
+/// Returns the index and absolute path of each leading argument that names a program or script.
 fn anchors(words: &[&Path]) -> Vec<(usize, PathBuf)> {
     let Some(program) = words.first() else { return Vec::new() };
     let has_slash = program.as_os_str().as_encoded_bytes().contains(&b'/');

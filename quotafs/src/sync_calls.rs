@@ -70,7 +70,8 @@ fn device_of(path: impl rustix::path::Arg) -> io::Result<(u32, u32)> {
     Ok((stat.stx_dev_major, stat.stx_dev_minor))
 }
 
-/// Runs between `fork` and `exec`. Without a filter the command runs all the same.
+/// Installs the seccomp filter and sends its listener to the parent, between `fork` and `exec`. The command still
+/// runs if the filter cannot be installed.
 fn send_listener(socket: &UnixStream) -> io::Result<()> {
     let listener = install_filter();
     let descriptor = listener.as_ref().map(|listener| listener.as_fd());

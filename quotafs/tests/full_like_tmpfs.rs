@@ -282,7 +282,7 @@ impl Drop for Tmpfs {
 struct Pair {
     disk: QuotaDir,
     tmpfs: Tmpfs,
-    /// The comparable part of `statvfs`.
+    /// The number of leading `statvfs` values to compare. Inode counts are compared only under an inode limit.
     comparable: usize,
 }
 

@@ -8,7 +8,7 @@ use quotafs::{KIB, QuotaDir};
 const WRITERS: u64 = 8;
 const WRITES: u64 = 400;
 
-/// The acknowledged writes of one writer, which appends to its own file and empties it when the disk is full.
+/// Appends to the writer's own file, truncating it by half on `ENOSPC`. Returns the file's expected length.
 fn write(disk: &QuotaDir, writer: u64) -> u64 {
     let file = std::fs::File::create_new(disk.path().join(writer.to_string())).unwrap();
     let mut length = 0;

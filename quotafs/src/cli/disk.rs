@@ -47,7 +47,8 @@ pub(super) struct Disk {
 }
 
 impl DiskOptions {
-    /// With `tracks_on_demand`, rules about durability imply `--power-loss`.
+    /// Validates the options. With `tracks_on_demand`, a fault rule that needs durability tracking implies
+    /// `--power-loss`.
     pub(super) fn check(&self, tracks_on_demand: bool) -> Result<Disk, Failure> {
         let usage = |error: &dyn std::error::Error| Failure::Usage(error.to_string());
         let limits = self.extra_limits.apply(self.quota, Limits::default());

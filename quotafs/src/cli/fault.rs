@@ -94,7 +94,7 @@ impl Fault {
         let mut target = Target::of(&self.mountpoint, control)?;
         let mut faults: Vec<RuleStatus> = target.request(&Request::ListFaults)?;
 
-        // From here on, `faults` are those that the request removes.
+        // Build the request, and narrow `faults` to the rules that the request removes.
         let request = match self.command {
             Command::List => return show::print(json, faults.as_slice(), show::faults),
             Command::Add(add) => {

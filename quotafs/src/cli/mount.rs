@@ -21,7 +21,7 @@ use crate::mount::detach;
 use crate::volume::Volume;
 use crate::{Mount as Mounted, Size};
 
-/// Inodes between two updates of the progress line.
+/// The number of inodes scanned between updates of the progress line.
 const PROGRESS_STEP: u64 = 1000;
 /// The interval at which the conditions that end a mount are polled.
 const TICK: Duration = Duration::from_millis(50);
@@ -63,7 +63,7 @@ impl Mount {
             return start_detached();
         }
         if self.detached {
-            // A session of its own, so that the terminal's signals do not reach it.
+            // Start a new session, so that terminal signals do not reach the daemon.
             rustix::process::setsid().map_err(io::Error::from).context("start a session")?;
         }
         serve(disk.open(&backing, &mut progress)?, disk.faults, &mountpoint, control, self.detached)

@@ -22,7 +22,7 @@ use crate::script_path;
 use crate::sync_calls::SyncCalls;
 use crate::watched::Watched;
 
-/// The exit codes of `env` and `timeout`.
+/// Exit codes for failures to run the command, following the convention of env(1) and timeout(1).
 const OWN_FAILURE: u8 = 125;
 const CANNOT_EXECUTE: u8 = 126;
 const NOT_FOUND: u8 = 127;
@@ -154,10 +154,11 @@ fn wait(child: &mut Child, signals: &mut Signals, faults: &Faults) -> Result<u8,
             // The terminal sends keyboard signals to the whole foreground process group.
             let is_delivered = matches!(signal, SIGINT | SIGQUIT) && is_in_foreground();
             if let Some(signal) = Signal::from_named_raw(signal).filter(|_| !is_delivered) {
-                // It may have exited meanwhile.
+                // The child may already have exited.
                 let _ = kill_process(Pid::from_child(child), signal);
             }
-            // A process cannot handle a signal while its call is blocked.
+            // Remove the rules that delay or hang calls: a process blocked in a FUSE call cannot handle the
+            // signal.
             for status in faults.list().iter().filter(|status| status.rule.effect.waits()) {
                 faults.remove(&status.rule.name);
             }

@@ -22,7 +22,7 @@ pub(super) fn print<T: Serialize + ?Sized>(
         if json { serde_json::to_string(value).map_err(anyhow::Error::from)? + "\n" } else { table(value) };
     let mut output = std::io::stdout().lock();
     match output.write_all(text.as_bytes()).and_then(|()| output.flush()) {
-        // As if SIGPIPE had ended the command, which also ends `events --follow`.
+        // Exit with the status of a process killed by SIGPIPE. This also stops `events --follow`.
         Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Err(Failure::Exit(141)),
         written => Ok(written?),
     }

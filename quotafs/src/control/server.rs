@@ -116,8 +116,8 @@ impl Drop for Server {
         let connections = std::mem::take(&mut *self.shared.connections.lock());
         let close = |how| connections.iter().for_each(|(stream, _)| drop(stream.shutdown(how)));
         close(std::net::Shutdown::Read);
-        // The client that requested the unmount gets its response, but one that does not read must not delay
-        // it.
+        // Wait for the unmount response to be sent. The timeout keeps a client that is not reading from blocking
+        // shutdown.
         let _ = self.drained.get_mut().recv_timeout(DRAIN_TIMEOUT);
         close(std::net::Shutdown::Both);
     }

@@ -56,7 +56,7 @@ pub(crate) struct Changes {
     files: Vec<ChangedFile>,
 }
 
-/// What a crash state has lost of one file.
+/// The changes to one file that are lost in a crash state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct FileOutcome {
     /// The lost blocks, in ascending order.
@@ -88,7 +88,7 @@ pub(super) struct State<'a> {
 pub(crate) struct ChangeGroup {
     pub(crate) changes: Range<usize>,
     pub(crate) is_names: bool,
-    /// The change of the file's length, without which appended data is not visible.
+    /// The index of the change that updates the file's length. Appended data is invisible if that change is lost.
     pub(crate) inode: Option<usize>,
 }
 
@@ -174,7 +174,7 @@ impl Changes {
             .collect()
     }
 
-    /// Also loses the changes of names that no filesystem keeps without the lost ones:
+    /// Marks as lost the directory changes that depend on an already lost change:
     /// - a move into a directory whose creation is lost;
     /// - the removal of a directory that gets an entry back;
     /// - the move of a directory after a lost one, which could make a cycle.

@@ -34,13 +34,15 @@ pub(crate) struct Unsynced {
     pub(super) allocated: Extents,
     /// The durable content of the allocated blocks that have changed, implicitly padded with zeros.
     pub(super) blocks: BTreeMap<u64, Vec<u8>>,
-    /// The blocks that have changed, and the blocks at which a change began or ended.
+    /// The blocks written since the last sync. `boundaries` holds the block numbers at which each write began or
+    /// ended.
     written: Extents,
     boundaries: BTreeSet<u64>,
     /// The file's minimum length since the sync.
     pub(super) min_size: u64,
     was_emptied: bool,
-    /// It was emptied, rewritten and closed, so ext4 writes its data with the next commit.
+    /// Whether the file was truncated to zero, rewritten and closed. ext4 then writes its data with the next
+    /// journal commit.
     pub(super) is_flushed: bool,
 }
 
@@ -76,7 +78,7 @@ impl Files {
             } else if let Entry::Vacant(unknown) = unsynced.blocks.entry(block) {
                 let mut data = vec![0; bytes_in(block, unsynced.size)];
                 pread(&file, &mut data, block * BLOCK_BYTES)?;
-                // Preallocated space takes no memory.
+                // Store an all-zero block as an empty `Vec`, so that preallocated space takes no memory.
                 unknown.insert(if ZEROS.starts_with(&data) { Vec::new() } else { data });
             }
         }
@@ -97,7 +99,8 @@ impl Files {
         }
     }
 
-    /// A journal commit makes truncations durable, and the data of flushed files.
+    /// Simulates an ext4 journal commit: makes truncations durable, as well as the data of files marked
+    /// `is_flushed`.
     pub(super) fn commit(&self) {
         let mut all = self.unsynced.lock();
         all.retain(|_, unsynced| !unsynced.is_flushed);
@@ -276,8 +279,8 @@ impl Unsynced {
         }
     }
 
-    /// Makes `bytes` durable in a file of `size`. The length becomes durable too, unless unsynced data was
-    /// appended behind them.
+    /// Makes the range `bytes` durable in a file of length `size`. The length also becomes durable, unless
+    /// unsynced data was appended after the range.
     fn sync_range(&mut self, bytes: Range<u64>, size: u64) {
         self.commit_truncation();
         self.written.remove(size.div_ceil(BLOCK_BYTES)..u64::MAX);

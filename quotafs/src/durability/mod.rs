@@ -71,7 +71,7 @@ impl Record {
         self.files_after_pruning.store(self.files.retain(is_live), Ordering::Relaxed);
     }
 
-    /// Make an inode durable if `sync` succeeds. Changes during it need not become durable.
+    /// Makes an inode durable if `sync` succeeds. Changes concurrent with the sync may remain unsynced.
     pub(crate) fn sync(
         &self,
         (id, kind): (InodeId, FileType),
@@ -170,7 +170,7 @@ impl Record {
         Ok(loss)
     }
 
-    /// Take the backing directory back to its durable state, except for the survivors.
+    /// Reverts the backing directory to its durable state, keeping the unsynced changes that `survivors` selects.
     pub(crate) fn restore(
         &self,
         root: &OwnedFd,

@@ -39,7 +39,7 @@ pub enum Survives {
     Everything,
 }
 
-/// The survivors of a power loss, separately for names and for data.
+/// Which unsynced changes survive a power loss, set separately for directory entries and file data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Survivors {
     pub(crate) names: Survives,
@@ -53,7 +53,8 @@ impl From<Survives> for Survivors {
 }
 
 impl Model {
-    /// The names that survive. ext4's running transaction commits as a whole or not at all.
+    /// Which directory changes survive. Under ext4 it is all or none, because a journal transaction commits
+    /// atomically.
     pub(super) fn names(self, survivors: Survivors) -> Survives {
         match (self, survivors.names) {
             (Self::Ext4, Survives::SomeBlocks(seed)) if random::fraction(seed, 0) < 0.5 => {
@@ -92,14 +93,15 @@ pub(super) struct Fate<'a> {
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Data<'a> {
     Survives(Survives),
-    /// All but these blocks, which are in ascending order.
+    /// All data survives except the listed blocks, which are in ascending order.
     Except {
         blocks: &'a [Range<u64>],
         is_inode_lost: bool,
     },
 }
 
-/// The outcome for the running transaction, which holds lengths, allocations and attributes.
+/// What a power loss does to the running journal transaction, which holds file lengths, allocations and
+/// attributes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Journal {
     /// The model has no journal.
@@ -127,7 +129,7 @@ impl Fate<'_> {
         matches!(self.data, Data::Survives(Survives::Everything) | Data::Except { blocks: [], .. })
     }
 
-    /// Without a journal, the inode is in a block of its own.
+    /// Whether the inode's unsynced changes survive. Without a journal, the inode is treated as a separate block.
     pub(super) fn keeps_inode(self) -> bool {
         match (self.journal, self.data) {
             (Journal::None, Data::Except { is_inode_lost, .. }) => !is_inode_lost,

@@ -45,11 +45,11 @@ struct Changed {
     /// The sequence numbers of the entry's first and last unsynced change.
     first: u64,
     last: u64,
-    /// The other entries of its renames, which become durable atomically with it.
+    /// The entries that this entry was renamed from or to. They all become durable atomically.
     partners: HashSet<Name>,
     /// The entry's directory was synced, but the creation of that directory is not durable yet.
     awaits_directory: bool,
-    /// A fault keeps it from ever being durable.
+    /// Whether an injected fault prevents this change from ever becoming durable.
     is_lost: bool,
 }
 
@@ -115,7 +115,7 @@ impl Names {
         *self.all.lock() = State::default();
     }
 
-    /// Takes the changed names in the groups that are durable together, in the order of their last changes.
+    /// Removes and returns the unsynced entries, in groups that become durable atomically, ordered by last change.
     pub(super) fn take_groups(&self) -> Vec<Vec<UnsyncedName>> {
         let mut all = std::mem::take(&mut *self.all.lock());
         let mut groups = all.groups(all.changed.keys().cloned());
@@ -257,7 +257,8 @@ impl State {
                 continue;
             }
             if is_new && group.iter().any(|(parent, _)| *parent != directory) {
-                // An entry moved here from a durable location would be lost with the directory.
+                // Defer the group until the directory itself is durable. Otherwise a power loss would lose a
+                // durable file that was moved into the directory.
                 for name in &group {
                     self.changed.entry(name.clone()).and_modify(|changed| changed.awaits_directory = true);
                 }

@@ -39,7 +39,8 @@ enum Place {
 
 impl Pin {
     pub(crate) fn new(descriptor: Arc<OwnedFd>) -> Self {
-        // Half of the limit is for the inode cache, and a quarter for open files.
+        // Pins may use a quarter of `RLIMIT_NOFILE`. Half is left for the inode cache, and a quarter for open
+        // files.
         let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         if LOCAL.load(Ordering::Relaxed) >= limit / 4
             && let Some(place) = Table::with_room(limit / 2).and_then(|table| table.add(&descriptor))
@@ -50,7 +51,7 @@ impl Pin {
         Self(Place::Local(descriptor))
     }
 
-    /// A descriptor that is at least `O_PATH`.
+    /// Returns a descriptor for the inode. It may be an `O_PATH` descriptor, which cannot be read or written.
     pub(crate) fn get(&self) -> Result<Arc<OwnedFd>, Errno> {
         match &self.0 {
             Place::Local(descriptor) => Ok(descriptor.clone()),
@@ -74,7 +75,7 @@ impl Drop for Pin {
         let count = match &self.0 {
             Place::Local(_) => &LOCAL,
             Place::Remote(table, number) => {
-                // The thread runs as long as the process does.
+                // The send cannot fail, because the receiving thread never exits.
                 let _ = table.messages.send(Message::Close(*number));
                 &table.count
             }

@@ -110,7 +110,7 @@ impl Recreated {
             return renameat(CWD, now, &*directory, &name);
         }
 
-        // link(2) cannot bring back an inode without a name.
+        // Recreate the inode, because link(2) fails once the link count is zero.
         match kind {
             FileType::Directory => mkdirat(&*directory, &name, Mode::RWXU)?,
             FileType::Symlink => symlinkat(readlinkat(&inode, "", Vec::new())?, &*directory, &name)?,

@@ -48,7 +48,7 @@ struct Node {
 
 #[derive(Debug)]
 pub(crate) struct Snapshot {
-    /// Holds a hard link to each file, so it outlasts the backing directory's content.
+    /// A directory with a hard link to each file, so that the data survives when the backing directory is emptied.
     directory: PathBuf,
     root: InodeNumber,
     nodes: HashMap<InodeNumber, Node>,
@@ -60,8 +60,9 @@ pub(crate) struct Snapshot {
 }
 
 impl Record {
-    /// Empties the record into a snapshot. `directory` is empty, and on the filesystem of `root`. The caller
-    /// must then replace the files under `root`, and not change them.
+    /// Moves all tracked unsynced changes into a snapshot. `directory` must be empty and on the same filesystem as
+    /// `root`. The snapshot hard-links the files under `root`, so the caller must replace them rather than modify
+    /// them.
     pub(crate) fn take_snapshot(
         &self,
         root: &OwnedFd,
@@ -86,7 +87,8 @@ impl Record {
             snapshot.changes.add_names(&group, path)?;
         }
 
-        // A descriptor keeps the name that it was opened by, even if the file has only another link by now.
+        // Prefer paths found by walking the tree. A descriptor reports the path it was opened with, even if that
+        // hard link has since been removed.
         let names = snapshot.walk(&vec![false; snapshot.changes.len()]);
         let names: HashMap<_, _> = names.into_iter().map(|(path, number, _)| (number, path)).collect();
         let path = |inode: &OwnedFd, number| names.get(&number).cloned().unwrap_or_else(|| path(inode));
@@ -140,7 +142,7 @@ impl Snapshot {
             }
             FileType::RegularFile => {
                 let kept = self.data_path(stat.st_ino);
-                // link(2) cannot bring back an inode without a name.
+                // Fall back to copying, because link(2) fails once a file's link count is zero.
                 if linkat(CWD, by_descriptor(inode), CWD, &kept, AtFlags::SYMLINK_FOLLOW).is_err() {
                     copy_sparse(&reopen_as_owner(inode, OFlags::RDONLY)?.into(), &File::create_new(kept)?)?;
                 }
@@ -160,7 +162,7 @@ impl Snapshot {
         self.directory.join(number.to_string())
     }
 
-    /// Makes the state without the changes that are `lost` in the empty directory `to`.
+    /// Builds a crash state in the empty directory `to`, omitting the changes marked in `lost`.
     pub(crate) fn make(&self, lost: &[bool], to: &Path) -> io::Result<()> {
         let state = self.changes.state(lost);
         let mut made = HashMap::<InodeNumber, PathBuf>::new();
@@ -188,11 +190,11 @@ impl Snapshot {
             made.insert(number, path);
         }
 
-        // A directory comes after its entries, because it may be read-only.
+        // Restore attributes in reverse order, children first, because a directory may become read-only.
         attributes.iter().rev().try_for_each(|(path, attributes)| Ok(attributes.restore(&open_inode(path)?)?))
     }
 
-    /// A hash of that state's names, contents and permissions. Times are left out.
+    /// Hashes the names, contents and permissions of the crash state given by `lost`. Timestamps are ignored.
     pub(crate) fn fingerprint(&mut self, lost: &[bool]) -> io::Result<u64> {
         let state = self.changes.state(lost);
         let mut hashes = std::mem::take(&mut self.hashes);
@@ -229,7 +231,7 @@ impl Snapshot {
         while let Some((path, number)) = pending.pop() {
             let Some(node) = self.nodes.get(&number) else { continue };
             if let Content::Directory { entries, .. } = &node.content {
-                // A directory has one name, so no state has a cycle.
+                // Visit each directory only once, so that the resulting tree has no cycle.
                 if !directories.insert(number) {
                     continue;
                 }

@@ -26,7 +26,8 @@ pub(super) struct Undo<'a> {
     blocks: BTreeMap<u64, &'a [u8]>,
     /// Blocks that become holes again.
     holes: Extents,
-    /// The earlier allocation, if the inode is lost: its part beyond the end of the file is restored.
+    /// The allocation at the last sync, set if the inode's changes are lost. Used to restore the space
+    /// preallocated beyond the end of the file.
     allocated: Option<&'a Extents>,
 }
 
@@ -38,7 +39,7 @@ impl<'a> Undo<'a> {
         Ok(Self { file, current_size: size, size, blocks, holes, allocated: None })
     }
 
-    /// Add blocks that are lost in any case.
+    /// Adds blocks to revert regardless of which unsynced changes survive.
     pub(super) fn lose_blocks(&mut self, blocks: &'a BTreeMap<u64, Vec<u8>>) {
         self.blocks.extend(blocks.iter().map(|(block, data)| (*block, data.as_slice())));
     }
@@ -63,7 +64,8 @@ impl<'a> Undo<'a> {
         let is_lost = |block| !fate.keeps(block) || fate.journal == Journal::Lost && is_new(block);
 
         if is_committed {
-            // The length only covers data that was written before it.
+            // ext4 writes data before it commits the new length, so the file ends at the first lost appended
+            // block.
             let mut appended = durable_size / BLOCK_BYTES..self.current_size.div_ceil(BLOCK_BYTES);
             let first_lost = appended.find(|block| is_lost(*block));
             self.size = first_lost.map_or(self.current_size, |block| durable_size.max(block * BLOCK_BYTES));

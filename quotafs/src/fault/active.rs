@@ -17,7 +17,7 @@ use super::{Call, Effect, ErrorNumber, Rule, RuleError, Subject, random};
 #[derive(Debug)]
 pub(super) struct Active {
     pub(super) rule: Rule,
-    /// The seed of its random choices.
+    /// The seed for the rule's random choices.
     pub(super) seed: u64,
     path_regex: Option<Regex>,
     since: Instant,
@@ -26,7 +26,7 @@ pub(super) struct Active {
     taken: AtomicU64,
     hits: AtomicU64,
     is_read_only: AtomicBool,
-    /// The power losses that it has caused.
+    /// The processes affected by each power loss that this rule has triggered.
     pub(super) outages: Mutex<Vec<Outage>>,
     /// The time at which the latest rate-limited call may complete.
     next: Mutex<Instant>,
@@ -74,7 +74,7 @@ impl Active {
         let only = &self.rule.only;
         let age_ms = u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX);
         let is_found = |regex: &Regex| paths.iter().any(|path| is_match(regex, path, roots));
-        // The page cache takes a short read for the end of the file, and does not complete a short write.
+        // Do not shorten page cache I/O: the kernel treats a short read as EOF, and does not retry a short write.
         let is_exempt = matches!(self.rule.effect, Effect::ShortBytes(_)) && subject.is_paging();
         if !self.rule.matches_operation(call.operation)
             || is_exempt
@@ -202,7 +202,8 @@ impl Active {
     }
 }
 
-/// An expression that is anchored at a slash is matched against absolute paths.
+/// Matches `regex` against the path relative to the mount. A regex that starts with `^/` is also tried against
+/// absolute paths.
 fn is_match(regex: &Regex, path: &Path, roots: &[PathBuf]) -> bool {
     let is_match = |path: &Path| regex.is_match(&path.to_string_lossy());
     let mut roots = roots.iter().map(PathBuf::as_path).chain([Path::new("/")]);

@@ -31,7 +31,7 @@ pub trait Subject {
     fn file(&self) -> Option<(Kind, u64)>;
     /// Free bytes of the mount.
     fn free_bytes(&self) -> u64;
-    /// Whether the call fills or writes back the page cache, and is not a program's own.
+    /// Whether the call is page cache I/O (a fill or a writeback) rather than a direct request from a program.
     fn is_paging(&self) -> bool {
         false
     }
@@ -74,16 +74,16 @@ pub struct Only {
     /// Alternately on and off, for `(on, off)` milliseconds.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::pair_of_milliseconds")]
     pub alternating_ms: Option<(u64, u64)>,
-    /// After calls that meet the conditions above have transferred this many bytes.
+    /// Fires only after matching calls have transferred this many bytes.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_bytes")]
     pub after_bytes: Option<u64>,
-    /// The nth call that meets the conditions above, counting from 1.
+    /// Fires only on the nth matching call, counting from 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nth: Option<u64>,
     /// Every nth matching call.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub every: Option<u64>,
-    /// Each matching call with this probability, using the mount's seed.
+    /// Fires on each matching call with this probability, using the mount's seed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probability: Option<f64>,
     /// The maximum number of hits.
@@ -146,7 +146,8 @@ impl Only {
             && self.free_bytes_from.is_none_or(|mark| subject.free_bytes() >= mark)
     }
 
-    /// Evaluates the conditions that depend on earlier calls: this is call `number`.
+    /// Evaluates the conditions that depend on the call count. `number` is this call's position among the matching
+    /// calls.
     pub(super) fn is_due(&self, number: u64, seed: u64) -> bool {
         self.nth.is_none_or(|nth| number == nth)
             && self.every.is_none_or(|every| number.is_multiple_of(every.max(1)))

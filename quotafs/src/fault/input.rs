@@ -80,7 +80,7 @@ macro_rules! readers {
 readers!(Bytes: bytes, optional_bytes, pair_of_bytes);
 readers!(Milliseconds: milliseconds, optional_milliseconds, pair_of_milliseconds);
 
-/// Replaces the terms of serde and of Rust in a parser's message.
+/// Rewrites a parser error for users, replacing serde and Rust jargon.
 pub(crate) fn explain(message: &str) -> String {
     const NEEDS_VALUE: &str = "this needs a value, as in { name = value }";
     const TERMS: [(&str, &str); 24] = [

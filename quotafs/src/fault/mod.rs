@@ -87,7 +87,7 @@ struct Shared {
     changed: Mutex<Option<Box<Changed>>>,
 }
 
-/// Called after each change, with whether any rule needs stale data.
+/// A callback run after each rule change. Its argument is whether any rule injects stale data.
 type Changed = dyn Fn(bool) + Send + Sync;
 
 impl std::fmt::Debug for Shared {
@@ -256,13 +256,13 @@ impl Faults {
         Plan::new(hits.map(|active| (Arc::new(active), 1)).collect(), *call, path)
     }
 
-    /// A plan's power loss is about to happen: its program must not change the disk afterwards.
+    /// Called just before a simulated power loss. Records which processes may no longer modify the disk.
     pub(crate) fn cut_power(&self, plan: &Plan, call: &Call) {
         let rules = self.shared.rules.read();
         for active in plan.power_loss_rules() {
             let outage = match self.shared.stays_off.load(Ordering::Acquire) {
                 true => Outage::Everyone,
-                // The first root is the mount point; the others are not in the mount.
+                // Look for open files only under the first root, which is the mount point.
                 false => Outage::of_program(call.thread, rules.roots.get(..1).unwrap_or_default()),
             };
             active.outages.lock().push(outage);

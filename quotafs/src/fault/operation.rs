@@ -129,7 +129,7 @@ impl Operation {
         }
     }
 
-    /// The groups that it belongs to.
+    /// The operation groups, such as `sync`, that include this operation.
     pub(super) fn groups(self) -> impl Iterator<Item = &'static [Self]> {
         GROUPS.iter().map(|(_, operations)| *operations).filter(move |operations| operations.contains(&self))
     }

@@ -22,7 +22,7 @@ impl Outage {
         let users =
             all.iter().filter(|process| Some(process.id) == caller || process.writes_below(mountpoints));
         let users: HashSet<_> = users.map(|process| process.id).collect();
-        // Descendants are listed now, because they get another parent when theirs exits.
+        // Collect the descendants now, because they are reparented when their parent exits.
         let hit = all.iter().filter(|process| process.ancestry().any(|found| users.contains(&found.id)));
         Self::Processes(hit.map(|process| (process.id, process.started)).collect())
     }

@@ -24,7 +24,7 @@ pub struct Call {
     pub length: u64,
     /// The thread that called; 0 if it was the kernel itself.
     pub thread: u32,
-    /// Whether a read-only disk refuses it.
+    /// Whether the call modifies the disk, and so would fail on a read-only filesystem.
     pub changes: bool,
 }
 
@@ -39,7 +39,7 @@ pub enum Caching {
     Nothing,
 }
 
-/// The rules that a call has hit, each with the number of its hit.
+/// The fault rules that fired for one call, each with the rule's hit count at that time.
 #[derive(Debug)]
 pub struct Plan {
     hits: Vec<(Arc<Active>, u64)>,

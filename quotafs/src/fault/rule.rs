@@ -94,7 +94,7 @@ pub enum RuleError {
 }
 
 impl Rule {
-    /// A rule that has `effect` on every call that can have it.
+    /// Creates a rule that injects `effect` into every operation that supports it.
     pub fn new(name: impl Into<String>, effect: Effect) -> Self {
         Self {
             name: name.into(),
@@ -143,9 +143,9 @@ impl Rule {
         self.only.probability == Some(0.0)
     }
 
-    /// Check that it is valid, and that some call can meet all of its conditions. Fault files and the control
-    /// socket refuse other rules, unless their probability is 0. [`Faults::add`](super::Faults::add) only
-    /// warns.
+    /// Checks that the rule is valid and that some call can meet all of its conditions. Fault files and the
+    /// control socket reject a rule that can never fire, unless its probability is 0.
+    /// [`Faults::add`](super::Faults::add) only warns.
     pub fn check_can_fire(&self) -> Result<(), RuleError> {
         self.check()?;
         impossible::reason(self)
@@ -157,7 +157,7 @@ impl Rule {
             return Err(RuleError::Number { name: self.name.clone(), allowed });
         }
         self.regex()?;
-        // A group stands for those of its members that can have the effect.
+        // Accept a whole operation group if at least one of its operations supports the effect.
         let is_usable = |group: &[Operation]| {
             group.iter().all(|member| self.operations.contains(member))
                 && group.iter().any(|member| self.effect.suits(*member))

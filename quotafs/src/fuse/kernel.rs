@@ -34,7 +34,7 @@ impl Kernel {
 
     /// Sets the notifier once the FUSE session has started.
     pub(crate) fn connect(&self, notifier: Notifier) {
-        // There is one session for each mount.
+        // `set` cannot fail: a mount has only one FUSE session.
         let _ = self.notifier.set(notifier);
     }
 

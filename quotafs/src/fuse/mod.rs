@@ -88,7 +88,7 @@ impl<'a> From<Subject<'a>> for Subjects<'a> {
     }
 }
 
-/// The lookups that fault conditions need for a target.
+/// A call's target file, whose properties are looked up on demand to evaluate fault conditions.
 struct CallTarget<'a> {
     volume: &'a Volume,
     subjects: Subjects<'a>,
@@ -115,7 +115,7 @@ impl fault::Subject for CallTarget<'_> {
     }
 
     fn file(&self) -> Option<(fault::Kind, u64)> {
-        // The new name of a link does not exist yet.
+        // For link(2), stat the source inode, because the new name does not exist yet.
         let linked = self.subjects.1.filter(|(_, name)| name.is_none() && self.subjects.0.1.is_some());
         let stat = match linked.unwrap_or(self.subjects.0) {
             (id, None) => self.volume.attributes(id).ok()?.stat,
@@ -248,7 +248,7 @@ impl Server {
                 let injected = self.faults.plan_effects(&call, fault::Subject::path(&target), effects);
                 planned.plan = planned.plan.into_iter().chain([injected]).reduce(Plan::and);
             }
-            // Observers see a program's own reads, not those of the page cache.
+            // Bypass the page cache, so that observers see the program's actual reads rather than cache fills.
             if self.maps_uncached_files && matches!(call.operation, Operation::Open | Operation::Create) {
                 planned.caching = Caching::Nothing;
             }
@@ -283,7 +283,8 @@ fn serve_now<T, R: SendReply<T>>(
     mut reply: R,
     operation: impl FnOnce(&Volume, &mut R, Option<&Plan>) -> Result<T>,
 ) {
-    // Check for an outage under the volume's lock, so that no crash can intervene.
+    // Check for a simulated power loss while holding the volume's lock, so that none can occur between the check
+    // and the operation.
     let work = || {
         run(kernel.volume(), |volume| match faults.has_no_power(&call) {
             true => Err(Errno::IO),

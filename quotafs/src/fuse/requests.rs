@@ -379,7 +379,7 @@ impl Filesystem for Server {
             (inode(number), None),
             reply,
             move |volume, _, plan| {
-                // Only a sweep fails the writeback of a close.
+                // Simulate a writeback error at close(2). Only `quotafs sweep` injects this fault.
                 match plan.and_then(Plan::failed_sync) {
                     Some(aftermath) => volume.fail_sync(open, aftermath),
                     None => volume.flush(open),
@@ -520,7 +520,8 @@ impl Filesystem for Server {
         offset: u64,
         reply: ReplyDirectoryPlus,
     ) {
-        // A rule can match an entry without matching its directory.
+        // Disable caching while any fault rule is installed: a rule may match an entry but not the directory being
+        // listed.
         let caching = if self.faults.in_force() { Caching::Nothing } else { Caching::Everything };
         let id = inode(number);
         let open = handle(fh);
@@ -554,7 +555,7 @@ impl Filesystem for Server {
     }
 
     fn syncfs(&self, request: &Request, _: INodeNo, reply: ReplyEmpty) {
-        // Linux sends this only to some FUSE mounts. `sync_all` takes the volume's lock itself.
+        // Linux forwards `syncfs` only to some FUSE mounts. `sync_all` takes the volume's lock itself.
         let volume = self.volume.clone();
         let call = call(Operation::Fsyncdir, request);
         let has_power = !self.faults.has_no_power(&call);

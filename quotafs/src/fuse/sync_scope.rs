@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-/// The calls that send a sync request if they are synchronous.
+/// The write system calls, which trigger a FUSE fsync request under `O_SYNC` or `O_DSYNC`.
 const WRITES: [libc::c_long; 7] = [
     libc::SYS_write,
     libc::SYS_writev,

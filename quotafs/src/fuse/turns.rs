@@ -28,7 +28,8 @@ const POLL_HITS_MIN: u32 = 8;
 const STALL_TIMEOUT: Duration = Duration::from_micros(500);
 /// A request counts as long above this, which is about the cost of waking another thread.
 const LONG_REQUEST: Duration = Duration::from_micros(15);
-/// One thread is not enough if this many of the last 32 requests were long and kept another waiting.
+/// More reader threads are needed once this many of the last 32 requests were slow and kept another request
+/// waiting.
 const BACKLOG: u32 = 8;
 /// While polling does not pay off, it is still tried once in this many requests.
 const POLL_TRIAL_INTERVAL: u64 = 16;
@@ -43,7 +44,7 @@ pub(crate) struct Turns {
     served: AtomicU64,
     /// The ID of the last forget request, which may be a batch.
     last_forget: AtomicU64,
-    /// Whether a request took long and another waited for it.
+    /// For each recent request, whether it was slow and kept another request waiting.
     backlogs: History,
     /// Whether recent polls found a request.
     poll_hits: History,
@@ -93,7 +94,7 @@ impl Turns {
 
     /// Set the device to poll. There is no polling before this.
     pub(crate) fn connect(&self, device: OwnedFd) {
-        // There is one device for each mount.
+        // `set` cannot fail: a mount has only one FUSE device.
         let _ = self.device.set(device);
     }
 
@@ -103,8 +104,8 @@ impl Turns {
         Turn { turns: self, began: Instant::now() }
     }
 
-    /// A thread has served part of a batched forget, and cannot know whether it was the last. Usually there
-    /// is one part, for a file just removed, so the thread polls after the first and never parks.
+    /// Called after each entry of a FUSE forget batch. The thread must not park, because more entries may follow.
+    /// Most batches have one entry, so it busy-polls only after the first.
     pub(super) fn after_forget(&self, request: u64) {
         let is_first = self.last_forget.swap(request, Ordering::Relaxed) != request;
         if is_first && self.poll_hits.count() >= POLL_HITS_MIN && self.readers.load(Ordering::Acquire) == 1 {

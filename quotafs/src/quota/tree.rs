@@ -22,7 +22,7 @@ pub enum Grant {
     All,
     /// Only this many blocks were charged, possibly none, and the quota allows a short write.
     Part(u64, Errno),
-    /// None is charged, and the whole call has to fail.
+    /// No blocks were charged, and the call must fail.
     Refused(Errno),
 }
 
@@ -117,7 +117,7 @@ impl Tree {
         Self { quotas: Mutex::new(Quotas { by_id: BTreeMap::from([(Self::ROOT, root)]), next: 1 }) }
     }
 
-    /// Charge up to `wanted` blocks at every level, as many as the fullest of them has room for.
+    /// Charges up to `wanted` blocks to the quota and its ancestors, limited by the one with the least free space.
     pub fn charge_blocks(&self, id: QuotaId, wanted: u64, privileged: bool) -> Grant {
         let mut quotas = self.quotas.lock();
         let fullest = quotas.chain(id).min_by_key(|(_, quota)| quota.free_blocks(privileged));

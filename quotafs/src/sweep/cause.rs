@@ -1,4 +1,4 @@
-//! Names the step that a workload is missing, from the calls of a failed run and the changes that it lost.
+//! Diagnoses a failed run, such as a missing `fsync`, from the workload's calls and the changes that were lost.
 
 use std::path::{Path, PathBuf};
 
@@ -36,7 +36,8 @@ pub(super) fn of(point: Point, trial: &Trial) -> Cause {
 
     match (point.fault(), hit) {
         (Fault::PowerLoss, _) if trial.recovery.is_some() => {
-            // A check's output is not an acknowledgement, so the next call is irrelevant.
+            // The power loss interrupted the check command. Its output acknowledges no writes, so the next call is
+            // not needed for the diagnosis.
             let Cause { path, text } = power_loss(trial, before, None);
             cause(path, format!("in the recovery, {text}"))
         }
@@ -96,7 +97,8 @@ fn power_loss(trial: &Trial, before: &[Observed], next: Option<&Observed>) -> Ca
     found.unwrap_or_else(|| not_atomic(before, next))
 }
 
-/// Nothing was lost, so the state between two calls is invalid.
+/// Diagnoses a non-atomic update: the check failed although no change was lost, so the state between two calls is
+/// invalid.
 fn not_atomic(before: &[Observed], next: Option<&Observed>) -> Cause {
     let last = before.iter().rfind(|call| call.traced.error.is_none() && call.traced.operation.changes());
     let is_acknowledged = |next: &&Observed| next.output_bytes > last.map_or(0, |last| last.output_bytes);

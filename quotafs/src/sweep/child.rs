@@ -19,7 +19,7 @@ use crate::sync_calls::SyncCalls;
 /// The interval at which the timeout and an interruption are checked.
 const TICK: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
-/// The way in which a step ended.
+/// How the setup, workload or check ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Exit {
     Code(i32),
@@ -58,8 +58,8 @@ impl fmt::Display for Exit {
 #[derive(Debug)]
 pub(super) struct Launcher {
     plain: Reaper,
-    /// Runs the commands that have an injector. Only they get the seccomp filter, which disables setuid programs
-    /// for an unprivileged user.
+    /// Runs the commands that are subject to fault injection. Only these get the seccomp filter, because it
+    /// disables setuid programs for an unprivileged user.
     filtered: Reaper,
     sync_calls: SyncCalls,
     injector: Arc<Mutex<Weak<Injector>>>,
@@ -79,7 +79,7 @@ impl Launcher {
         Ok(Self { plain, filtered, sync_calls, injector })
     }
 
-    /// Whether injectors see `sync(2)` and `syncfs(2)`.
+    /// Whether the commands' `sync(2)` and `syncfs(2)` calls are intercepted.
     pub(super) fn sees_sync_calls(&self) -> bool {
         !self.sync_calls.is_unseen()
     }

@@ -40,7 +40,8 @@ pub(super) struct Explorer<'a, 'b> {
 }
 
 impl Explorer<'_, '_> {
-    /// Runs the point. If it fails, the job's files describe the failing state.
+    /// Runs the workload with this point's fault. On failure, the job's directory holds the failing disk state and
+    /// the outputs.
     pub(super) fn run(&mut self) -> Result<Trial, Error> {
         let (mut trial, crash) = self.job.run_until_power_loss(self.point)?;
         if !matches!(trial.workload, Exit::TimedOut(_)) {
@@ -63,7 +64,7 @@ impl Explorer<'_, '_> {
             if self.passes(trial, &mut crash, &lost)? {
                 continue;
             }
-            // The job's files describe a failure after a second power loss already.
+            // The failure came from a second power loss during recovery, and its state has already been saved.
             if trial.recovery.is_some() && !crash.is_in_recovery {
                 return Ok(false);
             }

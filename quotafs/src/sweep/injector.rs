@@ -1,4 +1,4 @@
-//! Numbers a workload's calls, and injects the fault of one point.
+//! Numbers a workload's filesystem calls, and injects one fault at the chosen call.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -103,7 +103,7 @@ impl Injector {
         let output_bytes = self.output.metadata().map_or(0, |output| output.len());
         let call = Observed { traced: traced.clone(), file_bytes, output_bytes, is_sync_of_all };
 
-        // A run that differs from the recording gets the fault at the next call that can have it.
+        // If this run diverges from the fault-free run, inject the fault at the next call that supports it.
         let is_due = |point: &Point| traced.number >= point.call && point.fault.suits(&call, self.model);
         let due = self.point.filter(|point| state.history.hit.is_none() && is_due(point));
         let effect = due.and_then(|point| {
@@ -134,8 +134,8 @@ impl Injector {
 }
 
 impl State {
-    /// Follows the writes that a close could fail to write back. Returns whether the call counts: a close
-    /// does only if it has such writes.
+    /// Tracks which files each process has written but not synced. Returns false if the call should be ignored: a
+    /// close with nothing to write back.
     fn follow_writes(&mut self, Traced { operation, path, process, .. }: &Traced) -> bool {
         match operation {
             Operation::Flush => return self.unflushed.remove(&(path.clone(), *process)),
@@ -148,7 +148,7 @@ impl State {
 
     fn kill_if_off(&self) {
         if let Some(group) = self.group.filter(|_| self.is_off) {
-            // It may have exited by itself.
+            // The process group may already have exited.
             let _ = kill_process_group(group, Signal::KILL);
         }
     }
@@ -157,7 +157,7 @@ impl State {
 impl Observer for Injector {
     fn wants(&self, call: &Call) -> bool {
         if call.operation == Operation::Flush {
-            // A local filesystem writes nothing back at a close.
+            // Observe close(2) only under the POSIX model, because ext4 reports no writeback errors at close.
             return self.model == Model::Posix && !watchdog::is_own_thread(call.thread);
         }
         call.changes

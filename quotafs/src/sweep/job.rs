@@ -24,12 +24,13 @@ use crate::fault::{Faults, Operation};
 use crate::volume::Volume;
 use crate::watched::Watched;
 
-/// A run restarts the volume up to twice, and inode numbers repeat after 256 restarts.
+/// Remount after this many runs: each run restarts the volume up to twice, and inode numbers repeat after 256
+/// restarts.
 const RUNS_PER_MOUNT: usize = 100;
-/// The end of a step's output that reports show.
+/// The number of trailing bytes of a command's output to include in reports.
 const TAIL_BYTES: usize = 2000;
 
-/// The files that describe a run.
+/// The file names of a run's artifacts.
 pub(super) const DISK: &str = "disk";
 pub(super) const OUTPUT: &str = "output";
 pub(super) const ERRORS: &str = "errors";
@@ -49,7 +50,7 @@ pub(super) struct Job<'a> {
     /// again before each check.
     pub(super) repeats_workload: bool,
     has_checked_since_workload: bool,
-    /// Started by a mount's first command, because steps that are functions need none.
+    /// Started lazily by the first external command. Steps that are Rust functions need no launcher.
     launcher: OnceCell<Launcher>,
 }
 
@@ -57,7 +58,7 @@ pub(super) struct Job<'a> {
 #[derive(Debug)]
 pub(super) struct Crash {
     pub(super) snapshot: Snapshot,
-    /// Whether it is the second power loss, which has cut the check short.
+    /// Whether this is a second power loss, injected while the check was recovering from the first.
     pub(super) is_in_recovery: bool,
     _directory: tempfile::TempDir,
 }
@@ -68,7 +69,8 @@ pub(super) struct Trial {
     pub(super) history: History,
     pub(super) workload: Exit,
     output: Vec<u8>,
-    /// The changes that a failing power loss has lost, and whether they are only some of one file's.
+    /// The changes discarded by the power loss that made the check fail. `is_reordered` is set if a file lost only
+    /// some of its changes.
     pub(super) lost: Loss,
     pub(super) is_reordered: bool,
     /// The calls of the check, if the failure followed a second power loss during it.
@@ -95,7 +97,8 @@ impl<'a> Job<'a> {
         number: usize,
         timeout: Duration,
     ) -> Result<Self, Error> {
-        // Paths of equal length keep the writes of all jobs alike.
+        // Zero-pad the job number, so that a workload that stores its path writes the same number of bytes in
+        // every job.
         let home = work.join(format!("job-{number:03}"));
         for name in ["backing", "mount", "initial", "run/disk"] {
             fs::create_dir_all(home.join(name))?;
@@ -142,7 +145,7 @@ impl<'a> Job<'a> {
         self.disk.as_ref().ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 
-    /// A file that describes the last run.
+    /// The path of an artifact of the last run.
     pub(super) fn path(&self, name: &str) -> PathBuf {
         self.home.join("run").join(name)
     }
@@ -161,13 +164,15 @@ impl<'a> Job<'a> {
         String::from_utf8_lossy(tail).trim_end().to_owned()
     }
 
-    /// Run the workload on the initial state with a fault that leaves one state, and then the check.
+    /// Runs the workload from the initial state, then the check. For faults that have only one possible resulting
+    /// disk state.
     pub(super) fn run(&mut self, point: Option<Point>) -> Result<Trial, Error> {
         let mut trial = self.run_workload(point)?;
         let mount = &self.disk()?.mount;
         let hit = trial.history.hit().map(|call| call.traced.operation);
         let survivors = match (point.map(Point::fault), hit) {
-            // Only the changes that the failed sync was for are lost, so that it alone is the cause.
+            // Discard only the changes that the failed sync covered, so that a failure can be attributed to that
+            // sync.
             (Some(Fault::Fsync), Some(Operation::Fsyncdir)) => {
                 Some(Survivors { names: Survives::Nothing, data: Survives::Everything })
             }
@@ -180,7 +185,7 @@ impl<'a> Job<'a> {
         mount.faults().clear();
         mount.volume().set_limits(self.sweep.limits)?;
 
-        // The check may repair the disk.
+        // Save a copy of the disk first, because the check may repair it.
         self.keep_disk()?;
         if !matches!(trial.workload, Exit::TimedOut(_)) {
             trial.check = Some(self.check(point, trial.workload, None)?);
@@ -235,7 +240,7 @@ impl<'a> Job<'a> {
         Ok((exit, injector.map(|injector| injector.take_history()).unwrap_or_default()))
     }
 
-    /// Keep a crash state as the disk that the check found.
+    /// Saves a crash state as the run's `disk` artifact, which shows the disk before the check ran.
     pub(super) fn keep_state(&self, crash: &Crash, lost: &[bool]) -> io::Result<()> {
         tree::empty(&self.path(DISK))?;
         crash.snapshot.make(lost, &self.path(DISK))
@@ -372,12 +377,12 @@ impl<'a> Job<'a> {
         Ok(self.launcher.get_or_init(|| launcher))
     }
 
-    /// Whether the `sync(2)` of the commands that have run was watched.
+    /// Whether `sync(2)` was intercepted in the commands run so far.
     pub(super) fn sees_sync_calls(&self) -> bool {
         self.launcher.get().is_some_and(Launcher::sees_sync_calls)
     }
 
-    /// Move the description of the last run to a new directory on the same filesystem.
+    /// Moves the last run's artifacts to a new directory on the same filesystem.
     pub(super) fn save(&self, trial: &Trial, to: &Path) -> io::Result<()> {
         let mut trace = io::BufWriter::new(self.create(TRACE)?);
         for (heading, history) in [("", Some(&trial.history)), ("the check:\n", trial.recovery.as_ref())] {

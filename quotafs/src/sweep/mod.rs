@@ -58,7 +58,7 @@ pub enum Error {
     /// The setup failed.
     #[error("the setup {exit}\n{output}")]
     Setup {
-        /// The way in which it ended.
+        /// How the step ended, such as its exit status.
         exit: String,
         /// The end of its output.
         output: String,
@@ -66,7 +66,7 @@ pub enum Error {
     /// The workload fails without a fault.
     #[error("without any fault, the workload {exit}\n{output}")]
     Workload {
-        /// The way in which it ended.
+        /// How the step ended, such as its exit status.
         exit: String,
         /// The end of its error output.
         output: String,
@@ -74,7 +74,7 @@ pub enum Error {
     /// The check fails without a fault.
     #[error("without any fault, the check {exit}\n{output}")]
     Check {
-        /// The way in which it ended.
+        /// How the step ended, such as its exit status.
         exit: String,
         /// The end of its output.
         output: String,
@@ -85,7 +85,7 @@ pub enum Error {
     /// The workload makes no call that the chosen faults, or the point to replay, apply to.
     #[error("the workload makes no call that can have the chosen fault")]
     NoPoints,
-    /// It was stopped before the recording was complete.
+    /// The sweep was stopped before the initial fault-free run completed.
     #[error("interrupted")]
     Interrupted,
     /// The quota is invalid.
@@ -193,12 +193,13 @@ impl Sweep {
         Self { limits: Limits { bytes: Some(bytes), ..self.limits }, ..self }
     }
 
-    /// The points that run at the same time; by default, the number of CPUs.
+    /// Sets the number of fault points to run in parallel; by default, the number of CPUs.
     pub fn jobs(self, jobs: usize) -> Self {
         Self { jobs, ..self }
     }
 
-    /// The time limit of each command; by default, 20 times the recording's time and at least 30 seconds.
+    /// Sets the timeout of each command; by default, 20 times the duration of the fault-free run and at least 30
+    /// seconds.
     pub fn timeout(self, timeout: Duration) -> Self {
         Self { timeout: Some(timeout), ..self }
     }
@@ -239,12 +240,12 @@ impl Sweep {
         Self { stop: flag, ..self }
     }
 
-    /// Call this before the first point and after each.
+    /// Sets a progress callback, which is called at the start and after each fault point.
     pub fn on_progress(self, progress: impl Fn(Progress) + Send + Sync + 'static) -> Self {
         Self { progress: Some(Arc::new(progress)), ..self }
     }
 
-    /// Run it. Failed points are in the report, and are not an error.
+    /// Runs the sweep. Failed checks are listed in the report rather than returned as an error.
     pub fn run(&self) -> Result<Report, Error> {
         self.limits.check()?;
         let named =

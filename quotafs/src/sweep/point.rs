@@ -56,7 +56,7 @@ impl Fault {
         let operation = call.traced.operation;
         match self {
             _ if operation == Flush => self == Self::Close,
-            // A power loss before any other call is equivalent to one before the next change.
+            // Inject a power loss only before a change or a sync. Other calls leave the disk state as it is.
             Self::PowerLoss => operation.changes() || operation.is_sync(),
             _ if call.is_sync_of_all => false,
             Self::Full => matches!(operation, Write | CopyFileRange | Fallocate) || adds_name(operation),
@@ -137,7 +137,7 @@ impl Point {
         self.fault
     }
 
-    /// Every point of a recording, in order.
+    /// Lists every applicable pair of a recorded call and a fault, in order.
     pub(super) fn all(calls: &[Observed], faults: &[Fault], model: Model) -> Vec<Self> {
         let chosen = || Fault::ALL.iter().copied().filter(|fault| faults.contains(fault));
         let points = calls.iter().flat_map(|call| {

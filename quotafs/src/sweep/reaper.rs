@@ -96,7 +96,7 @@ impl Reaper {
                 if start.elapsed() > KILL_TIMEOUT {
                     return Err(io::Error::other(format!("process {child} does not exit after SIGKILL")));
                 }
-                // It may have exited meanwhile.
+                // The child may already have exited.
                 let _ = Pid::from_raw(child.cast_signed()).map(|id| kill_process(id, Signal::KILL));
             }
         }

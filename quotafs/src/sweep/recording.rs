@@ -5,8 +5,8 @@ use std::collections::{HashMap, HashSet};
 use super::point::Observed;
 use crate::fault::Operation;
 
-/// A call without the names of its files, because temporary names are random: the operation, the files in
-/// the order of their first use, and the range.
+/// A call as `(operation, file, second file, offset, length)`. Files are numbered in order of first use, because
+/// temporary names differ between runs.
 type Shape = (Operation, usize, Option<usize>, u64, u64);
 
 #[derive(Debug)]
@@ -34,7 +34,7 @@ impl Recording {
         format!("call {} was `{recorded}` in one run and `{other}` in another", index + 1)
     }
 
-    /// A path without the parts that vary between failures of one cause: numbers, and random names.
+    /// Masks the numbers and random names in a path, so that failures with the same cause can be grouped.
     pub(super) fn pattern(&self, path: &str) -> String {
         let path = match path.rsplit_once('/') {
             _ if self.paths.contains(path) => path.to_owned(),

@@ -8,9 +8,9 @@ use serde::Serialize;
 use super::{Fault, Point};
 use crate::durability::Model;
 
-/// The points of a failure that the text form lists.
+/// The maximum number of fault points listed per failure in the text report.
 const POINTS_SHOWN: usize = 8;
-/// The last lines of a check's output that the text form shows.
+/// The number of trailing lines of the check's output shown in the text report.
 const LINES_SHOWN: usize = 6;
 
 /// The result of a sweep. It is displayed as text, and serializes to the JSON of `quotafs sweep --json`.
@@ -23,7 +23,7 @@ pub struct Report {
     pub seed: u64,
     /// The number of calls that the workload makes without a fault.
     pub calls: usize,
-    /// The points that the workload has, including those that were not run.
+    /// The total number of fault points, including those that were not run.
     pub total_points: usize,
     /// The number of check runs after a fault. A power loss needs one for each distinct crash state.
     pub runs: usize,
@@ -70,7 +70,7 @@ pub enum Outcome {
     NotReached,
 }
 
-/// The failed points that have one cause. The other fields describe the first of them.
+/// A group of fault points that failed with the same cause. The details are those of the first point.
 #[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
 pub struct Failure {
@@ -94,7 +94,8 @@ impl Report {
         self.failures.is_empty() && !self.interrupted && !self.is_inconclusive()
     }
 
-    /// Whether nothing failed because no call got its fault, as with a workload that does its work only once.
+    /// Whether the sweep passed vacuously because no fault was injected, for example if the workload does nothing
+    /// when it is rerun.
     pub fn is_inconclusive(&self) -> bool {
         let mut at_calls = self.points.iter().filter(|result| result.point.call().is_some()).peekable();
         self.failures.is_empty()

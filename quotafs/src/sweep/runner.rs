@@ -41,9 +41,9 @@ struct Results {
     /// Keyed by the cause's path pattern and text.
     failures: BTreeMap<(String, String), Failure>,
     counts: Counts,
-    /// The points whose run differed from the recording before the fault.
+    /// The number of runs that diverged from the fault-free run before their fault was injected.
     diverged: usize,
-    /// The first difference in one of those runs.
+    /// A sample of where a run first diverged from the fault-free run.
     difference: Option<String>,
 }
 
@@ -117,7 +117,8 @@ pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
     })
 }
 
-/// Run the workload twice without a fault, and derive the job's timeout. Returns warnings about it too.
+/// Runs the workload twice without a fault, and derives the job's timeout. Returns the recorded calls and any
+/// warnings.
 fn record(sweep: &Sweep, job: &mut Job<'_>) -> Result<(Recording, Vec<String>), Error> {
     let start = Instant::now();
     let recording = Recording::new(run_without_fault(job)?.history.calls);

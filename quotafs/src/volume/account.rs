@@ -68,8 +68,8 @@ pub(super) struct Accounts {
     freed: Condvar,
 }
 
-/// The timeout for a pending release. A duplicated descriptor is flushed but not released, which costs this
-/// once.
+/// How long to wait for a FUSE release after a flush. Closing a duplicated descriptor sends no release, so the
+/// wait then times out once.
 const RELEASE_WAIT: Duration = Duration::from_millis(500);
 
 impl Accounts {
@@ -101,7 +101,7 @@ impl Accounts {
         found
     }
 
-    /// A descriptor was opened. False where the inode was freed already.
+    /// Records an open handle. Returns false if the inode has already been freed.
     pub(super) fn opened(&self, id: InodeId, account: &Arc<Account>) -> bool {
         self.change(id, account, |lifecycle| lifecycle.opens += 1);
         !account.lifecycle.lock().freed

@@ -97,12 +97,13 @@ impl Volume {
 
     /// Releases a handle after its last descriptor is closed.
     pub fn release(&self, handle: HandleId) {
-        // A crash must not reset the accounts meanwhile. Running calls may be waiting for this release.
+        // Hold the lock so that a simulated crash cannot reset the space accounting. A recursive read avoids a
+        // deadlock with running calls that wait for this release.
         let _running = self.running.read_recursive();
         let Some(handle) = self.handles.remove(handle) else { return };
         self.accounts.released(handle.inode.id, &handle.inode.account, &self.tree);
         if let Some(Handle { inode, file, .. }) = Arc::into_inner(handle) {
-            // Otherwise the next call on the file would have to open it again.
+            // Cache the descriptor, so that the next call on the file need not reopen it.
             inode.keep(&self.backing, &Arc::new(file));
         }
     }
@@ -142,7 +143,7 @@ impl Volume {
         written
     }
 
-    /// Charge the new copies of `blocks` that are overwritten, until the write has freed the old ones.
+    /// Simulates copy-on-write: charges `blocks` extra blocks for the duration of an overwrite.
     fn charge_copies(&self, quota: QuotaId, blocks: u64, privileged: bool) -> Result<Option<Copies<'_>>> {
         if !self.copies_on_write || blocks == 0 {
             return Ok(None);
@@ -167,7 +168,8 @@ impl Volume {
         Ok(written)
     }
 
-    /// Make a write durable if its own flags ask for more than its descriptor's, as those of `pwritev2` can.
+    /// Syncs a write whose per-call flags, as with `pwritev2`, require more durability than the descriptor's open
+    /// flags.
     pub(crate) fn sync_write(&self, handle: HandleId, bytes: Range<u64>, flags: i32) -> Result<()> {
         let wanted = synchronous(flags);
         if wanted == Synchronous::Nothing || wanted == self.handles.get(handle)?.synchronous {
@@ -385,8 +387,8 @@ fn end_of_granted(extents: &Extents, blocks: Range<u64>, mut granted: u64) -> u6
     blocks.end
 }
 
-/// ext4 punches no holes into what was allocated beyond the end of a file. So free all of that, and allocate
-/// again what is still charged for.
+/// Frees preallocated blocks beyond EOF. ext4 cannot punch holes there, so this frees them all and reallocates
+/// those that are still charged to the quota.
 fn free_beyond_end(file: &OwnedFd, charge: &Charge, size: u64, beyond: Range<u64>) -> Result<()> {
     ftruncate(file, size)?;
     for run in charge.extents.runs().filter(|run| run.end > beyond.start) {

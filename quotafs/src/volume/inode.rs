@@ -184,7 +184,7 @@ impl Inodes {
         self.known.read().get(&id).map(|known| known.inode.clone()).ok_or(Errno::STALE)
     }
 
-    /// Forget all but the root, which has a new account.
+    /// Drops every inode except the root, and replaces the root's space accounting with `account`.
     pub(super) fn clear(&self, backing: &Backing, account: Arc<Account>) -> Result<(), Errno> {
         let root = self.get(InodeId::ROOT)?;
         let location = Location { descriptor: Some(root.descriptor(backing)?), name: None };

@@ -88,7 +88,7 @@ pub struct Volume {
     is_root: bool,
     /// Syncs do not reach the backing filesystem.
     is_disposable: bool,
-    /// An overwrite needs free blocks.
+    /// Whether to simulate copy-on-write, where an overwrite needs free blocks.
     copies_on_write: bool,
 }
 

@@ -142,7 +142,7 @@ impl Volume {
     fn after_unlink(&self, named: &Named) {
         let is_directory = FileType::from_raw_mode(named.stat.st_mode) == FileType::Directory;
         if !is_directory && named.stat.st_nlink > 1 {
-            // The cached path may be the lost name.
+            // The inode has other hard links, but its cached path may be the one just removed.
             self.paths.forget(named.id);
             return;
         }

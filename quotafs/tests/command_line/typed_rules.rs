@@ -1,4 +1,4 @@
-//! Rules are accepted as people type them, and then fire or are reported.
+//! Fault rules accept common spellings, and a rule that cannot fire is reported to the user.
 
 use serde_json::json;
 

@@ -71,7 +71,7 @@ fn apply(disk: &QuotaDir, name: &str, step: &Step) -> std::io::Result<()> {
 /// By path: the backing inode's number, the mode, and the content.
 type State = BTreeMap<PathBuf, (u64, u32, Vec<u8>)>;
 
-/// The open files keep inode numbers from being used again.
+/// Collects the state of every file below `directory`. The files are kept in `open` to prevent inode number reuse.
 fn state(disk: &QuotaDir, directory: &Path, found: &mut State, open: &mut Vec<File>) {
     for entry in std::fs::read_dir(disk.path().join(directory)).unwrap() {
         let path = directory.join(entry.unwrap().file_name());
@@ -131,7 +131,7 @@ proptest! {
     ) {
         let disk = QuotaDir::builder().model(model).build().unwrap();
         for (name, step) in &steps {
-            // A step that does not apply to its name changes nothing.
+            // Ignore errors: a random step may be invalid for its file, and then changes nothing.
             let _ = apply(&disk, name, step);
         }
         let (mut before, mut after, mut open) = Default::default();

@@ -1,4 +1,4 @@
-//! Small programs with one bug each, and their fixed twins.
+//! Small programs with one deliberate bug each, and their fixed versions.
 
 use std::fs::File;
 use std::io::Write;
