@@ -50,7 +50,7 @@ struct Suggestion {
 }
 
 impl Injector<'_> {
-    /// Takes the first option that has at least this risk.
+    /// Applies the first option suggested by `log-dirs --advise` whose risk is at least `least_risk`.
     pub(super) fn follow_advice(&mut self, id: i32, least_risk: &str) -> anyhow::Result<()> {
         let Some((path, option)) = self.poll_until_found(|| self.choose(id, least_risk))? else {
             self.notes.push(format!("node {id} has no such advice"));
@@ -121,7 +121,8 @@ impl Injector<'_> {
     /// Sends the requests of `plimsoll partition move`, in its order.
     fn reassign(&self, assignment: &Assignment) -> anyhow::Result<()> {
         let Assignment { topic, partition, replicas, directory: (id, path) } = assignment;
-        // A broker that has no replica yet refuses, but remembers the directory for it.
+        // Ignore the error: a broker that does not host the replica yet rejects the request, but remembers the
+        // preferred log directory.
         let _ = self.cluster.operator().move_replicas(*id, topic, vec![*partition], path);
         self.retry(|operator| operator.reassign(topic, *partition, replicas))?;
         self.retry(|operator| operator.move_replicas(*id, topic, vec![*partition], path))
@@ -140,11 +141,12 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// Half of the promised size is enough, since the logs change meanwhile.
+    /// Waits until at least half of the advised space is freed. The margin allows for concurrent changes to the
+    /// logs.
     fn wait_until_freed(&self, disk: &Disk, option: &Suggestion, before: &Segments) -> anyhow::Result<()> {
         let expected = option.freed_bytes.min(before.values().sum()) / 2;
         Ok(wait::until(self.timeout, || {
-            // Each listing starts a process.
+            // Poll slowly, because each listing spawns a process.
             wait::pause(LISTING_INTERVAL);
             let now = segments::list(disk, &option.topic, Measure::DiskUsage)?;
             let shrinkage =

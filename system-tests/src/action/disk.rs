@@ -9,7 +9,7 @@ use super::{DiskAction, Disks, Injector};
 use crate::cluster::Disk;
 use crate::wait;
 
-/// The number of steps in which a disk is squeezed, and the time between them.
+/// The number of steps in which a disk is gradually shrunk, and the interval between steps.
 const SQUEEZES: u64 = 10;
 const SQUEEZE_INTERVAL: Duration = Duration::from_millis(200);
 

@@ -9,7 +9,7 @@ use super::node::STOP_TIMEOUT_MIN;
 use super::{Disks, Injector, StoreAction};
 use crate::wait::{self, Probe};
 
-/// The time for which the copy of a node may try to register.
+/// How long a duplicate broker, started from a copy of a node's disks, may try to register.
 const COPY_LIFETIME: Duration = Duration::from_secs(5);
 
 impl Injector<'_> {
@@ -37,7 +37,8 @@ impl Injector<'_> {
             // A paused process handles no signal.
             node.signal(Signal::CONT);
         }
-        // The second signal of `stop` would cut a shutdown short.
+        // Wait for the nodes to exit before calling `stop`: it sends a second signal, which would abort a
+        // controlled shutdown.
         wait::until(self.timeout.max(STOP_TIMEOUT_MIN), || {
             let left =
                 self.cluster.nodes().iter().find(|node| running.contains(&node.id) && node.is_running());

@@ -21,7 +21,7 @@ pub(crate) struct Injector<'a> {
     /// The definitions from which topics are recreated.
     pub(super) topics: Vec<NewTopic>,
     pub(super) deleted_topics: BTreeSet<String>,
-    /// The topics with an unchecked producer, whose records may be deleted.
+    /// The topics whose records are not checked for loss, and so may be deleted.
     pub(crate) unchecked_topics: Vec<String>,
     /// The consumer groups, whose committed offsets the advice must respect.
     pub(crate) groups: Vec<String>,
@@ -33,7 +33,7 @@ pub(crate) struct Injector<'a> {
     previous: Vec<i32>,
 }
 
-/// The faults of a node that cannot be read from the cluster.
+/// The faults injected into a node that the runner must track itself, because they cannot be queried.
 #[derive(Debug, Default)]
 pub(super) struct NodeState {
     /// The reason why it is down, such as `killed`.
@@ -155,7 +155,8 @@ impl<'a> Injector<'a> {
         self.deleted_topics.contains(topic)
     }
 
-    /// Rules also arrive through the disks' control sockets.
+    /// Updates each node's state from its disks' current fault rules, which may have been added externally through
+    /// a quotafs control socket.
     fn observe_rules(&mut self) {
         for node in self.cluster.nodes() {
             let rules: Vec<_> = node.disks().flat_map(Disk::faults).collect();

@@ -78,7 +78,7 @@ pub(crate) enum StoreAction {
     Unmount,
     Fill,
     Break,
-    /// Undoes the others.
+    /// Undoes `Unmount`, `Fill` and `Break`.
     Repair,
 }
 
@@ -148,7 +148,8 @@ pub(crate) enum TopicAction {
     Evacuate(Nodes),
     /// Moves the topic's replicas on these nodes into the log directory of this index.
     MoveReplicas(Nodes, usize),
-    /// Applies to one closed segment on each of these nodes; if `offloaded`, to one that the store has too.
+    /// Acts on one closed segment on each selected node. With `offloaded`, the segment must also be in remote
+    /// storage.
     Segment {
         action: SegmentAction,
         nodes: Nodes,

@@ -30,9 +30,9 @@ impl Injector<'_> {
             }
             NodeAction::CloseControllerPort => return self.cluster.close_controller_ports(ids),
             NodeAction::ChangeAddress => return self.change_addresses(ids),
-            // All go down before the first disk loses data, as in one outage.
+            // Kill all nodes before any disk discards its unsynced data, to simulate a simultaneous outage.
             NodeAction::PowerLoss => ids.iter().try_for_each(|id| self.kill(*id, "power lost"))?,
-            // Restoring files needs a quorum.
+            // Remove the faults from all nodes first, because restoring deleted files needs a controller quorum.
             NodeAction::Heal => {
                 self.cluster.remove_client_faults(ids);
                 if ids.len() == self.cluster.nodes().len() {
@@ -70,7 +70,7 @@ impl Injector<'_> {
                 Ok(())
             }
             NodeAction::PowerLoss => {
-                // The file that fills a disk is never synced.
+                // The filler file is never synced, so the disk is no longer full after a power loss.
                 self.state(id).marks.retain(|(_, mark)| *mark != FILLED);
                 self.cluster.find(id)?.disks().try_for_each(Disk::lose_power)
             }

@@ -43,7 +43,7 @@ impl Injector<'_> {
         })
     }
 
-    /// Releases every segment that was deleted under the node.
+    /// Confirms the removal of every segment whose files were deleted externally while the node was running.
     pub(super) fn confirm_removal(&mut self, id: i32) -> anyhow::Result<()> {
         self.follow_runbook(id, "--confirm-removal", |report| {
             let detached = report.directories.into_iter().flat_map(|directory| directory.detached);
@@ -89,7 +89,7 @@ impl Injector<'_> {
             if found.is_some() || started.elapsed() >= NOTICE_TIMEOUT {
                 return Ok(Probe::Ready(found));
             }
-            // Each query starts a process.
+            // Poll slowly, because each query spawns a process.
             wait::pause(NOTICE_TIMEOUT / 16);
             Ok(Probe::NotYet("nothing is listed".into()))
         });

@@ -8,7 +8,7 @@ use super::disk::{CORRUPTED, FILES_DELETED};
 use super::{Injector, SegmentAction};
 use crate::cluster::Disk;
 
-/// A smaller segment has no batch around the damaged range.
+/// The minimum size of a segment to corrupt, so that the damaged range lies within its batches.
 const CORRUPTIBLE_BYTES_MIN: u64 = 1024;
 
 /// The sizes of a topic's segments in one log directory, by partition and base offset.
@@ -19,7 +19,7 @@ pub(super) type Segments = BTreeMap<(i32, i64), u64>;
 pub(super) enum Measure {
     /// The length of its `.log` file.
     Records,
-    /// The blocks of all its files, also while they wait for their deletion under other names.
+    /// The disk space of all the segment's files, including those renamed for deletion.
     DiskUsage,
 }
 

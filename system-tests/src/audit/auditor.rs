@@ -1,4 +1,5 @@
-//! Follows the two topics of an expectation while a scenario runs, so that retention hides no record.
+//! Consumes an application's input and output topics during a scenario, so that every record is read before
+//! retention deletes it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use crate::wait::{self, Probe};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Its thread ends when this is dropped.
+/// Compares an application's output with its input on a background thread, which stops on drop.
 pub(crate) struct Auditor {
     pub(crate) expectation: Expectation,
     operator: Operator,
@@ -72,7 +73,8 @@ impl Auditor {
         })?)
     }
 
-    /// Whether the group has committed the goal or, without a group, every input before it has an output.
+    /// Whether the input is processed up to the `goal` offsets: the group has committed them or, without a group,
+    /// every earlier input record has an output.
     pub(crate) fn has_processed(&self, goal: &Offsets) -> anyhow::Result<Probe<()>> {
         let mut state = self.state.lock();
         if let Some(error) = &state.ledger.error {
@@ -102,7 +104,7 @@ impl Auditor {
             let mut state = self.state.lock();
             state.read_output()?;
             state.output.check_reached(&ends)?;
-            // In this order, the input of every known output is known too.
+            // Read the input after the output, so that the input record of every output record has been seen.
             state.read_input()?;
             Ok(Probe::Ready(state))
         })?;
@@ -126,7 +128,8 @@ impl Auditor {
 }
 
 impl State {
-    /// Errors are expected during faults. The waits and the verdict repeat these requests, and report them.
+    /// Reads new records and committed offsets. Errors are expected during faults and are ignored here; the final
+    /// verification repeats the requests and reports failures.
     fn poll(&mut self) {
         let _ = self.read_input();
         let _ = self.read_output();

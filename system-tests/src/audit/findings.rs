@@ -1,4 +1,4 @@
-//! The ways in which a ledger violates its expectation.
+//! Reports where an application's output violates the expected delivery guarantees.
 
 use std::collections::HashMap;
 
@@ -79,7 +79,8 @@ impl Ledger {
         paragraph(heading, examples)
     }
 
-    /// Compares the first outputs, since an application that restarts repeats earlier inputs.
+    /// Checks per-key ordering. Only each input's first output counts, because a restarted application reprocesses
+    /// earlier input.
     fn reordered(&self, matches: &[Match<'_>]) -> Option<String> {
         let mut previous = HashMap::new();
         let mut pairs = Vec::new();

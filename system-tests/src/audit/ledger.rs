@@ -72,7 +72,8 @@ pub(crate) struct Counts {
     pub(super) pending: u64,
 }
 
-/// The two topics may be read in any order, but each partition in the order of its offsets.
+/// The input and output records seen so far. The topics may be read in any order, but each partition must be read
+/// in offset order.
 pub(super) struct Ledger {
     pub(super) expectation: Expectation,
     pub(super) inputs: HashMap<Label, InputEntry>,
@@ -124,7 +125,7 @@ impl Ledger {
             Entry::Occupied(mut entry) if entry.get().content_hash == content_hash => {
                 entry.get_mut().copies += 1
             }
-            // The output of one would hide the loss of the other.
+            // Reject different input records with the same id: an output for one would hide the loss of the other.
             Entry::Occupied(entry) => {
                 let other = entry.get().position.describe(&self.expectation.input);
                 return Err(format!(

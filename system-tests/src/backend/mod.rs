@@ -161,7 +161,7 @@ pub trait Volume: fmt::Debug + Send + Sync {
         None
     }
 
-    /// The names of the rules in effect that have matched a call, or nothing if it does not count them.
+    /// The names of the installed fault rules that have fired, or `None` if this disk does not count hits.
     fn fired_rules(&self) -> Option<Vec<String>> {
         None
     }

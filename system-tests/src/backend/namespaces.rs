@@ -48,7 +48,8 @@ fn address(node: u8) -> IpAddr {
     Ipv4Addr::new(10, 92, 93, node).into()
 }
 
-/// The namespace of the runner's thread, and of the threads it starts, until this is dropped.
+/// The network namespace with the bridge. The runner's thread, and the threads it starts, use it until this is
+/// dropped.
 #[derive(Debug)]
 struct Hub {
     outside: File,

@@ -12,7 +12,7 @@ const AXIS_WIDTH: f64 = 480.0;
 const BAR: f64 = 11.0;
 const COLORS: [&str; 3] = ["#1f6feb", "#d97706", "#16a34a"];
 
-/// Whether a figure is drawn, and if so whether more is better. CPU time is left to the table.
+/// Whether a higher value of this metric is better. `None` if the metric is not charted, such as CPU time.
 fn is_more_better(name: &str) -> Option<bool> {
     if name.ends_with("/s") {
         Some(true)

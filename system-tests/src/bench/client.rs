@@ -147,7 +147,7 @@ impl Transactional {
             let record = BaseRecord::<(), _>::to(topic).partition(partition).payload(value);
             self.0.send(record).map_err(|(error, _)| error)?;
         }
-        // The flush within a commit would poll in steps of 100 ms.
+        // Wait for delivery here, because the commit's own flush polls only every 100 ms.
         while self.0.in_flight_count() > 0 {
             std::thread::sleep(Duration::from_micros(200));
         }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use serde::Serialize;
 
-/// One figure of one broker over all rounds.
+/// One metric of one broker, summarized over all rounds.
 #[derive(Clone, Debug, Serialize)]
 pub struct Figure {
     /// The broker.

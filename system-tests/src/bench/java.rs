@@ -22,7 +22,7 @@ pub(super) fn measure(subject: &mut Subject, round: &Round<'_>) -> anyhow::Resul
         command
     };
 
-    // With `--record-size`, the tool spends most of its time on random letters.
+    // Use a payload file: with `--record-size`, the tool spends most of its time generating random payloads.
     let payload = round.directory.join("payload");
     std::fs::write(&payload, vec![b'v'; plan.record_bytes])?;
     let mut producer = tool("ProducerPerformance");

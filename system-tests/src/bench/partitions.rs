@@ -12,7 +12,8 @@ const NODES: u8 = 3;
 const TOPIC_PARTITIONS_MAX: u16 = 5_000;
 /// The duration of the idle measurement.
 const IDLE: Duration = Duration::from_secs(10);
-/// Listing all logs takes CPU time from what is measured, so a pause of this many times its duration follows.
+/// After listing all logs, pause for this multiple of the listing's duration, so that polling takes little CPU
+/// from the brokers.
 const PROBE_PAUSE_FACTOR: u32 = 5;
 
 pub(super) fn layout() -> Layout {

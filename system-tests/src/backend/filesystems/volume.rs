@@ -131,7 +131,7 @@ impl RealVolume {
                     left_bytes -= size_bytes;
                 }
                 Err(error) if Errno::from_io_error(&error) == Some(Errno::NOSPC) => {
-                    // It may not have been created.
+                    // Ignore the error: the file may not have been created.
                     let _ = fs::remove_file(&path);
                     file_bytes = size_bytes / 2;
                 }
@@ -199,8 +199,8 @@ impl Volume for RealVolume {
         if rules.is_empty() { Ok(()) } else { Err(Skip("fault rules need quotafs").into()) }
     }
 
-    /// The node was killed, and everything that it wrote survives. That is one outcome of a power loss, and
-    /// the only one that these disks show.
+    /// On a real filesystem a power loss only kills the node: all written data survives, which is one valid
+    /// outcome.
     fn lose_power(&self) -> anyhow::Result<()> {
         self.sync()
     }

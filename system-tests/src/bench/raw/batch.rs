@@ -62,7 +62,8 @@ impl Shape {
             producer_epoch: NO_PRODUCER_EPOCH,
             timestamp_type: TimestampType::Creation,
             offset: offset.into(),
-            // The encoder derives the batch's sequence from the difference to the offset.
+            // The encoder computes the base sequence as `sequence` minus the offset delta, so this yields
+            // `NO_SEQUENCE`.
             sequence: NO_SEQUENCE + offset,
             timestamp: now_ms,
             key: self

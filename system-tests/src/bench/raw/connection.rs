@@ -16,7 +16,7 @@ use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use super::PRODUCE_VERSION;
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
-/// rustls reads 4 KiB at a time, which would make the client the limit.
+/// The read buffer size for TLS. Unbuffered, rustls reads 4 KiB at a time, which makes the client the bottleneck.
 const TLS_READ_BYTES: usize = 128 << 10;
 
 /// A broker's listener.

@@ -47,7 +47,7 @@ impl Producer {
         let producer_id = is_idempotent.then(|| producer_id(&mut connection)).transpose()?;
         let mut producer = Self { connection, requests, producer_id, sent: 0, in_flight: 0 };
         for index in 0..producer.requests.len() {
-            // A new topic's leaders may not know yet that they lead.
+            // Retry, because a new topic's leaders may not have received its metadata yet.
             wait::until(TIMEOUT, || {
                 producer.requests.iter_mut().skip(index).for_each(|request| request.sequence = 0);
                 (producer.sent, producer.in_flight) = (index, 0);
