@@ -13,11 +13,11 @@ const SHARE_DIVISOR: u64 = 8;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Budget {
     pub(crate) bytes: u64,
-    /// The limit that it comes from.
+    /// The name of the limit that determines the budget.
     pub(crate) source: &'static str,
 }
 
-/// It is read once.
+/// The process's memory budget, determined on first use.
 pub(crate) static BUDGET: LazyLock<Budget> = LazyLock::new(|| {
     let read = |path: &Path| std::fs::read_to_string(path).ok();
     let machine = rustix::system::sysinfo();
@@ -31,7 +31,8 @@ pub(crate) static BUDGET: LazyLock<Budget> = LazyLock::new(|| {
 });
 
 impl Budget {
-    /// The part for each of the tail caches, the cache of remote reads, uploads, and followers' fetches.
+    /// The memory allowed for each of these uses: caching log tails, caching remote reads, uploads, and replica
+    /// fetches.
     pub(crate) fn cache_bytes(self) -> usize {
         self.limit(usize::MAX) / 2
     }

@@ -1,4 +1,4 @@
-//! SIGHUP, which shuts a node down as it does Apache Kafka.
+//! Handles SIGHUP, which shuts the node down, as in Apache Kafka.
 
 use std::io;
 
@@ -17,7 +17,7 @@ pub(super) fn listen() -> io::Result<impl Future<Output = ()>> {
     })
 }
 
-/// SIGHUP is the lowest bit of the mask.
+/// Whether `/proc/self/status` lists SIGHUP as ignored. SIGHUP is the lowest bit of the `SigIgn` mask.
 fn is_ignored(status: &str) -> bool {
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 == 1)

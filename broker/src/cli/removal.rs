@@ -5,7 +5,7 @@ use wire::client::Client;
 use super::log_dirs::bytes;
 use crate::api::broker::log_dirs::Removal;
 
-/// Confirms each partition's removal in turn, up to the first that fails.
+/// Confirms, for each partition, that its segment files were deleted on purpose. Stops at the first failure.
 pub(super) async fn confirm(client: &Client, partitions: &[String], json: bool) -> anyhow::Result<()> {
     let mut removals = Vec::new();
     let mut result = Ok(());

@@ -26,7 +26,7 @@ impl Server {
     }
 }
 
-/// Loads a configuration that passes its review.
+/// Loads and validates a configuration.
 pub(super) fn load_checked(path: &Path, overrides: &[String]) -> anyhow::Result<Properties> {
     let (properties, findings) = config::load_reviewed(path, overrides)?;
     report(&path.display().to_string(), findings)?;

@@ -7,7 +7,7 @@ const ADVERTISED: &str = "advertised.listeners";
 const PROTOCOLS: &str = "listener.security.protocol.map";
 const INTER_BROKER: &str = "inter.broker.listener.name";
 
-/// Kafka's defaults, except those that need more nodes, with `given` over them. Clients connect to `listen`.
+/// Kafka's defaults, adjusted for a single node and overridden by `given`. Clients connect to `listen`.
 pub(super) fn properties(listen: &str, given: Properties) -> Properties {
     let node_id = given.get("node.id").map_or("1", String::as_str);
     let mut properties: Properties = [
@@ -25,8 +25,8 @@ pub(super) fn properties(listen: &str, given: Properties) -> Properties {
     ]
     .map(|(key, value)| (key.to_owned(), value.to_owned()))
     .into();
-    // Transactions and share groups make the broker connect to itself. The advertised address may not lead
-    // there, as behind a port mapping.
+    // Transactions and share groups make the broker connect to itself. That needs an internal listener, because
+    // the advertised address may be unreachable from the broker, for example behind a port mapping.
     let own_listeners = [LISTENERS, PROTOCOLS, INTER_BROKER, "security.inter.broker.protocol"];
     let needs_internal =
         given.contains_key(ADVERTISED) && !own_listeners.iter().any(|key| given.contains_key(*key));

@@ -51,7 +51,7 @@ impl StrayOptions {
     }
 }
 
-/// The strays of a broker. A release without the API keeps none.
+/// Lists a broker's stray logs. The list is empty if the broker is too old to support the request.
 pub(super) async fn list(client: &Client) -> anyhow::Result<Vec<StrayLog>> {
     match StrayCommand::List.send(client).await {
         Err(error) if matches!(error.downcast_ref(), Some(CallError::Unsupported { .. })) => Ok(Vec::new()),
@@ -59,7 +59,8 @@ pub(super) async fn list(client: &Client) -> anyhow::Result<Vec<StrayLog>> {
     }
 }
 
-/// Lists strays, with the commands that adopt or delete them. `connection` has their quoted options.
+/// Formats stray logs, with the commands that adopt or delete them. `connection` holds the shell-quoted connection
+/// options for those commands.
 pub(super) fn describe(strays: &[StrayLog], connection: &str) -> String {
     if strays.is_empty() {
         return String::new();

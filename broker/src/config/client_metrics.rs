@@ -47,7 +47,7 @@ pub(crate) fn client_conditions(value: &str) -> Result<Vec<(&'static str, Regex)
     }
     let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(REGEX_BYTES_MAX).build();
     let conditions = patterns.into_iter().map(|(property, pattern)| {
-        // Compiled alone first, because the group around it could balance a stray parenthesis.
+        // Validate the pattern by itself first: wrapping it in a group could hide unbalanced parentheses.
         let whole = compile(pattern).and_then(|_| compile(&format!("^(?:{pattern})$")));
         Ok((property, whole.map_err(|error| ConfigError::new("match", pattern, error.to_string()))?))
     });

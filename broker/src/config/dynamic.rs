@@ -1,10 +1,10 @@
-//! The broker values that a file may have, but that Kafka refuses as a change at run time.
+//! Rejects broker config values that Kafka allows in `server.properties` but not as dynamic updates.
 
 use super::group_bounds::bounds;
 use super::key::ConfigError;
 use super::levels::{Levels, broker_key};
 
-/// With 0 in one of these, the brokers would delete every record or refuse every connection.
+/// Keys that cannot be set to 0 dynamically: brokers would delete every record or refuse every connection.
 const POSITIVE: [&str; 3] = ["log.retention.ms", "max.connections", "max.connection.creation.rate"];
 const PER_IP: &str = "max.connections.per.ip";
 const OVERRIDES: &str = "max.connections.per.ip.overrides";

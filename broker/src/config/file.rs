@@ -91,8 +91,8 @@ impl Loaded {
         loaded
     }
 
-    /// Kafka reads the file as Latin-1, so it has created non-ASCII directories under other names. Finds
-    /// those.
+    /// Substitutes the Latin-1 spelling of a non-ASCII directory path if only that spelling exists on disk. Kafka
+    /// decodes the config file as Latin-1, so it creates such directories under garbled names.
     fn find_kafkas_directories(&mut self) {
         let existing = |path: &str| {
             let latin1: String = path.bytes().map(char::from).collect();

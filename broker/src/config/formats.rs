@@ -1,8 +1,8 @@
-//! Values whose format is narrower than the kind of their key.
+//! Validates config values whose syntax is stricter than their declared type.
 
 use super::key::items;
 
-/// The keys that take any floating-point number. Their kind is text.
+/// The keys that take any floating-point number. They are declared as `Text`.
 pub(crate) const DOUBLES: [&str; 2] =
     ["log.cleaner.io.buffer.load.factor", "log.cleaner.io.max.bytes.per.second"];
 

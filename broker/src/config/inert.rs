@@ -3,7 +3,8 @@
 use super::key::{Key, Kind, Update};
 use Kind::{Boolean, Int, List, Long, Ratio, Text};
 
-/// Each group has the reason, and rows of name, kind, default and, unless it is cluster-wide, the level of a change.
+/// Declares the keys in groups that share a reason for having no effect. A row has a key's name, type, default and
+/// update mode, which defaults to cluster-wide.
 macro_rules! inert {
     (@update) => { Update::ClusterWide };
     (@update $update:ident) => { Update::$update };

@@ -2,7 +2,7 @@
 
 use super::key::{Properties, items};
 
-/// Each former key, with the keys that it stands for where they are not set.
+/// Each deprecated key, with the keys that replace it. Its value applies to those that are not set.
 pub(super) const RENAMED: &[(&str, &[&str])] = &[
     ("broker.id", &["node.id"]),
     ("delegation.token.master.key", &["delegation.token.secret.key"]),
@@ -12,11 +12,11 @@ pub(super) const RENAMED: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Any negative number in these means no limit.
+/// The keys for which any negative value means unlimited retention.
 const RETENTION_TIMES: [&str; 3] = ["log.retention.ms", "log.retention.minutes", "log.retention.hours"];
 
 pub(super) fn translate(properties: &mut Properties) {
-    // -1 was the default, with which ZooKeeper chose the id.
+    // Ignore `broker.id=-1`, the old default that asked ZooKeeper to generate an id.
     properties.retain(|key, value| key != "broker.id" || value != "-1");
     for (former, current) in RENAMED {
         let Some(value) = properties.get(*former).cloned() else { continue };

@@ -42,7 +42,7 @@ pub struct Setting {
 pub struct Entry {
     /// The value in effect.
     pub value: Option<String>,
-    /// Every place that sets it, and the defaults of the broker keys that it can be set by.
+    /// The key's synonyms, as in DescribeConfigs: each level that sets it, and the defaults of its broker keys.
     pub settings: Vec<Setting>,
 }
 
@@ -93,7 +93,8 @@ impl Levels {
     #[must_use]
     pub fn broker_entry(&self, key: &'static Key) -> Entry {
         let value = self.settings(key).into_iter().next().and_then(|setting| setting.value);
-        // A time can have keys in several units. Only the preferred key lists the others as synonyms.
+        // A duration can have keys in several units (ms, minutes, hours). Only the key with the highest precedence
+        // lists the others as synonyms.
         let units =
             TOPIC.iter().find(|topic| topic.synonyms.first().is_some_and(|(name, _)| *name == key.name));
         let keys = units.map_or_else(|| vec![key], |topic| synonyms(topic).map(|(key, _)| key).collect());

@@ -98,7 +98,7 @@ pub(crate) fn security_properties(levels: &Levels) -> Properties {
     levels.file.iter().chain(dynamic).map(|(key, value)| (normal(key), value.clone())).collect()
 }
 
-/// The properties as one listener sees them: those with its prefix lose it, and override the others.
+/// The effective properties of one listener: `listener.name.LISTENER.KEY` overrides `KEY`.
 pub(crate) fn listener_properties(
     properties: &Properties,
     listener: &str,

@@ -227,7 +227,7 @@ fn inter_broker_listener(
     };
     let Some(listeners) = listeners else { return Ok(name) };
     let Some(found) = listeners.iter().find(|endpoint| endpoint.is_named(&name)) else {
-        // A single node without security can run without one; see `consistency`.
+        // A single PLAINTEXT node may run without an inter-broker listener; the `consistency` module checks that.
         let mut protocols = SecurityProtocol::in_use(config).chain(protocol);
         if key == PROTOCOL && protocols.all(|protocol| protocol == SecurityProtocol::Plaintext) {
             return Ok(name);

@@ -14,7 +14,7 @@ use super::security::{check_client_auth, check_supported};
 use super::support::{Support, is_harmless, nearest, support};
 use super::{acls, consistency, providers, tiering};
 
-/// The keys without a default, each with a value that lets the review go on.
+/// The required keys, each with a placeholder value so that validation can continue if the key is missing.
 const REQUIRED: [(&str, &str, &str); 2] = [
     ("process.roles", "broker,controller", "broker, controller or both are expected"),
     ("node.id", "0", "this node's id is expected"),
@@ -183,7 +183,7 @@ impl Review<'_> {
         }
     }
 
-    /// The TLS and SASL keys, which block only where a listener reads them.
+    /// Validates the TLS and SASL keys. An invalid value prevents start-up only if a listener uses it.
     fn check_listener_keys(&mut self, properties: &Properties, config: &BrokerConfig) {
         let mut names = config.controller_listener_names.clone();
         names.extend(config.listeners.iter().filter_map(|it| Some(it.split_once("://")?.0.to_owned())));
@@ -208,7 +208,8 @@ impl Review<'_> {
         }
     }
 
-    /// The key, unless it may be the rest of a secret that a line break has cut off.
+    /// The name to show for a key in messages. It is the line number if the key may really be the continuation of
+    /// a multi-line secret.
     fn label(&self, key: &str) -> String {
         let is_plain = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '.' | '_' | '-');
         let has_value =

@@ -11,7 +11,7 @@ use super::unimplemented::{IRRELEVANT, KeyGroup, REFUSED, UNSUPPORTED};
 /// The prefixes of the settings of Kafka's tiered storage plugins. The store's client validates those under
 /// `rsm.config.`.
 const TIERED_PREFIXES: [&str; 3] = ["rlmm.config.", "rsm.config.", "remote.log.metadata."];
-/// Kafka reads these per listener too. Plimsoll has one value for all.
+/// Keys that Kafka also accepts per listener. Plimsoll applies one value to all listeners.
 const PER_LISTENER: [&str; 2] = ["max.connections", "max.connection.creation.rate"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub(super) enum Support {
     },
 }
 
-/// The class of a key, which may have a listener prefix. `None` is a key that neither broker knows.
+/// How far a key is supported; `None` if it is unknown to both Kafka and Plimsoll. It may have a listener prefix.
 pub(super) fn support(name: &str) -> Option<Support> {
     let Some((_, rest)) = split_prefix(name) else { return general(name) };
     if PER_LISTENER.contains(&rest) {
@@ -63,7 +63,7 @@ fn general(name: &str) -> Option<Support> {
     }
 }
 
-/// Whether a value asks for nothing beyond `harmless`.
+/// Whether `value` is empty or equivalent to `harmless`, the value that is safe to ignore.
 pub(super) fn is_harmless(value: &str, harmless: &str) -> bool {
     let sorted = |text| {
         let mut items: Vec<String> = items(text).map(str::to_ascii_lowercase).collect();
@@ -84,7 +84,7 @@ fn unimplemented() -> impl Iterator<Item = &'static str> {
     with_values.chain(IRRELEVANT.iter().flat_map(|group| group.keys).copied())
 }
 
-/// The keys that neither broker knows, each with the one that was probably meant.
+/// Keys unknown to both Kafka and Plimsoll, each with the closest known key.
 pub(crate) fn unknown_keys(properties: &Properties) -> impl Iterator<Item = (&str, Option<String>)> {
     properties.keys().filter(|key| support(key).is_none()).map(|key| (key.as_str(), nearest(key)))
 }

@@ -51,7 +51,7 @@ keys! {
     copy_lag_ms: i64 = "log.remote.copy.lag.ms", Long(-1), Some("0"), ClusterWide;
 }
 
-/// The store of a broker that has tiered storage.
+/// The object store settings, if tiered storage is enabled.
 pub(crate) fn store_config(
     config: &BrokerConfig,
     properties: &Properties,
@@ -72,7 +72,7 @@ pub(crate) fn store_config(
     Ok(Some(StoreConfig { url, options: options.collect(), timeout }))
 }
 
-/// Names the key that a store's client refuses, without a value that may be a secret.
+/// Converts the object store client's error to a `ConfigError`, omitting values that may be secret.
 pub(crate) fn store_error(store: &StoreConfig, error: &StoreConfigError) -> ConfigError {
     match error {
         StoreConfigError::UnknownOption { name, .. } => {

@@ -11,7 +11,7 @@ use super::{Levels, TopicKey};
 const ENABLE: &str = "remote.storage.enable";
 const COPY_DISABLE: &str = "remote.log.copy.disable";
 const DELETE_ON_DISABLE: &str = "remote.log.delete.on.disable";
-/// The local retention that stands for the whole retention.
+/// The `local.retention.*` value that means "same as `retention.*`".
 const AS_RETENTION: i64 = -2;
 
 /// Whether a topic has `remote.storage.enable`.
@@ -25,7 +25,7 @@ fn is_set(image: &MetadataImage, topic: &TopicName, key: &str) -> bool {
         .is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
 }
 
-/// The limits in one unit, as they are configured.
+/// A topic's configured retention and copy lag limits, either by time or by size.
 #[derive(Clone, Copy, Debug)]
 struct Limits {
     /// `ms` or `bytes`.
@@ -36,7 +36,7 @@ struct Limits {
 }
 
 impl Limits {
-    /// `None` where only the whole retention deletes local segments.
+    /// The local retention limit; `None` if only `retention.ms` or `retention.bytes` applies.
     fn local(&self) -> Option<i64> {
         Some(self.local_retention).filter(|limit| *limit >= 0)
     }
@@ -83,7 +83,7 @@ pub(crate) struct TopicTiering {
 }
 
 impl TopicTiering {
-    /// The topic keys that it is read from.
+    /// The topic configs from which these settings are read.
     pub(crate) const KEYS: [&str; 9] = [
         ENABLE,
         COPY_DISABLE,

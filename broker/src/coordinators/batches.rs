@@ -17,7 +17,7 @@ const INFLATED_BYTES_MAX: usize = 256 << 20;
 pub(super) struct PendingBatch<T> {
     pub(super) batch: Bytes,
     pub(super) origin: Origin,
-    /// Whether every entry in it allows space to be freed.
+    /// Whether every entry in the batch helps to free disk space.
     pub(super) frees_space: bool,
     /// Each entry's completion, with the offset delta of its first record.
     pub(super) completions: Vec<(i64, T)>,

@@ -6,7 +6,8 @@ use coordinator::journal::Millis;
 use storage::now_ms;
 use tokio::time::Instant;
 
-/// Smaller differences come from reading the two clocks one after the other, not from a clock step.
+/// The smallest difference between the wall clock and the monotonic clock that counts as a clock step. Smaller
+/// ones come from reading the clocks one after the other.
 const STEP_MS_MIN: Millis = 100;
 
 /// Monotonic milliseconds, starting from the wall clock's value. Used for timeouts, never for stored
@@ -34,7 +35,7 @@ impl Clock {
 
     pub(super) fn instant(&self, at: Millis) -> Instant {
         let since_start = u64::try_from(at - self.started_at).unwrap_or(0);
-        // A deadline centuries away need not be exact.
+        // Cap far-off deadlines, so that the `Instant` cannot overflow.
         self.started + Duration::from_millis(since_start.min(1 << 40))
     }
 }

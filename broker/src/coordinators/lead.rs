@@ -21,7 +21,8 @@ const READ_BYTES: usize = 4 << 20;
 
 const COMMIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// An appended but uncommitted record has neither succeeded nor failed until the leader epoch changes.
+/// The commit timeout, effectively infinite: the outcome of an append is unknown until it commits or the leader
+/// epoch changes.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// The reason why a coordinator failed to load. Loading is retried.
@@ -129,7 +130,7 @@ async fn append<M: CoordinatorShard>(
     tracing::debug!(partition = %replica.name(), %error, "cannot append coordinator records");
     let refusal = match error.response_error() {
         ResponseError::NotEnoughReplicas => AppendError::Unavailable,
-        // The reserve is full, but this broker remains the coordinator.
+        // The disk has no space left even for coordinator writes, but this broker remains the coordinator.
         ResponseError::KafkaStorageError if replica.log().is_saturated() => AppendError::Unavailable,
         ResponseError::MessageTooLarge | ResponseError::RecordListTooLarge => AppendError::TooLarge,
         ResponseError::InvalidProducerEpoch => AppendError::Fenced,

@@ -19,9 +19,9 @@ use crate::network::Connector;
 /// The connect and request timeout.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The connections to one broker, apart from the one for retries.
+/// The maximum number of connections to one broker, not counting the connection for retries.
 const CONNECTIONS_MAX: usize = 32;
-/// The calls at a time that wait for the same partitions.
+/// The maximum number of concurrent requests that write to the same set of partitions.
 const ALIKE_CALLS_MAX: usize = 8;
 
 /// The reason why a broker did not respond. All are retriable.

@@ -30,7 +30,7 @@ use crate::network::Backoff;
 /// The time for which a request is retried while its coordinator is unavailable.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The requests that one group's operation has in flight. More would wait on the connection until they time out.
+/// The maximum number of in-flight requests per group operation. More would queue until they time out.
 const IN_FLIGHT_MAX: usize = 256;
 
 /// FindCoordinator's key type for a share partition.

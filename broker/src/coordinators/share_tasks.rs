@@ -16,7 +16,7 @@ use super::shard::Shard;
 use crate::lifecycle::Metadata;
 use crate::replica::Partition;
 
-/// The pause between two trims on a full disk. Each syncs a file.
+/// The interval between advances of the log start offset while a disk is full. Each advance costs an fsync.
 const SHORT_TRIM_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Sends the group coordinator's persister requests, for as long as it leads.
@@ -71,7 +71,7 @@ pub(super) async fn trim_log(
         }
         tokio::select! {
             () = shard.background_work.notified() => {}
-            // Another broker's saturation shows in the metadata, as an assignment to a reserve id.
+            // Also wake on metadata changes: a follower's directory assignment shows when its disk has filled.
             changed = metadata.changed() => if changed.is_err() { return },
         }
     }

@@ -26,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const REQUEST_TOPICS_MAX: usize = 500;
 const REQUEST_PARTITIONS_MAX: i64 = 5_000;
 
-/// The limit of remembered attempts. Further topics wait.
+/// The maximum number of topics whose creation attempts are tracked. Further topics wait.
 const ATTEMPTS_MAX: usize = 20_000;
 
 #[derive(Debug)]

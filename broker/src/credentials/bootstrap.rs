@@ -19,7 +19,7 @@ const BYTES_MAX: usize = 64 << 20;
 /// A file with one record batch of metadata records, each of which has a version.
 struct RecordFile {
     name: &'static str,
-    /// The flags of `format` that write it.
+    /// The `plimsoll format` options that create this file.
     flags: &'static str,
 }
 
@@ -66,8 +66,8 @@ impl RecordFile {
         File::open(metadata_dir)?.sync_all()
     }
 
-    /// The records; without the file, those of `kafka-storage format`. A controller that has run before starts
-    /// without a damaged file.
+    /// Reads the records. If the file is missing, falls back to the bootstrap records of `kafka-storage format`. A
+    /// damaged file is ignored if the controller has run before.
     fn read<T>(
         &self,
         metadata_dir: &Path,
@@ -78,7 +78,7 @@ impl RecordFile {
         let cause = match fs::read(&path).map(|bytes| decode(bytes, select)) {
             Ok(Some(records)) => return Ok(records),
             Ok(None) => "it is damaged".to_owned(),
-            // A directory that cannot be used is reported where it is opened.
+            // An inaccessible directory also ends up here. The code that opens the directory reports that error.
             Err(_) if !path.exists() => {
                 return Ok(kafkas_first_records(metadata_dir).filter_map(select).collect());
             }

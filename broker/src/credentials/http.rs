@@ -23,7 +23,7 @@ impl Http for HttpClient {
     fn send(&self, request: &HttpRequest) -> io::Result<Vec<u8>> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let response = runtime.block_on(async { tokio::time::timeout(request.timeout, send(request)).await });
-        // A name lookup may still be running.
+        // Do not wait for the runtime's threads: a DNS lookup may still be blocking one.
         runtime.shutdown_background();
         response.map_err(|_| io::Error::other(format!("no response within {:?}", request.timeout)))?
     }
@@ -49,7 +49,7 @@ async fn send(request: &HttpRequest) -> io::Result<Vec<u8>> {
 fn message(request: &HttpRequest, uri: &Uri) -> hyper::http::Result<Request<Full<Bytes>>> {
     let mut message = Request::get(uri.path_and_query().map_or("/", |path| path.as_str()))
         .header(HOST, uri.authority().map_or("", |authority| authority.as_str()))
-        // Some firewalls in front of providers refuse a request without one.
+        // Some identity providers' firewalls reject requests without a User-Agent header.
         .header(USER_AGENT, concat!("plimsoll/", env!("CARGO_PKG_VERSION")))
         .header(ACCEPT, "application/json");
     if let Some(authorization) = &request.authorization {

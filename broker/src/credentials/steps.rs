@@ -4,7 +4,7 @@ use bytes::Bytes;
 use security::sasl::{AuthenticationError, ClientExchange, Mechanism, ServerExchange, ServerStep};
 use tokio::sync::Semaphore;
 
-/// The slow steps that clients can have running for one mechanism. Others wait for their turn.
+/// The maximum number of blocking SASL steps that run concurrently for one mechanism.
 const SLOW_STEPS_MAX: usize = 8;
 
 /// Each mechanism has its own threads, so that a stalled identity provider delays no other logins.
@@ -26,7 +26,7 @@ pub(crate) async fn server_step(
     let is_slow = exchange.is_slow();
     let permit = if is_slow { threads(exchange.mechanism()).acquire().await.ok() } else { None };
     run(is_slow, move || {
-        // The step keeps its thread even if the connection closes.
+        // Hold the permit inside the blocking task, which keeps running even if the connection closes.
         let _permit = permit;
         exchange.step(&message).map(|step| (exchange, step))
     })

@@ -16,7 +16,8 @@ type Images = Box<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
 
 /// The SCRAM users and delegation tokens that a broker or a controller knows.
 pub(crate) struct CredentialStore {
-    /// These count only until the first metadata arrives, so that a deleted user stays deleted.
+    /// The users from `format --add-scram`. They apply only until metadata arrives, so a deleted user stays
+    /// deleted.
     first_users: Vec<UserScramCredentialRecord>,
     images: OnceLock<Images>,
 }

@@ -21,7 +21,7 @@ pub(crate) struct TokenOperation {
 }
 
 impl TokenOperation {
-    /// A `lifetime_ms` that is not positive means the longest.
+    /// Creates a token. A `lifetime_ms` of 0 or less means the maximum lifetime.
     pub(crate) fn create(
         &self,
         draft: &mut Draft<'_>,
@@ -29,7 +29,7 @@ impl TokenOperation {
         renewers: &[Principal],
         lifetime_ms: i64,
     ) -> Result<DelegationTokenRecord, ResponseError> {
-        // The first colon of a stored principal ends its type.
+        // Principals are stored as `type:name`, so the type must not contain a colon.
         if owner.kind.contains(':') || renewers.iter().any(|renewer| &*renewer.kind != "User") {
             return Err(ResponseError::InvalidPrincipalType);
         }
@@ -90,7 +90,7 @@ impl TokenOperation {
         if has_expired(token, self.now_ms) { Err(ResponseError::DelegationTokenExpired) } else { Ok(()) }
     }
 
-    /// Having requested a token for somebody else does not suffice.
+    /// Checks that the principal is the token's owner or a renewer. Being its requester is not enough.
     fn check_renewer(&self, token: &DelegationTokenRecord) -> Result<(), ResponseError> {
         let requester = self.requester.to_string();
         let is_renewer = token.owner == requester || token.renewers.contains(&requester);

@@ -55,7 +55,7 @@ pub(crate) fn describe(
     DescribeUserScramCredentialsResponse::default().with_results(results.collect())
 }
 
-/// `error` for the request and for each of its users.
+/// Builds a response with `error` at the top level and for each requested user.
 pub(crate) fn refuse_describe(
     request: &DescribeUserScramCredentialsRequest,
     error: ResponseError,
@@ -90,7 +90,7 @@ pub(crate) fn alter(
     AlterUserScramCredentialsResponse::default().with_results(results.collect())
 }
 
-/// `error` for each user of the request.
+/// Builds a response with `error` for each user in the request.
 pub(crate) fn refuse_alter(
     request: &AlterUserScramCredentialsRequest,
     error: &ApiError,

@@ -12,7 +12,7 @@ use crate::network::Connector;
 
 type Address = (String, u16);
 
-/// It is opened on first use.
+/// A lazily opened connection to another broker, with the address that it was made to.
 #[derive(Debug, Default)]
 pub(crate) struct BrokerConnection(Option<(Address, Arc<Client>)>);
 

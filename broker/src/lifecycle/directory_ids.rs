@@ -13,15 +13,15 @@ use wire::ids::{BrokerId, DirectoryId};
 /// This broker's directory ids, as they should be reported to the controller.
 #[derive(Debug, Default)]
 pub(crate) struct DirectoryIds {
-    /// The ids to register, or the placeholder for none.
+    /// The directory ids to register. Holds a placeholder id if no directory is usable.
     pub(crate) usable: HashSet<DirectoryId>,
     /// The ids to take offline.
     pub(crate) impaired: HashSet<DirectoryId>,
-    /// The own ids of the saturated directories, a subset of `impaired`.
+    /// The `meta.properties` ids of the saturated directories, a subset of `impaired`.
     pub(crate) saturated: HashSet<DirectoryId>,
     /// Whether any directory can serve a replica.
     pub(crate) can_lead: bool,
-    /// The ids that take no new replicas, once those are known.
+    /// The ids of the directories that take no new replicas; `None` until `cordoned.log.dirs` is known.
     pub(crate) cordoned: Option<Vec<DirectoryId>>,
 }
 

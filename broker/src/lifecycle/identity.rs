@@ -7,8 +7,8 @@ use parking_lot::Mutex;
 use uuid::Uuid;
 use wire::ids::BrokerId;
 
-/// A tagged field of a refused registration: the registered process is running, on the same directories. A request
-/// asks for it by the same tag.
+/// A tagged field in a rejected BrokerRegistration's response: a running broker has the same directory ids, so the
+/// sender is a copy of it. The request opts in by carrying the same tag.
 pub(crate) const IS_COPY_TAG: i32 = 10_967;
 /// A tagged field of a heartbeat's response: the active controller's problems, as a JSON array of strings. A request
 /// asks for it by the same tag.
@@ -16,7 +16,8 @@ pub(crate) const PROBLEMS_TAG: i32 = 10_968;
 
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
-/// Shared by the registrar, the listeners and the health checks.
+/// This process's incarnation id and any conflict over its broker id. Shared by registration, the listeners and
+/// the health checks.
 #[derive(Debug)]
 pub(crate) struct Identity {
     id: BrokerId,
@@ -24,7 +25,7 @@ pub(crate) struct Identity {
     pub(super) incarnation: Uuid,
     /// The last registration was refused because another process has a session.
     is_duplicate: AtomicBool,
-    /// It was started on a copy of a running broker's directories, and never registers.
+    /// This process was started on a copy of a running broker's directories, so it must never join the cluster.
     is_copy: AtomicBool,
     controller_problems: Mutex<Vec<String>>,
 }

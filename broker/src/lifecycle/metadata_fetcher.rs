@@ -65,7 +65,8 @@ enum FetchError {
     /// The controller leads in a newer epoch than the request named: repeat the request.
     #[error("the controller's epoch has changed")]
     NewEpoch,
-    /// Brief during an election; lasting if the metadata was replaced.
+    /// The controller's epoch is stale. This is transient during an election, but permanent if the metadata log
+    /// was replaced.
     #[error(
         "the controller leads in an older epoch than this broker has seen; if the metadata was restored or replaced, restart this broker"
     )]
@@ -89,8 +90,8 @@ pub(super) struct MetadataFetcher {
     pub(super) connector: Connector,
     /// The configured `host:port` addresses of controllers.
     pub(super) bootstrap: Vec<Arc<str>>,
-    /// The voters' stored addresses that the configuration replaces; unknown until the metadata has caught
-    /// up. In a restored backup they are those of the original cluster.
+    /// Voter addresses in the metadata log that the configuration overrides; `None` until the metadata has caught
+    /// up. After a restore from backup, they point to the original cluster.
     pub(super) superseded: Option<BTreeSet<Arc<str>>>,
     pub(super) active: watch::Sender<Option<ActiveController>>,
     pub(super) metadata: watch::Sender<Metadata>,
@@ -119,8 +120,8 @@ impl MetadataFetcher {
 
             let before = self.replay.applied();
             let error = self.follow(&address, &mut anchor).await;
-            // The next process at this address may have another history, and must not get this broker's
-            // requests.
+            // Forget the active controller: the next process at this address may have a different metadata log,
+            // and must not get this broker's requests.
             self.active.send_if_modified(|active| active.take().is_some());
 
             if self.replay.applied() != before {
@@ -205,7 +206,7 @@ impl MetadataFetcher {
         } else if partition.diverging_epoch.end_offset >= 0 {
             let end = &partition.diverging_epoch;
             let end = Position { offset: Offset(end.end_offset), epoch: LeaderEpoch(end.epoch) };
-            // Only uncommitted batches can diverge within one history.
+            // Only uncommitted batches may diverge. Any other divergence means that the metadata log was replaced.
             if self.replay.truncate(end).is_err() || self.replay.fetched() == from {
                 return Err(FetchError::OtherHistory);
             }
@@ -317,7 +318,8 @@ impl MetadataFetcher {
             .with_max_wait_ms(WAIT_MAX.as_millis() as i32)
             .with_max_bytes(FETCH_BYTES)
             .with_topics(vec![topic]);
-        // The controller must not take a duplicate's fetches for signs of the registered process.
+        // If another process holds this broker id, fetch anonymously, so that the controller does not take the
+        // fetches as proof that the other process is alive.
         let replica = if self.identity.is_duplicate() { BrokerId::NONE } else { self.node_id };
         if version < 15 {
             return request.with_replica_id(replica.0.into());

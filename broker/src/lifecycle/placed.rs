@@ -44,8 +44,9 @@ impl Placed {
             .with_directories(directories.into_iter().map(directory).collect())
     }
 
-    /// The assignments that move in-sync replicas without a healthy successor from `saturated` directories to
-    /// their reserve ids. Sending them before those directories go offline keeps the partitions' leaders.
+    /// Finds the in-sync replicas in `saturated` directories that no healthy replica could take over from, and
+    /// assigns each to its directory's reserve id, a second id that stays online. Send these assignments before
+    /// reporting the directories offline, so that the partitions keep their leaders.
     pub(crate) fn without_successor(
         image: &MetadataImage,
         me: BrokerId,

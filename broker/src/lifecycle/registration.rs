@@ -185,7 +185,8 @@ impl Registrar {
     /// reported offline returns only through an amended registration.
     async fn report(&mut self) -> Result<(), RequestError> {
         if self.identity.is_copy() {
-            // No controller accepts a registration without directories, but it shows the conflict to the cluster.
+            // Report the duplicate broker id by registering without directories, which the controller always
+            // rejects.
             return Ok(self.controllers.call(self.registration(&HashSet::new())).await.map(drop)?);
         }
         let directories = self.directories();
@@ -237,8 +238,8 @@ impl Registrar {
         DirectoryIds::of(self.config.node_id, &directories, &self.registered, &image)
     }
 
-    /// Registers the reserve ids of directories that have just filled, and moves the replicas there that
-    /// would otherwise leave their partitions without a leader.
+    /// Registers a second directory id (the reserve id) for each directory that has just filled, and assigns to it
+    /// the replicas whose partitions would otherwise lose their leader.
     async fn open_reserves(&mut self, directories: &DirectoryIds) -> Result<(), RequestError> {
         let filled: HashSet<_> = self.registered.intersection(&directories.saturated).copied().collect();
         if filled.is_empty() {
@@ -250,7 +251,7 @@ impl Registrar {
         let image = Arc::clone(&self.metadata.borrow().image);
         for moves in Placed::without_successor(&image, me, &filled).chunks(Placed::REQUEST_MAX) {
             let request = Placed::request(me, self.broker_status.borrow().epoch, moves);
-            // The replica manager repeats a move that is refused.
+            // Ignore per-partition errors: the replica manager retries rejected directory assignments.
             self.controllers.call(request).await?;
         }
         Ok(())
@@ -262,7 +263,8 @@ impl Registrar {
             if error == ResponseError::DuplicateBrokerRegistration {
                 self.identity.set_duplicate(true);
             }
-            // A process that has been registered is the original, even if a copy has its id now.
+            // Only a process that has never registered can be the copy. One that has is the original, even if a
+            // copy has since taken its broker id.
             if response.unknown_tagged_fields.contains_key(&IS_COPY_TAG)
                 && self.broker_status.borrow().epoch.is_none()
             {

@@ -16,12 +16,12 @@ const WINDOW: Duration = Duration::from_secs(60);
 const EQUAL_MAX: u64 = 10;
 /// The number of different lines that clients can cause with one message in a window.
 const FROM_CLIENTS_MAX: u64 = 100;
-/// The number of different lines that are counted at a time. Further ones are written.
+/// The maximum number of distinct lines tracked. Further lines are logged without rate limiting.
 const TRACKED_MAX: usize = 4096;
 
 /// The module whose messages are caused by clients.
 const CLIENTS: &str = "broker::network";
-/// An audit log must be complete.
+/// The audit log's target. Its lines are never suppressed.
 const AUDIT: &str = "security::audit";
 
 static REPEATS: LazyLock<Mutex<Repeats>> = LazyLock::new(Mutex::default);
@@ -39,15 +39,16 @@ type Windows = HashMap<String, Window>;
 
 #[derive(Default)]
 struct Repeats {
-    /// By message and fields.
+    /// Repeat counts, keyed by message and field values.
     lines: Windows,
-    /// By message alone.
+    /// Counts of the lines that clients cause, keyed by message only.
     from_clients: Windows,
 }
 
 impl Repeats {
     fn admit(&mut self, line: Line, level: Level, is_from_client: bool, now: Instant) -> bool {
-        // Lines beyond the clients' limit are not tracked one by one, or they would displace all others.
+        // Once a client-caused message exceeds its limit, stop tracking its distinct lines, or they would fill the
+        // table.
         let is_flood = is_from_client
             && self.from_clients.get(&line.message).is_some_and(|it| it.written >= FROM_CLIENTS_MAX);
         (is_flood
@@ -85,7 +86,7 @@ impl Visit for Line {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         let _ = match field.name() {
             "message" => write!(self.message, "{value:?}"),
-            // A client that reconnects has another port each time.
+            // Compare peers without the port, which changes on every reconnect.
             "peer" => {
                 let address = format!("{value:?}");
                 write!(self.fields, " peer={}", address.rsplit_once(':').map_or(&*address, |(host, _)| host))
@@ -111,7 +112,7 @@ impl<S: Subscriber> Layer<S> for RepeatFilter {
     }
 }
 
-/// Starts the thread that ends the windows.
+/// Starts the thread that periodically logs how many lines were suppressed.
 pub(super) fn report_periodically() -> std::io::Result<()> {
     let run = || {
         loop {

@@ -20,9 +20,9 @@ use crate::lifecycle::BrokerConnection;
 
 const INTERVAL: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The number of pairs of group and topic that have a series.
+/// The maximum number of (group, topic) pairs whose lag is exported.
 const SERIES_MAX: usize = 1000;
-/// A group with a longer id has no series.
+/// Lag is not exported for groups with a longer id.
 const GROUP_ID_BYTES_MAX: usize = 255;
 /// The timestamp that stands for the high watermark in ListOffsets.
 const LATEST: i64 = -1;

@@ -18,7 +18,7 @@ pub(crate) type Problems = Arc<dyn Fn() -> Vec<String> + Send + Sync>;
 pub(crate) struct Endpoints {
     registries: Mutex<Vec<Arc<Registry>>>,
     checks: Mutex<Checks>,
-    /// Further conditions of `/health`, which leave the node ready.
+    /// Additional checks that fail `/health` but not `/health/ready`.
     problems: Mutex<Vec<Problems>>,
 }
 
@@ -44,7 +44,7 @@ impl Endpoints {
         self.registries.lock().push(registry.into());
     }
 
-    /// Fails the probes with the step that start-up is at.
+    /// Makes the probes fail, with the current start-up step as the reason.
     pub(crate) fn starting(&self, step: &'static str) {
         self.set_checks(Arc::new(move || Err(format!("starting: {step}"))), None);
     }

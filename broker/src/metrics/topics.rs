@@ -8,7 +8,7 @@ use prometheus_client::encoding::DescriptorEncoder;
 use super::exposition::{Exposition as _, keep_largest};
 use crate::replica::ReplicaManager;
 
-/// The number of topics that have series.
+/// The maximum number of topics with per-topic metrics.
 const TOPICS_MAX: usize = 1000;
 
 struct Topic {

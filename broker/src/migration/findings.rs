@@ -1,4 +1,4 @@
-//! The parts of a cluster's metadata that the other program cannot use, or uses differently.
+//! Finds the metadata that the target of a migration, Kafka or Plimsoll, cannot use or treats differently.
 
 use std::fmt;
 
@@ -11,13 +11,13 @@ use wire::records::metadata::{ConfigRecord, FeatureLevelRecord, PartitionChangeR
 use super::MoveError;
 use crate::config::{TopicKey, broker_key, is_tiered, listener_key};
 
-/// Kafka refuses every change to a topic that has a key which it does not know.
+/// A topic config that only Plimsoll has. Kafka rejects every config change to a topic with an unknown key.
 const OWN_TOPIC_KEY: &str = "disk.pressure.retention.ms";
 /// The highest `metadata.version` of each Kafka release.
 const RELEASES: [(i16, &str); 6] =
     [(21, "3.9"), (25, "4.0"), (27, "4.1"), (29, "4.2"), (30, "4.3"), (33, "4.4")];
 
-/// A reason why a move is refused, or a difference after it.
+/// Something that blocks a migration, or behaves differently after it.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub(crate) struct Finding {
     /// The key, topic or feature.
@@ -144,8 +144,8 @@ pub(crate) fn prepare_export(handover: &mut Handover) -> Vec<Finding> {
     Finding::of_remote_records(&image).chain(removed).collect()
 }
 
-/// Kafka's broker never registers a reserve id, so a replica that is assigned to one would stay offline. It
-/// reports the directory of an unassigned replica when it starts.
+/// Unassigns replicas from reserve ids, the extra directory ids that Plimsoll registers for full disks. Kafka
+/// never registers those, so the replicas would stay offline. It assigns their directories again at start-up.
 fn unassign_reserves(image: &MetadataImage, handover: &mut Handover) {
     for topic in image.topics() {
         for (index, partition) in &topic.partitions {

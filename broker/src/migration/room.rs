@@ -11,10 +11,10 @@ use storage::log::offline::{Spare, SpareKind};
 use super::{MetadataDirectory, MoveError};
 use crate::api::controller::{FILE_BYTES, free_bytes};
 
-/// The space that is sought beyond the quorum's files, so that groups can join and commit offsets.
+/// The extra space to free beyond the quorum's files, so that groups can join and commit offsets.
 const RESERVE_BYTES: u64 = 4 << 20;
 const RESERVE_BYTES_MIN: u64 = 128 << 10;
-/// Each of the four large files may take the remaining free space divided by this.
+/// Each of the quorum's four log and snapshot files may take 1/`FILE_SHARE` of the spare space.
 const FILE_SHARE: u64 = 8;
 
 enum Step {
@@ -35,7 +35,8 @@ pub(crate) struct Room {
 }
 
 impl Room {
-    /// Changes nothing. Fails if the smallest files would not fit, or a log directory is another node's.
+    /// Plans how to free space, without changing anything. Fails if the quorum's files would not fit at their
+    /// minimum size, or a log directory belongs to another node.
     pub(crate) fn plan(directory: &MetadataDirectory, footprint: Footprint) -> Result<Self, MoveError> {
         let path = directory.quorum.clone();
         let log_dirs = directory.verified_log_dirs()?;
@@ -79,7 +80,7 @@ impl Room {
         Ok(room)
     }
 
-    /// The space of the smallest files.
+    /// The space that the quorum's files need at their minimum size.
     pub(crate) fn needed_bytes(&self) -> u64 {
         self.footprint.total_bytes(0) + self.overhead_bytes
     }

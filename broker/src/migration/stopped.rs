@@ -12,12 +12,12 @@ use wire::ids::{BrokerId, QUORUM_DIRECTORY};
 use super::MoveError;
 use crate::config::{BrokerConfig, NodeConfig, log_dirs, metadata_dir};
 
-/// The places and voters in a node's configuration.
+/// The directories and voters in a node's configuration.
 #[derive(Debug)]
 pub(crate) struct MetadataDirectory {
     pub(crate) node_id: BrokerId,
     pub(crate) path: PathBuf,
-    /// `__cluster_metadata-0` in it.
+    /// The `__cluster_metadata-0` subdirectory.
     pub(crate) quorum: PathBuf,
     /// Empty without the broker role.
     pub(crate) log_dirs: Vec<PathBuf>,
@@ -54,8 +54,8 @@ impl MetadataDirectory {
         Ok(SavedLog::read(&self.quorum, identity, &self.static_voters)?)
     }
 
-    /// The log directories in which a move may change files: those whose `meta.properties` names this node.
-    /// One of another node or cluster is an error, and one without a readable identity is left to start-up.
+    /// The log directories that a migration may modify: those whose `meta.properties` names this node. Fails if a
+    /// directory belongs to another node or cluster, and skips those without a readable `meta.properties`.
     pub(crate) fn verified_log_dirs(&self) -> Result<Vec<&Path>, MoveError> {
         let expected = self.identity()?.cluster_id;
         let mut verified = Vec::new();

@@ -52,7 +52,7 @@ pub struct Admission {
     limits: Limits,
     /// The static `max.connections.per.ip.overrides`.
     overrides: HashMap<IpAddr, usize>,
-    /// Whether its listeners are a controller's, which may use the last descriptors.
+    /// Whether this is for controller listeners, whose connections may use the reserved file descriptors.
     is_controller: bool,
     /// The dynamic limits, and the time at which the creation rate admitted the last connection.
     dynamic: Mutex<Option<(ConnectionLimits, Instant)>>,
@@ -103,7 +103,8 @@ impl Admission {
         Self::build(limits, overrides, false)
     }
 
-    /// The same limits with counts of their own, so that a broker's clients cannot starve the quorum.
+    /// Creates a controller's instance, with the same limits but separate counters, so that a broker's clients
+    /// cannot starve the quorum.
     pub(crate) fn for_controller(&self) -> Arc<Self> {
         Self::build(self.limits, self.overrides.clone(), true)
     }
@@ -177,8 +178,8 @@ impl Admission {
         memory
     }
 
-    /// The memory that other requests can always have. A Produce keeps its own until followers have fetched its
-    /// records, so their fetches must not wait for it.
+    /// The memory that is always available to requests other than Produce. A Produce request holds its memory
+    /// until followers have fetched its records, so their fetches must not wait for that memory.
     fn non_produce_allowance_bytes(&self) -> usize {
         self.limits.queued_bytes_max.div_ceil(4)
     }

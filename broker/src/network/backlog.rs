@@ -14,7 +14,8 @@ use super::admission::{Admission, subtract, wait_until};
 const UNSENT_BYTES_MAX: usize = 64 << 10;
 /// A connection's next request is read only while its in-flight requests are smaller than this in total.
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
-/// While responses exhaust their budget, each must be sent within this time plus its size at the pace below.
+/// While response memory is exhausted, a response must be sent within this time plus its transfer time at the
+/// minimum rate.
 const GRACE: Duration = Duration::from_secs(5);
 const PACE_BYTES_PER_S: usize = 4 << 20;
 
@@ -105,7 +106,7 @@ impl Drop for ResponseMemory<'_> {
     }
 }
 
-/// The requests that keep writes, group members, brokers and the quorum going. Their responses are small.
+/// Whether an API is needed for writes, group membership, broker liveness or the quorum. Its responses are small.
 fn is_urgent(api_key: i16) -> bool {
     use ApiKey::*;
     /// StreamsGroupHeartbeat, which kafka-protocol does not know, and the quorum's own API.

@@ -15,14 +15,14 @@ use super::admission::{Admission, RequestMemory};
 /// The minimum rate at which a frame must be transferred after a grace period, because it holds memory that others
 /// need.
 pub(super) const PACE_BYTES_PER_S: u64 = 64 << 10;
-/// The longest pause that a late peer can earn by sending faster than that.
+/// The furthest ahead that a peer can push its read deadline by sending faster than `PACE_BYTES_PER_S`.
 const CREDIT_MAX: Duration = Duration::from_secs(2);
 
 /// Reads a frame whose length is known; `None` if the peer is too slow. A short frame that is already buffered does
 /// not wait for memory, so that heartbeats and fetches continue while producers wait.
 ///
-/// Waiting for memory can use up `max_wait`. A peer that keeps the pace is then still served, while stalled ones
-/// fail without a further wait each.
+/// If waiting for memory uses up `max_wait`, a peer that sends at the minimum rate is still served, but a stalled
+/// peer gets no new timeout.
 pub(super) async fn read(
     frames: &mut FrameReader<impl AsyncRead + Unpin>,
     length: usize,

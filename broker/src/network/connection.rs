@@ -34,11 +34,11 @@ use super::transport::Transport;
 
 /// The limit on a connection's queued responses. Mostly producers that pipeline reach it.
 const IN_FLIGHT_MAX: usize = 64;
-/// The time that a request has to arrive, apart from the allowance for its size.
+/// The base timeout for receiving a request. Larger requests get additional time.
 const GRACE: Duration = Duration::from_secs(30);
 /// The memory counted for each array element of a request: its decoded form, and its part of the response.
 const ELEMENT_BYTES: usize = 256;
-/// The elements of a request up to this length are not counted, so that it never waits.
+/// Requests up to this size are not charged for their array elements, so they never wait for that memory.
 const SHORT_BYTES: usize = 4 << 10;
 /// The time that a new connection has for its TLS handshake, and then for SASL.
 const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(15);
@@ -120,7 +120,7 @@ async fn read_requests<'a, S: Service>(
     let throttle = Throttle::default();
     let mut spans = RequestSpans::new(peer.address, S::APIS);
     let respond = |outcome| send_outcome(outcome, peer, &server.admission, in_flight);
-    // These outlive the requests, because registering them takes a lock. Postponing a timer does not.
+    // Reuse both futures across requests: registering one takes a lock, but postponing a timer does not.
     let mut stopped = pin!(stop.cancelled());
     let mut idle_timer = pin!(sleep(Duration::ZERO));
     loop {
@@ -217,7 +217,7 @@ async fn unless<T>(stopped: Pin<&mut impl Future>, work: impl Future<Output = T>
     }
 }
 
-/// Queues the session's own response, and returns whether the connection stays open.
+/// Queues a response from the SASL session, and returns whether the connection stays open.
 async fn send_outcome(
     outcome: Outcome,
     peer: &Peer,

@@ -16,7 +16,7 @@ pub(crate) struct ConnectionLimits {
     pub(crate) per_ip: usize,
     pub(crate) overrides: HashMap<IpAddr, usize>,
     pub(crate) per_second: u32,
-    /// A listener for replication only, to which the total and the rate do not apply.
+    /// A dedicated inter-broker listener, which is exempt from `max.connections` and the connection creation rate.
     pub(crate) inter_broker_listener: Option<String>,
 }
 

@@ -4,7 +4,7 @@ use std::os::fd::AsRawFd;
 
 use rustix::process::{Resource, getrlimit};
 
-/// Clients leave this part of `RLIMIT_NOFILE` free.
+/// Client connections must leave 1/`KEPT_DIVISOR` of `RLIMIT_NOFILE` free.
 const KEPT_DIVISOR: u64 = 8;
 const KEPT_MAX: u64 = 1024;
 
@@ -12,7 +12,8 @@ const KEPT_MAX: u64 = 1024;
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Priority {
     Client,
-    /// Replication and monitoring may use half of what clients leave. Clients may reach those listeners too.
+    /// Replication and monitoring listeners. They may use only half of the reserved descriptors, because clients
+    /// may connect to them too.
     Cluster,
     Quorum,
 }

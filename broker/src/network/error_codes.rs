@@ -15,7 +15,7 @@ pub(crate) struct Subject<'a> {
     pub(super) message: &'a str,
 }
 
-/// A response that can be searched for errors. A dispatch table takes only APIs that have one.
+/// A response that can be searched for error codes. The response type of every served API must implement this.
 pub(crate) trait ErrorCodes {
     /// Calls `visit` for each error code other than 0.
     fn each_error<'a>(&'a self, _visit: &mut impl FnMut(i16, Subject<'a>)) {}

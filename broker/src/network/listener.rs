@@ -32,7 +32,7 @@ pub struct SocketOptions {
     pub backlog: u32,
     /// `socket.receive.buffer.bytes`; `None` leaves the size to the kernel's autotuning.
     pub receive_buffer_bytes: Option<u32>,
-    /// `socket.send.buffer.bytes`, likewise.
+    /// `socket.send.buffer.bytes`; `None` leaves the size to the kernel's autotuning.
     pub send_buffer_bytes: Option<u32>,
 }
 
@@ -177,7 +177,8 @@ impl Listener {
                 security: Arc::clone(&self.security),
                 client_id: Default::default(),
             };
-            // Each request locks its token several times, so connections do not share one.
+            // Give each connection its own cancellation token, because every request takes the token's lock
+            // several times.
             let served = connection::serve(stream, peer, Arc::clone(&server), stop.child_token());
             connections.spawn(async move {
                 if !delay.is_zero() {

@@ -5,8 +5,7 @@ use kafka_protocol::protocol::Request;
 
 use super::{Answer, RequestContext};
 
-/// The authorization rule of a request type on the service `S`. A dispatch table takes only types that have
-/// one.
+/// The authorization rule of a request type on the service `S`. Every served request type must implement this.
 pub(crate) trait Policy<S>: Request {
     /// Removes the parts of the request for which the sender is not authorized.
     fn screen(&mut self, service: &S, context: &RequestContext) -> Screening<Self::Response>;
@@ -42,7 +41,8 @@ impl<T: Send + 'static> Screening<T> {
             (Self::Amend(change), Answer::Later(response)) => {
                 Answer::Later(response.map(move |response| amended(change, response)).boxed())
             }
-            // An encoded response may contain what the amendment should hide.
+            // An already encoded response cannot be filtered, and may contain resources that the client must not
+            // see.
             (Self::Amend(_), Answer::Encoded(_)) => {
                 Answer::Disconnect("an encoded response cannot be filtered".to_owned())
             }

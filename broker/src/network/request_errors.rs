@@ -14,7 +14,7 @@ use wire::ids::TopicId;
 use super::error_codes::{ErrorCodes, Subject};
 use super::{Api, RequestContext};
 
-/// The number of characters that are logged of a text which the client chose.
+/// The maximum number of characters logged of a client-supplied string.
 const TEXT_MAX: usize = 255;
 
 /// The errors that one service has sent. A response without any takes no lock.
@@ -32,7 +32,8 @@ impl RequestErrors {
         image: impl Fn() -> Arc<MetadataImage> + Send + Sync + 'static,
     ) -> Arc<Self> {
         use ResponseError::{KafkaStorageError, NotEnoughReplicas, UnknownServerError};
-        // Prometheus sees no increase in the first sample of a series, so those for alerts start at 0.
+        // Initialize the counters that alerts use to 0, because Prometheus sees no increase in a series' first
+        // sample.
         let of_records = apis.iter().filter(|api| ["Produce", "Fetch"].contains(&api.name()));
         let alerted = [KafkaStorageError, NotEnoughReplicas, UnknownServerError];
         let counts = of_records.flat_map(|api| alerted.map(|error| ((api.key, error.code()), 0)));
@@ -63,7 +64,7 @@ impl RequestErrors {
         macro_rules! log {
             ($level:ident) => {
                 tracing::$level!(
-                    // The line has the fields of the request's span itself.
+                    // Log outside the request's span, because this line already includes the span's fields.
                     parent: None,
                     api = self.api(context.api_key),
                     error = error_name(code),

@@ -34,7 +34,7 @@ pub(super) struct InFlightRequest<'a> {
 }
 
 impl<'a> InFlightRequest<'a> {
-    /// A reply of the connection itself, outside any API's metrics.
+    /// A reply that the connection generates without a handler. It is not counted in the request metrics.
     pub(super) fn own(reply: Reply, admission: &Arc<Admission>) -> Self {
         Self {
             reply,

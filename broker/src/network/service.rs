@@ -70,14 +70,14 @@ impl Api {
 pub enum Answer<T> {
     /// The response.
     Now(T),
-    /// The ordered part is done (a batch is in its log's queue), so the connection's next request may begin.
-    /// The response follows.
+    /// The response follows later. Work that must stay in order, such as queuing an append, is done, so the
+    /// connection's next request may begin.
     Later(BoxFuture<'static, T>),
     /// No response is sent (`acks=0`).
     None,
     /// The connection is closed for this reason, so that the client retries.
     Disconnect(String),
-    /// The handler has encoded it itself.
+    /// A response that the handler has already encoded.
     Encoded(Reply),
 }
 

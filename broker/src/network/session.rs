@@ -310,9 +310,9 @@ impl Session {
 }
 
 struct Rejection {
-    /// For the client.
+    /// The error message sent to the client.
     message: Option<String>,
-    /// For the log.
+    /// The reason written to the broker's log.
     reason: String,
 }
 

@@ -17,7 +17,7 @@ pub(super) struct RequestSpans {
     peer: SocketAddr,
     apis: &'static [Api],
     client_id: Option<String>,
-    /// Cloning a `Span` itself looks it up in the subscriber.
+    /// The spans by API key. They are in an `Arc` because cloning a `Span` costs a lookup in the subscriber.
     spans: Vec<(i16, Arc<Span>)>,
 }
 
@@ -39,7 +39,7 @@ impl RequestSpans {
         let Some(api) = self.apis.iter().find(|api| api.key == header.api_key) else {
             return Arc::new(Span::none());
         };
-        // At ERROR, so that it is enabled whenever a line is.
+        // Use the ERROR level so that the span is enabled at every log level.
         let span = tracing::error_span!(parent: None, "request", api = api.name(), client, peer = %self.peer);
         let span = Arc::new(span);
         self.spans.push((api.key, span.clone()));

@@ -18,7 +18,7 @@ use wire::client::Client;
 
 use super::*;
 
-/// More than a socket buffers, and more than the smallest budget for responses.
+/// A response size that exceeds both the socket buffers and the minimum memory budget for responses.
 const LARGE_BYTES: usize = 20 << 20;
 
 /// Answers Heartbeat once Metadata has been asked for.
@@ -147,7 +147,7 @@ async fn a_request_is_handled_while_the_previous_one_waits() {
 async fn ready_produce_responses_are_sent_in_order_before_a_wait_or_a_close() {
     let served = serve(Limits::default()).await;
     let client = Client::connect(served.address, "test").await.unwrap();
-    // More than fit into the connection's queue.
+    // Pipeline more requests than the connection's queue holds.
     let all_acks = [[1, 1, 0, 1, -1].repeat(3), vec![1; 200], vec![-1, 1, 1, 2]].concat();
     let requests = (0..).zip(&all_acks).flat_map(|(correlation_id, acks)| {
         let header =
@@ -309,7 +309,7 @@ async fn a_client_that_pipelines_and_does_not_read_holds_one_large_response() {
 async fn a_client_whose_unread_responses_exhaust_the_budget_is_disconnected() {
     let served = serve(Limits { queued_bytes_max: 1 << 20, ..Limits::default() }).await;
     let _unread = pipeline_large(&served, 2).await;
-    // ApiVersions does not wait, and Metadata does.
+    // ApiVersions is exempt from waiting for response memory; Metadata is not.
     let client = Client::connect(served.address, "test").await.unwrap();
     let metadata = tokio::time::timeout(Duration::from_secs(120), client.call(MetadataRequest::default()));
     metadata.await.unwrap().unwrap();
@@ -322,7 +322,7 @@ async fn a_client_whose_unread_responses_exhaust_the_budget_is_disconnected() {
 async fn a_connection_closes_itself_after_a_request_has_timed_out() {
     let served = serve(Limits::default()).await;
     let client = Connector::default().connect(&served.address.to_string(), "test").await.unwrap();
-    // A late response keeps the connection.
+    // The connection stays open if the response arrives shortly after the request's timeout.
     let heartbeat =
         || tokio::time::timeout(Duration::from_millis(1), client.call(HeartbeatRequest::default()));
     heartbeat().await.unwrap_err();

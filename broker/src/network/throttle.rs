@@ -75,7 +75,8 @@ impl RequestContext {
         use ApiKey::*;
         self.throttle.meter.as_ref()?;
         match ApiKey::try_from(self.api_key) {
-            // Other brokers send these. The handler of Fetch tells consumers from followers.
+            // Exempt the APIs that brokers send to each other. The Fetch handler applies quotas to consumers
+            // itself.
             Ok(ApiVersions | Fetch | WriteTxnMarkers) => return None,
             Ok(InitializeShareGroupState | ReadShareGroupState | WriteShareGroupState) => return None,
             Ok(DeleteShareGroupState | ReadShareGroupStateSummary) => return None,

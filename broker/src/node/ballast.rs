@@ -1,4 +1,5 @@
-//! Gives the quorum the ballast of the node's log directories. The controller starts before those are opened.
+//! Lets the controller release the log directories' ballast when its disk is full, even before the broker has
+//! opened those directories.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};

@@ -264,7 +264,8 @@ async fn keep_identity(directory: PathBuf, identity: MetaProperties) {
     }
 }
 
-/// Collects the evidence of an earlier quorum, which forbids bootstrapping unless the operator has forced it.
+/// Looks for signs that this node has been in a quorum before. If so, it must not bootstrap a new quorum unless
+/// the operator forces that.
 fn start_options(config: &BrokerConfig) -> Result<StartOptions, InitialVotersError> {
     let own = quorum_path(config);
     let mut options = StartOptions::default();

@@ -1,7 +1,7 @@
 //! Distinguishes a new log directory from one whose disk is not mounted or was replaced.
 //!
-//! Both are empty. Formatting the second automatically would restart its partitions at offset 0, and put
-//! acknowledged records below the mount point. So each directory lists the node's other directories.
+//! Both look empty. Formatting an unmounted or replaced directory would restart its partitions at offset 0, and
+//! could write acknowledged records where a later mount hides them. So each directory lists the node's others.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -25,7 +25,8 @@ impl Pressure {
         {
             let Some(status) = statuses.iter().find(|it| it.id == Some(directory.id)) else { continue };
             let is_enough = can_free(&self.logs, missing_bytes(&self.logs, directory.id, status));
-            // After a timeout the estimate stands, so that `plimsoll free` deletes nothing in vain.
+            // On a timeout, assume that deleting logs would not free enough, so that `plimsoll free` deletes
+            // nothing in vain.
             directory.is_full_without_logs =
                 !tokio::time::timeout_at(deadline, is_enough).await.unwrap_or(false);
         }
@@ -35,7 +36,7 @@ impl Pressure {
 
 /// The space that a saturated directory lacks to come back online.
 pub(super) fn missing_bytes(logs: &LogManager, id: DirectoryId, status: &DirectoryStatus) -> u64 {
-    // A directory that is returning has written its ballast again.
+    // Count the ballast as available, because a directory that is coming back online has already rewritten it.
     logs.return_bytes(id).saturating_sub(status.usable_bytes.saturating_add(status.ballast_bytes))
 }
 
@@ -44,7 +45,7 @@ pub(super) fn missing_bytes(logs: &LogManager, id: DirectoryId, status: &Directo
 async fn can_free(logs: &LogManager, wanted_bytes: u64) -> bool {
     let mut open = logs.partitions();
     open.retain(|log| !log.topic_partition().topic.is_internal());
-    // This settles the usual case without I/O, and bounds the number of segments that are measured.
+    // Try an estimate first. It usually suffices, needs no I/O, and bounds the number of segments measured below.
     if open.iter().map(estimated_bytes).sum::<u64>() >= wanted_bytes {
         return true;
     }

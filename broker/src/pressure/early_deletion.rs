@@ -38,7 +38,8 @@ impl Pressure {
             if offloaded_at.is_some_and(|at| at.elapsed() < 2 * MEASUREMENT_DELAY) {
                 continue;
             }
-            // One at a time, because directories on one filesystem have the same excess.
+            // Handle one directory at a time: directories on one filesystem report the same excess, which must be
+            // freed once.
             for id in ids {
                 let short =
                     directories.borrow().iter().find(|it| it.id == id && it.excess_bytes > 0).cloned();
@@ -74,7 +75,7 @@ impl Pressure {
             if !self.may_delete(&log, latest_ms) {
                 continue;
             }
-            // An error shows in the directory's state.
+            // Ignore errors, which are reported through the log directory's state.
             let Ok(bytes @ 1..) = log.delete_segments_before(start_offset).await else { continue };
             tracing::warn!(
                 %partition, bytes, %start_offset, path = %directory.path.display(),
@@ -105,11 +106,12 @@ impl Pressure {
     }
 }
 
-/// The age from which a log's segments may go under pressure. Only the topic itself can allow that.
+/// The topic's `disk.pressure.retention.ms`, if it applies to this log. There is no broker-level default.
 fn pressure_retention_ms(image: &MetadataImage, log: &PartitionLog) -> Option<i64> {
     let topic = image.topic_by_id(log.topic_id())?;
     let retention_ms = image.config(&ConfigResource::Topic(topic.name.clone()), KEY)?.trim().parse().ok()?;
-    // Deleting a local segment would delete all remote ones before it.
+    // Exclude tiered logs: advancing the start offset past a local segment would delete all earlier remote
+    // segments.
     let is_remote = is_tiered(image, &topic.name) || log.start_offset() < log.local_start_offset();
     let is_allowed =
         retention_ms >= 0 && log.config()?.delete && !is_internal(topic.name.as_str()) && !is_remote;

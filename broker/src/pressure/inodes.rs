@@ -19,12 +19,12 @@ const BYTES_PER_INODE: u64 = 16 << 10;
 pub(crate) struct InodePressure {
     pub(crate) total: u64,
     pub(crate) free: u64,
-    /// Unknown unless they are being used up.
+    /// The estimated time until inodes run out; `None` unless their use is growing.
     pub(crate) seconds_to_full: Option<u64>,
     pub(crate) watermark_level: Level,
     /// The number to free until the directory is online and below the high disk watermark; 0 if it is both.
     pub(crate) excess: u64,
-    /// Whether they are past a watermark, will be used up soon, or keep the directory saturated.
+    /// Whether inodes are past a watermark, will run out soon, or keep the directory saturated.
     pub(crate) is_short: bool,
 }
 
@@ -47,7 +47,7 @@ impl InodeHistory {
         self.level = watermarks.level(self.level, inodes.free.saturating_mul(BYTES_PER_INODE));
 
         let used = inodes.total.saturating_sub(inodes.free).saturating_sub(inodes.ballast);
-        // The trend rounds its rate to whole units, and inodes are often used at less than one a second.
+        // Scale inodes to bytes, because `Trend` would round a rate below one inode per second to 0.
         let usage = Usage {
             at: now,
             used_bytes: used.saturating_mul(BYTES_PER_INODE),

@@ -44,7 +44,7 @@ pub(crate) struct Pressure {
     logs: Arc<LogManager>,
     replicas: Arc<ReplicaManager>,
     tiering: Option<Arc<Tiering>>,
-    /// The settings in effect; unknown until the dynamic ones are.
+    /// The settings in effect; `None` until the dynamic configs have been loaded.
     config: Mutex<Option<Arc<PressureConfig>>>,
     directories: watch::Sender<Vec<DirectoryPressure>>,
     throttle: Mutex<ProducerThrottle>,

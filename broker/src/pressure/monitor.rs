@@ -1,4 +1,5 @@
-//! Measures the log directories from what the storage already knows, logs warnings, and steers placement.
+//! Tracks log directory usage from the storage layer's cached figures, logs warnings, and steers replica
+//! placement.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -90,7 +91,7 @@ impl History {
         let now = Instant::now();
         let is_saturated = status.state == State::Saturated;
 
-        // The ratios are those that `df` shows.
+        // Exclude the blocks reserved for root, so that the used fraction matches what `df` shows.
         let privileged_bytes = logs.privileged_bytes(id);
         let watermarks = Watermarks::new(config, total_bytes.saturating_sub(privileged_bytes));
         // The space of a released ballast is not available for records.

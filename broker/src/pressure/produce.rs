@@ -99,7 +99,8 @@ impl Pressure {
         )
     }
 
-    /// Gives each critical directory of the cluster this leader's share of the rate.
+    /// Sets this leader's share of the produce rate limit for each directory in the cluster that is past its
+    /// critical disk watermark.
     pub(super) fn update_throttle(
         &self,
         config: &PressureConfig,
@@ -122,7 +123,7 @@ impl Pressure {
         let own =
             own.iter().filter(|directory| directory.level == Level::Critical && !directory.is_saturated);
         let mut critical: Vec<_> = own.map(|directory| (self.node_id, directory.id)).collect();
-        // A broker that is down writes nothing, and cannot withdraw its levels.
+        // Skip fenced brokers: they write nothing, and the disk pressure levels that they published may be stale.
         for broker in image.brokers().filter(|broker| broker.id != self.node_id && !broker.fenced) {
             let levels = DirectoryLevels::of(image, broker.id).0.into_iter();
             critical

@@ -1,4 +1,4 @@
-//! Publishes this broker's levels and its planned move as its own dynamic configs.
+//! Publishes this broker's disk pressure levels and its planned replica move as dynamic broker configs.
 
 use std::time::Duration;
 

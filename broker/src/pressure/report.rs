@@ -59,10 +59,10 @@ pub(crate) struct DirectoryPressure {
     /// The space that files take, without the ballast.
     #[serde(default)]
     pub(crate) files_bytes: u64,
-    /// Absent where the filesystem has no fixed number of them.
+    /// `None` if the filesystem has no fixed number of inodes.
     #[serde(default)]
     pub(crate) inodes: Option<InodePressure>,
-    /// The higher of the levels of its bytes and its inodes.
+    /// The disk pressure level by bytes or by inodes, whichever is higher.
     pub(crate) level: Level,
     pub(crate) watermarks: Watermarks,
     /// The bytes to free until it is online and below the high disk watermark; 0 if it is both.
@@ -77,9 +77,9 @@ pub(crate) struct DirectoryPressure {
     pub(crate) forecast: Forecast,
     /// Whether its time to full, in bytes or in inodes, is below `log.dir.fill.warning.ms`.
     pub(crate) is_full_soon: bool,
-    /// The replicas on their way here that have room, such as `orders-0`.
+    /// The replicas moving to this directory for which space is reserved, such as `orders-0`.
     pub(crate) incoming: Vec<String>,
-    /// The space that they still need.
+    /// The space that the incoming replicas still need.
     pub(crate) reserved_bytes: u64,
 }
 

@@ -14,9 +14,9 @@ pub(super) const DELAY_MAX: Duration = Duration::from_secs(2);
 /// The decision for the records of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Admission {
-    /// They are appended after this delay.
+    /// The records are appended after this delay.
     After(Duration),
-    /// They would have to wait too long for this directory.
+    /// The records are rejected, because this directory's rate limit would delay them too long.
     Refused(Location),
 }
 

@@ -36,7 +36,7 @@ pub(crate) struct Forecast {
     pub(crate) fill_bytes_per_second: Option<i64>,
     /// Unknown unless the directory is filling.
     pub(crate) seconds_to_full: Option<u64>,
-    /// The fastest first.
+    /// The topics that are growing, fastest first.
     pub(crate) growing_topics: Vec<TopicGrowth>,
 }
 
@@ -52,7 +52,7 @@ pub(crate) struct TopicGrowth {
 pub(super) struct Trend {
     /// The oldest first.
     samples: VecDeque<Sample>,
-    /// As of the newest sample.
+    /// The fastest-growing topics, as of the newest sample.
     growing_topics: Vec<TopicGrowth>,
 }
 

@@ -37,7 +37,7 @@ impl Watermarks {
         }
     }
 
-    /// The free space at which it leaves `level` again.
+    /// The free space at which a directory leaves `level`.
     pub(super) fn exit_bytes(&self, level: Level) -> u64 {
         (self.entry_bytes(level) as f64 * (1.0 + self.hysteresis_ratio)).round() as u64
     }

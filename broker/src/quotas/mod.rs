@@ -19,7 +19,7 @@ use crate::config::BrokerConfig;
 use bucket::{Bucket, Rate};
 use table::Table;
 
-/// The buckets that are kept. The least used one is dropped first, and with it its debt.
+/// The maximum number of token buckets. Evicting the least used bucket also forgets its debt.
 const BUCKETS_MAX: usize = 100_000;
 /// The longest throttle time for request time, and the longest delay of a new connection, as in Kafka.
 const WINDOW: Duration = Duration::from_secs(1);
@@ -92,7 +92,8 @@ impl Meter {
         let applicable = self.table.of_client(quota, user, client_id)?;
         let key = (quota, applicable.shared_by);
         let burst = self.usage.burst;
-        // Bytes and time start with one second's worth, so that a short run keeps to its quota too.
+        // Byte rate and request time buckets start with one second of tokens, so that short-lived clients are
+        // throttled too.
         Some(match quota {
             Quota::Mutations => {
                 let burst = self.usage.mutation_burst;
@@ -137,12 +138,12 @@ impl Account {
             .min(self.throttle_max)
     }
 
-    /// The amount that can be used before the client is throttled. It is negative while it is.
+    /// The amount that can be used before the client is throttled; negative while it is throttled.
     pub(crate) fn available(&self) -> f64 {
         self.bucket.lock().take(0.0, self.rate, Instant::now())
     }
 
-    /// The amount for one second.
+    /// The quota's rate per second.
     pub(crate) fn per_second(&self) -> f64 {
         self.rate.per_second
     }

@@ -23,7 +23,8 @@ impl<T: Default> ByName<T> {
         }
     }
 
-    /// The entries that apply to `name` by precedence, each with the name if the entry distinguishes names.
+    /// The entries that apply to `name`, by precedence. Each comes with `Some(name)` if its quota is tracked per
+    /// name, or `None` if all names share it.
     fn matching<'a, 'b>(&'a self, name: &'b str) -> impl Iterator<Item = (Option<&'b str>, &'a T)> {
         let own = self.named.get(name).into_iter().chain([&self.default]);
         own.map(move |entry| (Some(name), entry)).chain([(None, &self.absent)])

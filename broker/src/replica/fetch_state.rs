@@ -32,7 +32,7 @@ pub(super) struct PartitionFetchState {
     last_requested: Option<Position>,
     /// Whether the log ends below the leader's high watermark.
     lags: bool,
-    /// The log end offset when the leader last responded that the next records are only remote.
+    /// The log end offset when the leader last returned OFFSET_MOVED_TO_TIERED_STORAGE.
     remote_from: Option<Offset>,
     pub(super) backoff: Backoff,
 }
@@ -124,8 +124,8 @@ impl PartitionFetchState {
             Some(ResponseError::OffsetMovedToTieredStorage) => {
                 let end = partition.log().end_offset();
                 partition.restart_from_remote(*following, self.leader_offsets(leader));
-                // A restart that has moved the log was no failure. A long backoff would let the leader offload
-                // its next segment first, each time, and the follower would never catch up.
+                // Reset the backoff if the log end offset has moved since the last such error. During a long
+                // backoff the leader could delete its next local segment, and the follower would never catch up.
                 if self.remote_from.replace(end) != Some(end) {
                     self.backoff.reset();
                 }

@@ -78,7 +78,7 @@ pub(super) struct FetcherContext {
 /// The partitions of a fetcher that has stopped.
 pub(super) struct Released {
     pub(super) partitions: Vec<Arc<Partition>>,
-    /// Those whose append still waits for a disk.
+    /// The partitions whose append is still blocked on a disk.
     pub(super) blocked: JoinSet<(PartitionFetchState, bool)>,
 }
 
@@ -100,7 +100,7 @@ pub(super) struct Fetcher {
     swept: Instant,
     connection: BrokerConnection,
     memory: ResponseMemory,
-    /// Held while the fetcher has partitions.
+    /// This fetcher's share of the response memory, held while it has partitions.
     share: Option<Share>,
     blocked_directories: BlockedDirectories,
     /// Appends that wait for a blocked disk. Their partitions are left out of the session until they
@@ -332,7 +332,8 @@ impl Fetcher {
             if data.records.as_ref().is_some_and(|records| !records.is_empty())
                 && let Some(unblocked) = self.blocked_directories.unblocked(log.directory())
             {
-                // The records are fetched again, because they would keep one more response in memory.
+                // The directory is blocked. Drop the records and refetch them later, so that they do not keep this
+                // response in memory.
                 self.session.forget(key);
                 self.blocked.spawn(unblocked.map(|()| (fetch_state, true)));
                 return None;

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::watch;
 use wire::ids::DirectoryId;
 
-/// With smaller responses, replication would spend its time on round trips.
+/// The lower bound of a fetcher's share. With smaller responses, round trips would dominate replication.
 const RESPONSE_BYTES_MIN: usize = 64 << 10;
 
 /// The memory for responses, divided evenly among the holders of a [`Share`].
@@ -21,7 +21,7 @@ pub(super) struct ResponseMemory {
     shares: Arc<AtomicUsize>,
 }
 
-/// The room for one response, until it is dropped.
+/// A claim on the memory for one fetch response, released on drop.
 #[derive(Debug)]
 pub(super) struct Share(Arc<AtomicUsize>);
 
@@ -77,7 +77,7 @@ impl BlockedDirectories {
         Some(async move { appends.closed().await })
     }
 
-    /// Returns the shares of the directories whose appends have ended.
+    /// Releases the memory shares of the directories whose blocked appends have finished.
     pub(super) fn sweep(&mut self) {
         self.0.retain(|_, appends| !appends.is_closed());
     }

@@ -89,7 +89,7 @@ fn assign(fetchers: &[mpsc::UnboundedSender<Arc<Partition>>], partition: Arc<Par
     let first = partition.id().topic_id.0.as_fields().0;
     let index = first.wrapping_add_signed(partition.name().partition) as usize % fetchers.len();
     if let Some(fetcher) = fetchers.get(index) {
-        // A fetcher runs for as long as it has a sender.
+        // Ignore the result: a fetcher keeps receiving until its sender is dropped.
         let _ = fetcher.send(partition);
     }
 }

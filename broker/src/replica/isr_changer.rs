@@ -41,7 +41,8 @@ pub(super) async fn run(
         match send(me, epoch, &controllers, &batch).await {
             Ok(mut responses) => {
                 backoff.reset();
-                // A partition's newest proposal comes last, and so does its response.
+                // Iterate in reverse: only a partition's last response is kept, and it belongs to the newest
+                // proposal.
                 for proposal in batch.drain(..).rev() {
                     let id = proposal.partition.id();
                     apply_response(

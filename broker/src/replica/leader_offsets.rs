@@ -1,4 +1,4 @@
-//! A follower's requests for offsets in its leader's log. A fetch response with an error has none.
+//! Lets a follower query its leader's offsets, which a Fetch response with an error does not include.
 
 use std::sync::Arc;
 use std::time::Duration;

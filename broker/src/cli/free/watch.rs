@@ -1,4 +1,4 @@
-//! Waits for an option to take effect, so that no more is deleted while space is on its way.
+//! Waits for a chosen way of freeing space to take effect, so that no more is deleted than necessary.
 
 use std::time::{Duration, Instant};
 
@@ -9,14 +9,15 @@ use super::disks::{self, Disk, Place};
 use super::survey::{Choice, Gain};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Space that has arrived must be steady for this long. Brokers measure it about once a second.
+/// Free space must be stable for this long before it is trusted. Brokers measure it about once a second.
 const STEADY: Duration = Duration::from_secs(2);
-/// Smaller changes are the writes of coordinators and checkpoints.
+/// Smaller changes in free space are ignored: coordinator writes and checkpoints cause them.
 const NOISE_BYTES: u64 = 64 << 10;
-/// A directory that filled again soon after its last return waits up to a minute before the next.
+/// The longest time that a broker waits before bringing a repeatedly full directory back online.
 const RETURN_DELAY_MAX: Duration = Duration::from_secs(60);
 
-/// Returns when the choice's full directories have what it promised, or nothing has happened for `timeout`.
+/// Waits until the full directories have gained the space that the choice was estimated to free, or there has been
+/// no progress for `timeout`.
 pub(super) async fn until_freed(
     admin: &Admin,
     choice: &Choice,
@@ -66,7 +67,8 @@ pub(super) async fn until_freed(
     }
 }
 
-/// Waits while every full directory has room. Returns whether that state has ended in time.
+/// Waits until all full directories are back online, or space has been lacking again for `timeout`. Returns false
+/// if neither happens in time.
 pub(super) async fn until_returned(admin: &Admin, timeout: Duration) -> anyhow::Result<bool> {
     let started = Instant::now();
     let mut progress = Progress::default();
@@ -74,7 +76,7 @@ pub(super) async fn until_returned(admin: &Admin, timeout: Duration) -> anyhow::
     while started.elapsed() < RETURN_DELAY_MAX.saturating_add(timeout) {
         let now = disks::measure(admin, &mut Failures::default()).await?;
         let full = now.iter().filter(|disk| disk.is_full()).count();
-        // While a directory writes its ballast, it seems to lack room again.
+        // Tolerate a brief lack of space: a directory appears full again while it rewrites its ballast file.
         lacking_since = now.iter().any(Disk::lacks_room).then(|| lacking_since.unwrap_or_else(Instant::now));
         if full == 0 || lacking_since.is_some_and(|since| since.elapsed() >= timeout) {
             return Ok(true);
@@ -89,7 +91,7 @@ fn find<'a>(disks: &'a [Disk], place: &Place) -> Option<&'a Disk> {
     disks.iter().find(|disk| disk.place == *place)
 }
 
-/// The progress of the choice's move. It is absent if none is under way.
+/// The bytes copied so far by the chosen replica move; `None` if no move is in progress.
 async fn copied_bytes(admin: &Admin, choice: &Choice) -> anyhow::Result<Option<u64>> {
     let Some(partition) = &choice.suggestion.moved else { return Ok(None) };
     let moves = admin.moves().await?;

@@ -53,7 +53,7 @@ fn in_directories(config: &BrokerConfig) -> Vec<Finding> {
     let mut findings: Vec<_> = log_dirs(config).iter().filter_map(unreadable).collect();
     if let (Ok(node), true) = (NodeConfig::read(config), findings.is_empty()) {
         let found = in_metadata(&MetadataDirectory::of(config, &node), node.is_controller);
-        // A broker's copy of the metadata is not used.
+        // Unreadable metadata blocks the migration only on a controller, because a broker's copy is not imported.
         let unchecked =
             |error: MoveError| Finding { blocks: node.is_controller, ..Finding::note("metadata", error) };
         findings.extend(found.unwrap_or_else(|error| vec![unchecked(error)]));

@@ -81,7 +81,7 @@ fn stopped_controller(properties: &Path) -> anyhow::Result<Stopped> {
             "process.roles has no controller. A broker needs no import or export: start the other program on it"
         );
     }
-    // A Plimsoll controller does not lock a directory that holds only metadata.
+    // Detect a running controller by its port, because Plimsoll does not lock a metadata-only directory.
     if let Some(address) = bound_controller_address(&node) {
         bail!(MoveError::Running(address));
     }

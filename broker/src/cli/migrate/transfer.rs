@@ -16,7 +16,7 @@ use crate::migration::{
     self, Finding, MoveError, Room, Stopped, oldest_kafka, prepare_export, prepare_import,
 };
 
-/// An export's two subdirectories and the last blocks of its two files.
+/// The disk space that an export needs beyond its data: two subdirectories and the last blocks of two files.
 const EXPORT_OVERHEAD_BYTES: u64 = 16 << 10;
 
 #[derive(Debug, Args)]
@@ -47,7 +47,8 @@ impl Transfer {
             finish_interrupted(quorum)?;
         }
         if node.directory.owner() == Some(target) {
-            // An import that was killed early has only locked Kafka out.
+            // An import that was killed early leaves Kafka's metadata intact but keeps Kafka from starting. Undo
+            // that.
             if target == Owner::Kafka && !self.dry_run {
                 admit_kafka(quorum).with_context(|| format!("cannot write {}", quorum.display()))?;
             }
@@ -120,7 +121,7 @@ impl Transfer {
         }
         // Kafka has no use for the ballast, and may need its space.
         log_dirs.into_iter().try_for_each(storage::remove_ballast)?;
-        // Most filesystems have no reserve file, and Kafka ignores one that remains.
+        // Ignore errors: the controller's reserve file usually does not exist, and Kafka ignores a leftover one.
         let _ = std::fs::remove_file(directory.quorum.join(crate::api::controller::RESERVE_FILE));
         Ok(Some(Handover::export(&directory.quorum, &files)?))
     }

@@ -65,7 +65,8 @@ impl Brokers {
         result
     }
 
-    /// Creates a stray named `topic` for each planned one. Returns all with their paths.
+    /// Creates the stray logs that are to be restored from remote storage, under the name `topic`. Returns both
+    /// the existing and the new stray logs.
     pub(super) async fn create_planned(
         &self,
         topic: &str,
@@ -87,7 +88,7 @@ impl Brokers {
         Ok(all)
     }
 
-    /// Returns the strays with their ends.
+    /// Asks each stray log's broker for the log's end, and returns the logs with that filled in.
     pub(super) async fn inspect(&self, strays: Vec<StrayLog>) -> anyhow::Result<Vec<StrayLog>> {
         let mut inspected = Vec::new();
         for StrayLog { broker, path, .. } in strays {

@@ -22,7 +22,7 @@ use crate::api::broker::strays::{Stored, StrayLog};
 use crate::api::broker::topic_creation::property;
 use crate::coordinators::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 
-/// The replicas of a partition that comes from remote storage, unless the operator says otherwise.
+/// The default replication factor of a partition that is restored from remote storage.
 const REPLICAS: u16 = 3;
 
 /// Registers topics again from the stray logs on all brokers and from remote storage. Start every broker first.
@@ -73,7 +73,7 @@ impl Default for Options {
 
 /// The one topic that is rebuilt.
 pub(super) enum Selection {
-    /// The topic of this stray.
+    /// The topic that this stray log belongs to.
     Like(Box<StrayLog>),
     Id(String),
 }
@@ -95,7 +95,7 @@ impl Selection {
     }
 }
 
-/// What is left of one topic.
+/// The surviving logs of one topic, on brokers and in remote storage.
 #[derive(Default)]
 struct Found {
     strays: Vec<StrayLog>,
@@ -167,7 +167,7 @@ async fn find(brokers: &Brokers, options: &Options) -> anyhow::Result<BTreeMap<(
             stored.context("remote storage may have more records; repair it, or pass --allow-missing")?
         }
     };
-    // A topic that was renamed has manifests with either name.
+    // Match by topic id, because the remote manifests of a renamed topic may have its old or its new name.
     let mut keys = BTreeMap::new();
     for (key, found) in &topics {
         keys.extend(found.strays.iter().map(|stray| (stray.topic_id.clone(), key.clone())));
@@ -192,7 +192,7 @@ async fn adopt(
     let name = options.new_name.as_deref().unwrap_or(name);
     let existing = describe(client, name).await?;
 
-    // Remote records are found by the topic id, so they stay with a topic that has it.
+    // Remote segments are keyed by topic id, so if an existing topic has that id, it keeps them.
     let owner = if options.new_name.is_some() { topic_with_id_of(client, &strays).await? } else { None };
     if let Some(owner) = &owner {
         println!("{name} gets the local records of these logs; their remote records stay with {owner}");
@@ -298,7 +298,7 @@ async fn describe(client: &Client, name: &str) -> anyhow::Result<Option<Metadata
     Ok(topic_metadata(client, topic).await?.filter(|topic| !topic.topic_id.is_nil()))
 }
 
-/// The name of the existing topic that has the id of those `strays` with remote records.
+/// The name of the existing topic that shares its topic id with the tiered logs among `strays`.
 async fn topic_with_id_of(client: &Client, strays: &[StrayLog]) -> anyhow::Result<Option<String>> {
     if !strays.iter().any(|stray| stray.has_remote_records) {
         return Ok(None);
@@ -309,7 +309,8 @@ async fn topic_with_id_of(client: &Client, strays: &[StrayLog]) -> anyhow::Resul
     Ok(found.and_then(|topic| Some(topic.name?.0.to_string())))
 }
 
-/// The topic's own configs are lost, so no broker default may delete or compact its records.
+/// Builds the CreateTopics entry. The topic's original configs are lost, so it overrides the broker defaults that
+/// could delete or compact records.
 fn definition(name: &str, assignments: BTreeMap<i32, Vec<i32>>, is_tiered: bool) -> CreatableTopic {
     let policy = if [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name) { "compact" } else { "delete" };
     let assignments = assignments.into_iter().map(|(index, replicas)| {

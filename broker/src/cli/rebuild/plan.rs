@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use crate::api::broker::strays::StrayLog;
 
-/// More missing partitions than this suggest a directory such as `orders-20240131`, not a lost disk.
+/// The limit on partitions without a log. More suggest that a name such as `orders-20240131` was mistaken for a
+/// partition directory.
 const MISSING_MAX: usize = 1000;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -26,8 +27,8 @@ pub(super) enum PlanError {
     NoBrokerFree(i32),
 }
 
-/// The strays to create from the partitions that are `stored` remotely, where no existing stray is as complete.
-/// They bring such a partition to `replicas` replicas, and there is at least one.
+/// Plans new logs for each partition whose remote log in `stored` ends after all its local stray logs. Such a
+/// partition gets enough new logs to reach `replicas` replicas, and at least one.
 pub(super) fn from_store(
     strays: &[StrayLog],
     stored: &[StrayLog],
@@ -60,7 +61,7 @@ pub(super) fn assignments(
     allow_missing: bool,
 ) -> Result<BTreeMap<i32, Vec<i32>>, PlanError> {
     let mut sorted: Vec<&StrayLog> = strays.iter().filter(|stray| stray.partition >= first).collect();
-    // Equal logs take turns, so that leadership is spread over the brokers.
+    // Break ties between equally complete logs round-robin, to spread leadership over the brokers.
     let modulus = strays.iter().map(|stray| i64::from(stray.broker) + 1).max().unwrap_or(1).max(1);
     sorted.sort_by_key(|stray| {
         (Reverse(stray.end), (i64::from(stray.broker) + i64::from(stray.partition)) % modulus)

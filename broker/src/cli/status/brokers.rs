@@ -15,7 +15,7 @@ use crate::api::broker::log_dirs::LogDirsReportRequest;
 use crate::cli::connection::Connection;
 use crate::pressure::report::PressureReport;
 
-/// Returns the broker without its partition counts, and its replicas in saturated directories.
+/// Returns the broker's status and its replicas in saturated directories. The caller fills in partition counts.
 pub(super) async fn describe(via: &Connection, listed: &DescribeClusterBroker) -> (Broker, Vec<Replica>) {
     let address = wire::address::join(&listed.host, listed.port.try_into().unwrap_or_default());
     let mut broker = Broker {
@@ -37,7 +37,7 @@ pub(super) async fn describe(via: &Connection, listed: &DescribeClusterBroker) -
 
 async fn add_directories(client: &Client, broker: &mut Broker) -> anyhow::Result<()> {
     let report = match client.call(LogDirsReportRequest::default()).await {
-        // It is a broker of Apache Kafka.
+        // Apache Kafka does not support Plimsoll's own API, so fall back to DescribeLogDirs.
         Err(CallError::Unsupported { .. }) => {
             broker.directories = describe_log_dirs(client).await?.into_iter().map(from_kafka).collect();
             return Ok(());

@@ -52,7 +52,8 @@ pub(super) async fn survey(config: &CommandConfig, address: &str) -> anyhow::Res
     Ok(report.assessed())
 }
 
-/// It has a connection of its own, because the broker delays later responses while it looks for a controller.
+/// Describes the quorum over a separate connection, because the request blocks later responses while the broker
+/// looks for a controller.
 async fn quorum(config: &CommandConfig, address: &str) -> anyhow::Result<Quorum> {
     let log = TopicData::default()
         .with_topic_name(TopicName("__cluster_metadata".into()))
@@ -70,7 +71,7 @@ async fn quorum(config: &CommandConfig, address: &str) -> anyhow::Result<Quorum>
         Some(error) => bail!("no active controller responds ({error})"),
     }
     let log = log.context("the controller's response is empty")?;
-    // The leader's own entry has the time on its clock.
+    // Use the leader's clock: its own entry reports its current time as the last fetch timestamp.
     let now_ms = log.current_voters.iter().map(|voter| voter.last_fetch_timestamp).max().unwrap_or_default();
     let voters = log.current_voters.iter().map(|voter| Voter {
         id: voter.replica_id.0,

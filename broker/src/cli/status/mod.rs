@@ -17,7 +17,7 @@ use super::connection::{CommandConfig, Connection};
 use super::describe;
 use report::Report;
 
-/// The timeout of each step with a broker.
+/// The timeout for connecting to or querying a broker.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Moves the cursor to the top left, and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[2J";

@@ -53,7 +53,7 @@ pub(super) async fn list(client: &Client, address: &str) -> anyhow::Result<Liste
 }
 
 impl Listed {
-    /// The number of partitions that a broker leads, and of its replicas.
+    /// A broker's leader count and replica count.
     pub(super) fn count_on(&self, broker: i32) -> (usize, usize) {
         let leaders = self.0.iter().filter(|state| state.leader == Some(broker)).count();
         (leaders, self.0.iter().filter(|state| state.replicas.contains(&broker)).count())
@@ -67,7 +67,7 @@ impl Listed {
     ) -> Partitions {
         let total = self.0.len();
         let topics = self.0.chunk_by(|a, b| a.topic == b.topic).count();
-        // Only these need their topic's config.
+        // Only degraded partitions need their topic's `min.insync.replicas` looked up.
         let degraded = self.0.into_iter().filter(|state| {
             state.leader.is_none() || state.with_space(saturated).count() < state.replicas.len()
         });

@@ -36,7 +36,7 @@ pub(super) struct Quorum {
 pub(super) struct Voter {
     pub(super) id: i32,
     pub(super) lag: i64,
-    /// Whether the leader has heard from it in the last seconds.
+    /// Whether the quorum leader has heard from this voter in the last few seconds.
     pub(super) responds: bool,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Broker {
     pub(super) rack: Option<String>,
     pub(super) fenced: bool,
     pub(super) reachable: bool,
-    /// The reason why its directories are unknown.
+    /// The reason why the broker's log directories could not be described.
     pub(super) error: Option<String>,
     pub(super) leaders: usize,
     pub(super) replicas: usize,
@@ -55,7 +55,7 @@ pub(super) struct Broker {
     pub(super) directories: Vec<Directory>,
     /// Absent without tiered storage.
     pub(super) remote_storage: Option<RemoteStorageReport>,
-    /// What it reports of its coordinators, its node's controller and the active controller.
+    /// The problems that the broker reports for its coordinators, its node's controller and the active controller.
     pub(super) problems: Vec<String>,
 }
 
@@ -68,9 +68,9 @@ pub(super) struct Directory {
     pub(super) watermark_level: Level,
     pub(super) fill_bytes_per_second: Option<i64>,
     pub(super) seconds_to_full: Option<u64>,
-    /// Whether that is below `log.dir.fill.warning.ms`.
+    /// Whether the estimated time until the directory is full is below `log.dir.fill.warning.ms`.
     pub(super) full_soon: bool,
-    /// Absent where the filesystem has no fixed number of them.
+    /// `None` if the filesystem has no fixed number of inodes.
     pub(super) inodes: Option<InodePressure>,
 }
 
@@ -78,7 +78,7 @@ pub(super) struct Directory {
 pub(super) struct Partitions {
     pub(super) topics: usize,
     pub(super) total: usize,
-    /// The worst first.
+    /// The partitions at risk, most severe first.
     pub(super) at_risk: Vec<Partition>,
 }
 
@@ -94,7 +94,7 @@ pub(super) struct Partition {
     pub(super) min_isr: Option<usize>,
 }
 
-/// From the worst to the mildest.
+/// The ways in which a partition can be at risk, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Risk {
     Offline,

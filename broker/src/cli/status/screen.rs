@@ -5,7 +5,7 @@ use crate::cli::forecast::time;
 use crate::cli::log_dirs::bytes;
 
 const COLUMNS: usize = 80;
-/// One more line is left for the prompt.
+/// The height of the output, which leaves one of the terminal's 24 lines for the prompt.
 const LINES: usize = 23;
 
 /// A table whose rows are ordered from the worst to the best.
@@ -14,7 +14,7 @@ struct Table {
     rows: Vec<String>,
 }
 
-/// Unless `is_complete`, the rows and the ends of lines that do not fit are left out.
+/// Renders the report. Unless `is_complete` is set, tables and lines are truncated to fit the screen.
 pub(super) fn render(report: &Report, is_complete: bool) -> String {
     let mut lines = summary(report);
     let reported = report.reported_problems().into_iter().cloned().collect();

@@ -63,7 +63,7 @@ impl Admitted {
         sequence: i32,
     ) -> i32 {
         self.with(partition, producer, leadership, |entry| {
-            // A negative sequence is refused by the log, and is never sent again.
+            // Ignore a negative sequence: the log rejects such a batch, and the producer does not retry it.
             if sequence >= 0 {
                 entry.lowest_sequence = entry.lowest_sequence.min(sequence);
             }

@@ -12,7 +12,7 @@ use super::{SecurityError, Usage, number};
 use crate::config::{ConfigError, Properties, SecurityProtocol, check_enforced, listener_properties};
 use crate::credentials::CredentialStore;
 
-/// Each part is present exactly if the protocol has it.
+/// A listener's loaded TLS and SASL settings. Each is present only if the security protocol uses it.
 #[derive(Clone, Debug, Default)]
 pub(in crate::network) struct Loaded {
     pub(in crate::network) tls: Option<Arc<Tls>>,

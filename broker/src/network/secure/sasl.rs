@@ -18,7 +18,7 @@ pub(in crate::network) struct Sasl {
     pub(super) source: Properties,
     /// Absent if the node does not serve the listener.
     pub(in crate::network) server: Option<Arc<SaslServer>>,
-    /// Absent if the node does not connect to it.
+    /// `None` if the node does not connect to this listener on other nodes.
     pub(in crate::network) client: Option<SaslClient>,
     pub(in crate::network) message_bytes_max: usize,
     session_limits: Vec<(Mechanism, Duration)>,

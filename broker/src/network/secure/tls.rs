@@ -20,7 +20,7 @@ pub(super) struct Source {
 }
 
 impl Source {
-    /// Blocks on the files.
+    /// Collects the TLS settings and stats the files that they name. Does blocking I/O.
     pub(super) fn read(properties: &Properties) -> Result<Self, ConfigError> {
         let mut settings = with_jvm_options(properties)?;
         settings.retain(|key, _| key.starts_with("ssl.") || jvm::is_option(key));
@@ -56,7 +56,8 @@ impl fmt::Debug for Tls {
 }
 
 impl Tls {
-    /// Blocks on the files. `previous` is the state that this one is to replace.
+    /// Loads the key and trust stores with blocking I/O. On a reload, `previous` holds the settings being
+    /// replaced.
     pub(super) fn load(source: Source, usage: &Usage, previous: Option<&Self>) -> Result<Self, TlsError> {
         let setting = |key| source.settings.get(key).map(String::as_str);
         let context = TlsContext::load(&source.settings)?;

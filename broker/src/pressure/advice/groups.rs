@@ -40,7 +40,8 @@ impl GroupOffsets {
         self.positions(topic, partition).map(|(_, offset)| offset).min().filter(|_| !self.is_incomplete)
     }
 
-    /// The losses if each replica started at the given offset. Any replica can come to lead, so the worst counts.
+    /// The unread records that each group would lose if each replica's log start offset moved to the given offset.
+    /// Any replica can become leader, so each partition counts its largest loss.
     pub(super) fn unread<'a>(&self, cuts: impl IntoIterator<Item = (&'a ReplicaUsage, i64)>) -> Vec<Unread> {
         let mut lost = BTreeMap::<&str, BTreeMap<i32, u64>>::new();
         for (replica, start_offset) in cuts {

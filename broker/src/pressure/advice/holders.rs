@@ -15,7 +15,7 @@ const NOTABLE_PART: u64 = 8;
 /// The allowance for indexes and the quorum's files, which are not counted as other programs' files.
 const OWN_FILES_BYTES: u64 = 32 << 20;
 
-/// The facts about one broker.
+/// The state of one broker that explains what occupies its disks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Holders {
     /// All its logs, in all directories.

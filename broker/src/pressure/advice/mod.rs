@@ -34,7 +34,7 @@ pub(crate) struct Snapshot {
     /// The replicas of the topics under consideration, on all brokers that responded.
     pub(crate) replicas: Vec<ReplicaUsage>,
     pub(crate) assignments: HashMap<TopicPartition, Vec<BrokerId>>,
-    /// Its `source` is the broker that the advice is for.
+    /// The directories that replicas could move to from the broker that the advice is for.
     pub(crate) targets: Targets,
     pub(crate) groups: GroupOffsets,
     pub(crate) holders: Holders,
@@ -58,7 +58,7 @@ pub(crate) enum Risk {
 /// An operation that frees space.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
-    /// `replicas` are the partition's brokers afterwards.
+    /// Moves a replica. `replicas` is the partition's assignment after the move.
     Move {
         partition: i32,
         target: Target,
@@ -102,7 +102,7 @@ pub(crate) struct Remedy {
     pub(crate) freed: Freed,
     pub(crate) is_lower_bound: bool,
     pub(crate) unread: Vec<Unread>,
-    /// Whether other groups may lose records too, or these may lose more.
+    /// Whether the list of groups that would lose unread records, or their counts, may be incomplete.
     pub(crate) is_unread_incomplete: bool,
 }
 
@@ -114,7 +114,7 @@ pub(crate) enum Note {
     OnlyCompacted(String),
     /// These bytes of the topic are in active segments, which are not compacted.
     NotRolled(String, u64),
-    /// Retention deletes whole segments, and the topic's oldest are too large for a shorter one.
+    /// Lowering retention would not help: it deletes whole segments, and the topic's oldest are too large.
     LargeSegments(String),
     /// `log.cleaner.enable` keeps the topic from being compacted.
     CleanerOff(String),
@@ -171,7 +171,7 @@ impl Snapshot {
         let gain = |remedy: &Remedy| if counts_inodes { remedy.freed.inodes } else { remedy.freed.bytes };
         let is_useful = |it: &Remedy| it.freed != Freed::default() || it.action == Action::ReleaseHold;
         advice.remedies.retain(is_useful);
-        // Undoing the cause comes before moving other replicas out of its way.
+        // Rank cancelling an incoming move or ending a `plimsoll hold` ahead of moving other replicas away.
         let is_undoing = |it: &Remedy| matches!(it.action, Action::CancelMove { .. } | Action::ReleaseHold);
         advice
             .remedies
@@ -179,7 +179,7 @@ impl Snapshot {
         advice
     }
 
-    /// The largest replicas that fit elsewhere, all together.
+    /// Suggests moving the largest replicas, such that the targets have room for all the moves together.
     fn moves(&self, directory: &Path, mut here: Vec<&ReplicaUsage>) -> Vec<Remedy> {
         let source = self.targets.source;
         let mut targets = self.targets.leaving(directory);

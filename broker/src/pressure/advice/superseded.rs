@@ -7,7 +7,7 @@ use wire::batch::{Batch, KeyedRecord};
 
 /// The most keys that are tracked. Beyond that, a random sample of the keys is used.
 const KEYS_MAX: usize = 1 << 18;
-/// A batch that inflates to more is not compacted.
+/// The limit on a batch's decompressed size. Larger batches are not compacted.
 const INFLATED_BYTES_MAX: usize = 128 << 20;
 
 /// The estimator, which is fed a log's batches in order.
@@ -34,7 +34,7 @@ impl Superseded {
         // Compression and headers are spread over the records by their sizes.
         let weight =
             |record: KeyedRecord<'_>| 1 + record.key.map_or(0, <[u8]>::len) + record.value_bytes.unwrap_or(0);
-        // The records before a malformed one suffice for an estimate.
+        // Ignore a malformed record: those before it suffice for an estimate.
         let mut total_weight = 0;
         let _ = records.for_each(|record| total_weight += weight(record));
         let _ = records.for_each(|record| {

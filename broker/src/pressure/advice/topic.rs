@@ -52,7 +52,8 @@ impl<'a> TopicAdvisor<'a> {
         advice.remedies.extend(self.delete_topic());
     }
 
-    /// Deleting a topic that is empty here would stop its clients for a few blocks, so only inodes justify it.
+    /// Suggests deleting the topic. If it is empty in this directory, that frees almost no bytes, so it is
+    /// suggested only when inodes are short.
     fn delete_topic(&self) -> Option<Remedy> {
         let is_worthwhile = |replica: &&ReplicaUsage| {
             let is_empty = !replica.segments.is_empty()
@@ -88,7 +89,7 @@ impl<'a> TopicAdvisor<'a> {
         advice.remedies.extend(drop_damaged(replica));
     }
 
-    /// A saturated directory also offloads the active segments.
+    /// Suggests enabling tiered storage. In a saturated directory, that frees the active segments too.
     fn tier(&self) -> Remedy {
         let offloaded = |replica: &&ReplicaUsage| {
             let active = replica.segments.last()?;
@@ -137,7 +138,8 @@ impl<'a> TopicAdvisor<'a> {
         self.with_losses(remedy, cuts.iter().map(|(replica, cut)| (*replica, cut.start_offset)))
     }
 
-    /// `retention.bytes` at half of the largest replica. Unlike a time, a size has a predictable effect.
+    /// Suggests setting `retention.bytes` to half the size of the largest replica. Unlike `retention.ms`, it frees
+    /// a predictable amount.
     fn retain(&self, is_only_compacted: bool) -> Remedy {
         let bytes = self.here.iter().map(|replica| replica.size_bytes()).max().unwrap_or_default() / 2;
         let freed = self.here.iter().filter_map(|it| it.cut_to_size(bytes)).map(|cut| cut.freed).sum();
@@ -176,7 +178,7 @@ impl<'a> TopicAdvisor<'a> {
     }
 }
 
-/// Dropping unrepairable records lets compaction continue, so its gain counts as freed.
+/// Suggests dropping unrepairable records. That unblocks compaction, so the estimate counts what compaction frees.
 pub(super) fn drop_damaged(replica: &ReplicaUsage) -> Option<Remedy> {
     let gain = replica.compaction.filter(|_| replica.damage.iter().any(|damage| damage.is_unrepairable))?;
     let offsets = replica.damage.iter().map(|damage| (damage.first_offset, damage.end_offset - 1)).collect();

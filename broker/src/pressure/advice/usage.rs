@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// A saturated directory rewrites a segment to free its deleted records if they have at least this size ...
+/// The minimum size of deleted records for which a saturated directory rewrites a segment to free their space.
 const TRIM_BYTES_MIN: u64 = 1 << 20;
-/// ... and at most this many bytes are copied for each byte that is freed.
+/// A segment is rewritten only if that copies at most this many bytes for each byte freed.
 const TRIM_COPY_RATIO_MAX: u64 = 16;
 
 /// The space of one replica.
@@ -26,16 +26,17 @@ pub(crate) struct ReplicaUsage {
     pub(crate) can_tier: bool,
     pub(crate) start_offset: i64,
     pub(crate) high_watermark: i64,
-    /// The active one last. Empty if the broker is too old to report them.
+    /// The segments, with the active segment last. Empty if the broker is too old to report them.
     pub(crate) segments: Vec<SegmentUsage>,
     /// The space that belongs to no segment.
     pub(crate) other_bytes: u64,
-    /// For some offsets, the size of the records that precede each in its segment.
+    /// Selected offsets, each with its byte position in its segment.
     pub(crate) positions: Vec<(i64, u64)>,
     pub(crate) compaction: Option<CompactionGain>,
     #[serde(default)]
     pub(crate) other_inodes: u64,
-    /// The size of the records that a split can move out of a segment. Earlier releases state no limit.
+    /// The most bytes that the broker can copy when it rewrites a segment without its deleted records. `None` from
+    /// older brokers.
     #[serde(default)]
     pub(crate) split_bytes_max: Option<u64>,
     /// Whether `log.cleaner.enable` is off.
@@ -63,7 +64,7 @@ pub(crate) struct DamagedRange {
 pub(crate) struct OpenTransaction {
     pub(crate) producer_id: i64,
     pub(crate) first_offset: i64,
-    /// The time for which the broker has seen it.
+    /// The number of seconds for which the broker has seen the transaction open.
     pub(crate) age_s: u64,
 }
 
@@ -167,7 +168,8 @@ impl ReplicaUsage {
         })
     }
 
-    /// The best DeleteRecords that keeps the records from `offset` on. It deletes none that free no space.
+    /// The DeleteRecords that frees the most space while keeping the records from `offset` on. Records whose
+    /// deletion would free nothing are kept too.
     pub(super) fn cut_before(&self, offset: i64, is_saturated: bool) -> Option<Cut> {
         let offset = offset.min(self.high_watermark);
         self.cut_while(|segment| segment.next_offset <= offset).or_else(|| {

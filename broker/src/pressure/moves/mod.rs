@@ -24,7 +24,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout for another broker's report.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The source's state between rounds.
+/// The state that the source broker of a move keeps between iterations.
 struct Mover<'a> {
     pressure: &'a Pressure,
     /// No move is proposed before this time.
@@ -65,7 +65,8 @@ impl Pressure {
         }
     }
 
-    /// A broker's report, over `connection` if that is open. One that does not respond has none.
+    /// Requests a broker's disk pressure report, reusing `connection` if it is open; `None` if there is no
+    /// response.
     async fn report_of(&self, broker: BrokerId, connection: &mut BrokerConnection) -> Option<PressureReport> {
         if broker == self.node_id {
             return Some(self.report());

@@ -117,7 +117,8 @@ fn growth_per_log<'a>(directory: &'a DirectoryPressure, logs: &[PartitionLog]) -
     directory.forecast.growing_topics.iter().map(share).collect()
 }
 
-/// A log that is intact, is not being reassigned, and grows more slowly than it can be copied.
+/// Returns the log as a candidate for a move if it is intact, is not being reassigned, and grows more slowly than
+/// it can be copied.
 fn candidate(image: &MetadataImage, log: &PartitionLog, growth: u64, rate: u64) -> Option<Candidate> {
     let name = log.topic_partition();
     let partition = image.partition(log.topic_id(), name.partition)?;
@@ -126,7 +127,7 @@ fn candidate(image: &MetadataImage, log: &PartitionLog, growth: u64, rate: u64) 
     let is_movable = is_intact && is_available && !is_internal(name.topic.as_str()) && growth < rate;
     (is_movable && log.size_bytes() > 0).then(|| Candidate {
         partition: name.clone(),
-        // It grows until the copy has caught up.
+        // Include what the log will grow by until the copy has caught up.
         bytes: (log.size_bytes() as f64 * (rate as f64 / (rate - growth) as f64)) as u64,
         replicas: partition.replicas.clone(),
     })

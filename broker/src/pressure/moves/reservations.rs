@@ -72,8 +72,8 @@ mod tests {
     use super::*;
     use crate::pressure::report::Watermarks;
 
-    /// The accepted ones of `moves`, where the low disk watermark is at 150 free bytes and the high one at
-    /// 100.
+    /// Returns the indexes of the accepted `moves`. The low and high disk watermarks are at 150 and 100 free
+    /// bytes.
     fn accepted(usable_bytes: u64, moves: &[(u64, bool)]) -> Vec<i32> {
         let watermarks = Watermarks::new(&PressureConfig::read(&[].into()).unwrap(), 1000);
         let mut directory = DirectoryPressure { usable_bytes, watermarks, ..DirectoryPressure::default() };

@@ -1,4 +1,4 @@
-//! The next step of a published move.
+//! Decides the next step of an automatic replica move.
 
 /// The state of the copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub(super) enum Step {
     Wait,
     Begin,
     Complete,
-    /// Ends it for this reason.
+    /// Cancels the move for this reason.
     Cancel(&'static str),
 }
 

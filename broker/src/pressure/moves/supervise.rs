@@ -1,4 +1,4 @@
-//! Observes the published move and takes its next step.
+//! Monitors this broker's automatic replica move, and carries out its next step.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
@@ -19,7 +19,7 @@ use crate::pressure::publish::ChangeError;
 const RESERVATION_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause after a cancelled move, whose cause is likely to last.
 const CANCEL_PAUSE: Duration = Duration::from_secs(30);
-/// The time until the removal of a moved replica's files shows in the measurements, after its delay.
+/// The time allowed, after `file.delete.delay.ms`, for a moved replica's space to show up as free.
 const REMOVAL_TIME: Duration = Duration::from_secs(3);
 
 /// The state of the published move that is not in the metadata.

@@ -1,4 +1,4 @@
-//! Begins and cancels the copy: by the storage within this broker, and as a reassignment to another one.
+//! Starts and cancels replica moves: a log directory move within this broker, or a reassignment to another broker.
 
 use kafka_protocol::messages::AlterPartitionReassignmentsRequest;
 use kafka_protocol::messages::alter_partition_reassignments_request::{

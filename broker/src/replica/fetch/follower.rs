@@ -63,10 +63,10 @@ struct State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
     Behind,
-    /// It has every record, and is not in the ISR.
+    /// The follower is caught up, but not in the ISR.
     OutOfIsr,
-    /// It has every record, and is in the ISR or proposed for it. The end of a proposal marks the partition as
-    /// changed.
+    /// The follower is caught up, and in the ISR or in a pending ISR expansion. The partition is marked as changed
+    /// when that expansion succeeds or fails.
     InIsr,
 }
 
@@ -313,8 +313,8 @@ impl Wanted {
             && from <= partition.log().end_offset()
             && diverging(partition, requested).is_ok_and(|diverging| diverging.is_none())
         {
-            // The follower may be elected as soon as it joins the ISR, and must not serve deleted records
-            // then.
+            // The follower must have the leader's log start offset before it joins the ISR, or it could be elected
+            // and serve deleted records.
             let start = Offset(requested.log_start_offset);
             let has_start = start < Offset(0) || start >= partition.log().start_offset();
             partition.fetched(follower.id, follower.epoch, (start, from), eligible && has_start);

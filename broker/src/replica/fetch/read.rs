@@ -53,8 +53,8 @@ pub(crate) struct Fetch {
 /// partitions to be read again.
 const LINGER: Duration = Duration::from_millis(5);
 
-/// The reads of a backlog that one fetch queues together, to share the wake-ups of threads. It is half of a
-/// directory's default read threads.
+/// The maximum number of partition reads that a lagging fetch queues at once, to save thread wake-ups. It is half
+/// of a directory's default number of read threads.
 const CONCURRENT_READS_MAX: usize = 4;
 
 /// Each partition's response, with a placeholder for its records, and the records.
@@ -366,7 +366,8 @@ pub(super) fn diverging(
         }
         None => return Err(ResponseError::OffsetOutOfRange),
     };
-    // The reader's epoch may have been lost here with the damaged records. It must keep its copy of them.
+    // The reader's last epoch may lie in a damaged range of this log. Fail instead of reporting a divergence, so
+    // that the reader does not truncate its intact copy.
     if epoch < last && log.damage().iter().any(|damage| damage.offsets.end == end) {
         return Err(ResponseError::KafkaStorageError);
     }

@@ -16,7 +16,7 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The roles that a replica's log is fit for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fitness {
-    /// It is intact, or no replica is better.
+    /// The replica may lead or follow: its log is intact, or no better replica is available.
     Any,
     /// It may follow, but another replica must lead.
     Follower,
@@ -66,7 +66,8 @@ impl ReplicaManager {
             let Some((broker, directory)) = image.broker(id).zip(wanted.directory_of(id)) else {
                 return false;
             };
-            // If the tail is lost, also wait for a fenced broker, but never for a failed disk.
+            // If this log's tail is lost, a replica on a fenced broker also counts as a possible leader. A replica
+            // on a failed disk does not.
             let is_available =
                 is_tail(&damage) && broker.fenced || broker.is_active() && broker.has_directory(directory);
             id != me && directory != DirectoryId::LOST && is_available

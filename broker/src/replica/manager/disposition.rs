@@ -13,7 +13,7 @@ pub(super) enum Disposition {
     RepairTopicId(TopicId),
     /// The metadata records that its topic was deleted or its replica was moved away.
     Delete,
-    /// The metadata does not account for it.
+    /// The metadata neither assigns the log to this broker nor records its removal.
     Stray,
 }
 
@@ -39,7 +39,7 @@ pub(super) fn decide(
     match log.topic_id {
         Some(id) if id == topic.id => Disposition::Keep,
         Some(id) if is_damaged_copy(id, topic.id) => Disposition::RepairTopicId(topic.id),
-        // The name identifies the log only if no earlier topic had it.
+        // Without a topic id, match the log by name, but only if no deleted topic had that name.
         None if !removals.was_deleted(&name.topic) && log.latest_epoch <= Some(partition.leader_epoch) => {
             Disposition::RepairTopicId(topic.id)
         }
@@ -47,7 +47,7 @@ pub(super) fn decide(
     }
 }
 
-/// Two random ids do not agree in 12 of their 16 bytes by chance.
+/// Whether `found` is a corrupted form of `expected`. Two random ids do not share 12 of their 16 bytes by chance.
 fn is_damaged_copy(found: TopicId, expected: TopicId) -> bool {
     found.0.as_bytes().iter().zip(expected.0.as_bytes()).filter(|(a, b)| a == b).count() >= 12
 }

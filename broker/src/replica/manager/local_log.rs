@@ -82,7 +82,8 @@ impl ReplicaManager {
     ) -> bool {
         let me = self.config.node_id;
         let name = &id.topic_partition;
-        // A stray from an earlier assignment may belong to another history. The leader has the right one.
+        // A replica that is being added copies the leader's log, because a stray log from an earlier assignment
+        // may have diverged.
         if wanted.adding.contains(&me) {
             return true;
         }

@@ -106,8 +106,8 @@ impl<'a> StoredLogs<'a> {
         self.manager.own_stray(id, Some(assigned)).is_some()
     }
 
-    /// Whether a log that was not found may be in a directory that cannot be listed. No empty log replaces it
-    /// then.
+    /// Whether a missing log may be in a directory that cannot be listed. If so, no empty log is created in its
+    /// place.
     fn may_be_offline(&self, assigned: DirectoryId) -> bool {
         let is_offline = |directory: &DirectoryStatus| directory.state == State::Offline;
         match assigned {
@@ -128,7 +128,8 @@ impl LocalLogs for StoredLogs<'_> {
         if replica.is_some_and(|replica| replica.following().is_some() || replica.leading(|_| ()).is_some()) {
             return None;
         }
-        // Read first, so that a log that is opened meanwhile is not missed.
+        // Check for existence before the lookup, so that a log that is opened concurrently is not reported
+        // missing.
         let exists = self.manager.logs.contains(name);
         Some(match self.manager.logs.get(name) {
             Some(log) if self.is_replica(&log) => LogState::Open(log_end(&log)),
@@ -140,7 +141,8 @@ impl LocalLogs for StoredLogs<'_> {
 
     fn resolve_missing(&self, id: &TopicIdPartition) -> Option<LogState> {
         let name = &id.topic_partition;
-        // Reconciliation repairs a lost topic id, or adopts a stray.
+        // Wait for a pending reconciliation, which may still recover the log by repairing its topic id or adopting
+        // a stray.
         if self.manager.reconciling().contains_key(name) {
             return None;
         }

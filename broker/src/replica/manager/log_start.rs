@@ -1,5 +1,5 @@
-//! Applies the leaders' log start offsets to the replicas in saturated directories. A withdrawn replica does
-//! not fetch, so DeleteRecords would otherwise free no space on it.
+//! Applies the leaders' log start offsets to the replicas in saturated directories. Once such a replica has
+//! stopped fetching, DeleteRecords would otherwise free no space on it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -67,7 +67,7 @@ impl ReplicaManager {
             for listed in topic.partitions.iter().filter(|listed| listed.error_code == 0) {
                 let requested =
                     followed.get(topic.name.as_str()).and_then(|it| it.get(&listed.partition_index));
-                // ListOffsets names topics, and a new topic may have taken the name.
+                // ListOffsets identifies topics by name, so check that the topic has not been recreated meanwhile.
                 let current = self.find(&topic.name, Uuid::nil(), listed.partition_index).ok();
                 if let Some((partition, _)) = requested
                     && current.is_some_and(|current| Arc::ptr_eq(&current, partition))

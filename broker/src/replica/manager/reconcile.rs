@@ -45,7 +45,8 @@ impl ReplicaManager {
                 }
             }
         }
-        // Which saturated replicas serve depends on the brokers' registrations.
+        // Whether a replica on a full disk keeps serving depends on the other brokers, so reconcile every topic
+        // when a registration changes.
         if old.brokers().chain(new.brokers()).any(has_reserve) && !old.brokers().eq(new.brokers()) {
             new.topics().for_each(|topic| self.reconcile_topic(topic));
         }
@@ -246,8 +247,8 @@ impl ReplicaManager {
             return self.report_offline(id, assigned);
         }
         tracing::warn!(partition = %name, %error, "cannot create the replica's log; retrying when a directory comes online");
-        // The controller assumes that a replica works if it is unassigned or assigned to a reserve id. Assign
-        // it to the saturated directory's own id, which counts as offline.
+        // Assign the replica to the saturated directory's own id, which the controller treats as offline. It would
+        // count as online if it were unassigned or assigned to the directory's second (reserve) id.
         let has_online = self.logs.directories().iter().any(|it| it.state == State::Online);
         let saturated = self.logs.directories().into_iter().filter(|it| it.state == State::Saturated);
         let is_meant = |own: &DirectoryId| {

@@ -16,7 +16,7 @@ use crate::network::Backoff;
 use crate::replica::partition::Partition;
 use crate::replica::repair_source::{Copies, OtherReplica};
 
-/// Each running repair holds a second copy of a segment on disk.
+/// The maximum number of concurrent repairs. Each holds a second copy of a segment on disk.
 pub(super) const REPAIRS_MAX: usize = 2;
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
 
@@ -113,7 +113,7 @@ impl ReplicaManager {
     }
 
     /// Tries to repair each damaged range once. Only the leader drops records that every copy lost in a power
-    /// loss, so that all replicas get the same markers.
+    /// loss, so that all replicas record the same dropped ranges.
     async fn repair(&self, partition: &Partition) -> Result<(), PartitionError> {
         let _permit = self.repairs.acquire().await;
         let assignment = self.assignment_of(partition);
