@@ -28,7 +28,7 @@ pub trait Environment: Send + Sync {
     /// When the change is to fail with that error.
     fn admit(&self, path: &Path, change: Change<'_>) -> io::Result<()>;
 
-    /// Takes over long work. It must run on another thread that has entered this environment.
+    /// Spawns a long-running job. The job must run on another thread that has entered this environment.
     fn spawn(&self, work: Box<dyn FnOnce() + Send>);
 
     /// Called between two steps of long work, while that holds no lock.
@@ -75,15 +75,15 @@ pub enum Change<'a> {
 pub enum Task {
     /// The maintenance that is done twice a second, including the return from saturation.
     Maintenance,
-    /// The same when retention and the removal of deleted files are due.
+    /// A maintenance round that also applies retention and removes deleted files.
     Retention,
-    /// The same when all logs are to be synced and checkpointed.
+    /// A maintenance round that also syncs and checkpoints all logs.
     Checkpoint,
     /// Compacts the logs that are due, or frees space in a saturated directory.
     Compaction,
     /// One pass of the scrubber, if it is [configured](crate::LogManager::configure_scrubber).
     Scrub,
-    /// Compares the logs with their files.
+    /// Checks for log files that were deleted or replaced externally.
     WatchFiles,
 }
 

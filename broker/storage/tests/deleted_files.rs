@@ -148,7 +148,7 @@ async fn deleted_derived_files_are_rebuilt() {
     let mut files = list(folder.path());
     files.extend(list(&folder_of(folder.path(), &log)));
     files.retain(|file| file.extension().is_none_or(|kind| kind != "snapshot" && kind != "tmp"));
-    // Its name changes with each roll.
+    // Ignore the `plimsoll.rolled.*` file, whose name changes with each segment roll.
     files.retain(|file| !file.to_str().unwrap().contains("plimsoll.rolled."));
     assert!(files.len() > 10, "{files:?}");
     files.iter().for_each(|file| std::fs::remove_file(file).unwrap());

@@ -66,7 +66,7 @@ async fn shorter_retention_relieves_a_full_directory_with_no_byte_free() {
     manager.stop(None).await;
 }
 
-/// As on a follower, which learns the high watermark only with the next records.
+/// The high watermark lags, as on a follower, which learns it only with the next fetched records.
 #[tokio::test]
 async fn shorter_retention_relieves_a_replica_whose_last_records_are_not_known_to_be_committed() {
     let disk = disk(24 * MIB);

@@ -26,7 +26,7 @@ enum Step {
     Quota {
         mib: u64,
     },
-    /// Every such call fails from now on.
+    /// Makes every filesystem call of one kind fail from now on.
     Fault {
         operation: Operation,
         errno: Errno,
@@ -100,7 +100,7 @@ impl Run {
         run
     }
 
-    /// Small segments, so that logs roll all the time.
+    /// Opens or creates the logs, with small segments, so that they roll often.
     async fn find_logs(&mut self) {
         for (index, log) in self.logs.iter_mut().enumerate() {
             let config = LogConfig { segment_bytes: MIB, ..LogConfig::default() };

@@ -15,8 +15,8 @@ impl LogManager {
         unopened.iter().filter_map(|log| Some((log.partition.clone(), log.failure.get()?.clone()))).collect()
     }
 
-    /// Marks records as damaged in the new, empty `log` if the checkpoints listed them at start-up although
-    /// the partition had no directory. The caller knows that the replica existed before.
+    /// If the partition had checkpointed offsets but no directory at start-up, marks those offsets as damaged in
+    /// the new, empty `log`. Call this only for a replica that is known to have existed before.
     ///
     /// # Errors
     /// When that cannot be written.

@@ -33,7 +33,7 @@ impl LogManager {
                 let log = deleting.close();
                 let path = deleting.directory.path.join(&name);
                 match io::rename(&path, &dir) {
-                    // Someone has removed it by hand.
+                    // The directory was already removed externally.
                     Err(error) if io::is_not_found(&error) => {}
                     // A copy-on-write filesystem needs space for a rename, and the ballast has not helped.
                     Err(error) if io::is_full(&error) && deleting.directory.state() == State::Saturated => {
@@ -82,7 +82,7 @@ pub(super) fn remove_dir(path: &Path) -> Result<(), FileError> {
         Err(error) if is_gone(&error) => return Ok(()),
         names => names?,
     };
-    // After a crash, the topic id shows that the rest may be deleted too.
+    // Remove `partition.metadata` last: after a crash, its topic id identifies the remaining files as deletable.
     let files: Vec<_> =
         names.iter().filter(|name| *name != PARTITION_METADATA).map(|name| path.join(name)).collect();
     files.iter().try_for_each(|file| io::release_space(file))?;

@@ -75,7 +75,7 @@ pub(super) enum Content {
     Nothing,
     /// It has files of a Kafka log.
     Log,
-    /// It is someone else's, and is never changed.
+    /// The directory has unrelated files. The broker never modifies it.
     Foreign,
 }
 

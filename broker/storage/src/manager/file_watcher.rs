@@ -21,7 +21,7 @@ use crate::partition::Condition;
 const TICK: Duration = Duration::from_millis(200);
 /// The interval at which all paths are compared with the open files.
 const ROUND: Duration = Duration::from_secs(2);
-/// The interval at which the ballast is resized and retention is applied to detached logs.
+/// The interval at which the ballast is resized and retention is applied to logs with missing files.
 const UPKEEP: Duration = Duration::from_secs(1);
 /// Slow scans run less often, so that they take at most `1 / SHARE` of the time.
 const SHARE: u32 = 50;
@@ -68,7 +68,7 @@ impl FileWatcher {
                 continue;
             }
 
-            // A restore in progress leaves the files consistent.
+            // Skip the check while deleted files are being restored: the restore leaves them consistent.
             let restoring = self.directory.restoring.try_lock();
             if self.directory.state() == State::Offline || restoring.is_none() {
                 continue;
@@ -99,7 +99,8 @@ impl FileWatcher {
         }
         let current = self.logs.current.within(&self.directory);
         if changed_paths.all {
-            // A new log may have any number of segments.
+            // Recompute the per-log limit of open segments. A log that has not been counted yet is treated as
+            // unbounded.
             let counts = std::mem::take(&mut state.segment_counts);
             let count = |log: &PartitionLog| counts.get(log.topic_partition()).copied().unwrap_or(usize::MAX);
             state.segments_max = retained_per_log(current.iter().map(count).collect());
@@ -151,11 +152,11 @@ impl FileWatcher {
         state.has_checkpoints = has_checkpoints;
     }
 
-    /// Compares one log with its files. Returns a newly missing one.
+    /// Checks that a log's files are still on disk. Returns the path of a newly missing file.
     fn check_log(&self, log: &PartitionLog, state: &mut WatchState) -> Option<PathBuf> {
         let place = log.place();
         let mut writer = place.log();
-        // It is being deleted, moved or restored.
+        // There is no writer while the log is being deleted, moved or restored.
         let writer = writer.as_mut()?;
         state.watches.add(Some(log.topic_partition()), writer.folder());
         let missing = self.directory.stall.activity.track(|| writer.missing()).ok()?;
@@ -189,7 +190,7 @@ impl FileWatcher {
         None
     }
 
-    /// Applies retention, which the maintenance worker does only for logs that have all their files.
+    /// Applies retention to a log with missing files, which the maintenance worker skips.
     fn retain_detached(&self, log: &PartitionLog, writer: &mut Log, missing: &Missing) {
         let Some(config) = log.config() else { return };
         let delay_ms =

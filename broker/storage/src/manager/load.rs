@@ -22,13 +22,13 @@ pub(super) struct Loaded {
     pub(super) logs: Vec<PartitionLog>,
     /// The future logs of interrupted moves.
     pub(super) futures: Vec<Unopened>,
-    /// Logs that a full disk has no room to recover, yet.
+    /// Logs whose recovery is waiting for free disk space.
     pub(super) unopened: Vec<Unopened>,
     /// Directories of deleted logs.
     pub(super) deleted: Vec<PathBuf>,
     /// The checkpointed offsets of partitions that have no directory.
     pub(super) vanished: checkpoint::Checkpointed,
-    /// The broker's epoch, if the directory was closed by the last stop.
+    /// The previous broker epoch, if the directory was shut down cleanly.
     pub(super) broker_epoch: Option<BrokerEpoch>,
 }
 
@@ -39,15 +39,15 @@ pub(super) struct Unopened {
     pub(super) directory: Arc<LogDirectory>,
     pub(super) dir: PathBuf,
     pub(super) last_stop: LastStop,
-    /// The fault in its own files that keeps it offline until the next start.
+    /// The error in the log's files that keeps it offline until the next restart.
     pub(super) failure: Arc<OnceLock<Arc<str>>>,
-    /// Whether it was deleted. Held while it is being opened or deleted.
+    /// Whether the log was deleted. The lock is held while the log is being opened or deleted.
     is_deleted: Arc<Mutex<bool>>,
 }
 
 /// The interval between progress messages.
 const PROGRESS: Duration = Duration::from_secs(10);
-/// A directory that turns out to be full is tried again: its ballast has made room.
+/// The number of attempts on a full disk. The first failure releases the ballast, so a retry may succeed.
 const TRIES: usize = 2;
 
 /// Opens all logs of a directory. On a disk that fails, the directory is offline afterwards and has none.
@@ -158,7 +158,7 @@ impl Unopened {
         Self { partition, directory, dir, last_stop, failure: Arc::default(), is_deleted: Arc::default() }
     }
 
-    /// Keeps it from being opened, and waits for an attempt that is under way.
+    /// Prevents the log from being opened, and waits for any attempt in progress.
     pub(super) fn close(&self) {
         *self.is_deleted.lock() = true;
     }
@@ -173,7 +173,7 @@ impl Unopened {
         Some(PartitionLog::new(self.partition.clone(), Arc::clone(&self.directory), log, false))
     }
 
-    /// `None` after an error that concerns only this log's files, and says nothing about the disk.
+    /// Opens the log. Returns `None` if its own files are at fault, rather than the disk.
     fn try_open(&self, defaults: &LogConfig) -> Result<Option<Log>, FileError> {
         use ErrorKind::{InvalidData, IsADirectory, PermissionDenied};
         match Log::open_replica(&self.dir, defaults.clone(), self.last_stop, now_ms())
@@ -188,7 +188,7 @@ impl Unopened {
         }
     }
 
-    /// Deletes it, with its files.
+    /// Deletes the log and its files.
     pub(super) fn delete(&self) -> Result<(), FileError> {
         self.close();
         remove_dir(&self.dir)

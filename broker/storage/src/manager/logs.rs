@@ -23,7 +23,7 @@ pub(super) struct Logs {
     pub(super) vanished: Mutex<Checkpointed>,
     /// The future logs of moves between directories.
     pub(super) future: Table,
-    /// Those that the metadata does not account for.
+    /// Stray logs: present on disk, but not assigned to this broker in the cluster metadata.
     pub(super) strays: Strays,
     /// The logs whose recovery waits for free space. They can still be deleted.
     unopened: Mutex<Vec<Unopened>>,
@@ -43,12 +43,12 @@ impl Logs {
         self.unopened().iter().filter(|log| Arc::ptr_eq(&log.directory, directory)).cloned().collect()
     }
 
-    /// Tries to open the rest of a directory's logs.
+    /// Retries opening the logs in `directory` that are not open yet.
     pub(super) fn open_rest(&self, directory: &Arc<LogDirectory>, defaults: &LogConfig) {
         for unopened in self.unopened_in(directory) {
             let Some(log) = unopened.open(defaults) else { continue };
             let mut waiting = self.unopened();
-            // It may have been deleted meanwhile.
+            // The log may have been deleted while it was being opened.
             if let Some(index) = waiting.iter().position(|log| log.dir == unopened.dir) {
                 waiting.swap_remove(index);
                 // A duplicate in another directory is resolved at the next start.
@@ -96,7 +96,7 @@ impl Table {
     pub(super) fn within(&self, directory: &Arc<LogDirectory>) -> Vec<PartitionLog> {
         let mut logs: Vec<_> = self.read().values().filter(|log| log.is_in(directory)).cloned().collect();
         if crate::simulation::is_active() {
-            // The order of a hash map differs from run to run.
+            // Sort for determinism: hash map order differs between runs.
             logs.sort_by(|a, b| a.topic_partition().cmp(b.topic_partition()));
         }
         logs

@@ -42,7 +42,7 @@ pub(super) struct MaintenanceWorker {
     pub(super) mailbox: Arc<Mailbox>,
     directory: Arc<LogDirectory>,
     threads: Mutex<Vec<JoinHandle<()>>>,
-    /// In a simulation, the workers that would run on those threads.
+    /// In a simulation, the workers that are run step by step instead of on background threads.
     stepped: Option<Stepped>,
 }
 
@@ -271,7 +271,8 @@ impl Work {
         self.logs.current.within(&self.directory)
     }
 
-    /// Uses a log on this thread. `None` after an error, which the directory has already handled.
+    /// Runs an operation on a log on this thread. Returns `None` on an error, which the log directory has already
+    /// handled.
     fn with<T>(
         &self,
         log: &PartitionLog,

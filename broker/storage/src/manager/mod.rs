@@ -55,7 +55,7 @@ pub use usage::{LogUsage, OldestSegment, SegmentUsage};
 pub struct LogManager {
     statuses: Arc<Statuses>,
     directories: Vec<Arc<LogDirectory>>,
-    /// One for each directory, in the same order.
+    /// One worker per log directory, in the order of the directories.
     maintenance_workers: Vec<Arc<MaintenanceWorker>>,
     logs: Arc<Logs>,
     in_progress: InProgress,
@@ -86,12 +86,12 @@ impl LogManager {
     /// Whether a partition is among the [`names`](Self::names).
     #[must_use]
     pub fn contains(&self, partition: &TopicPartition) -> bool {
-        // In this order, a log that is opened meanwhile is not missed.
+        // Check the unopened logs first, so that a log that is opened concurrently is not missed.
         let is_unopened = self.logs.unopened().iter().any(|log| log.partition == *partition);
         is_unopened || self.logs.current.read().contains_key(partition)
     }
 
-    /// Every log directory as it is now.
+    /// The current status of every log directory.
     #[must_use]
     pub fn directories(&self) -> Vec<DirectoryStatus> {
         self.statuses.borrow().clone()
@@ -103,7 +103,7 @@ impl LogManager {
         self.directories.iter().map(|directory| directory.io_times()).collect()
     }
 
-    /// Notes which directories take no new replicas: those whose path `is_cordoned` picks.
+    /// Cordons the directories whose path satisfies `is_cordoned`, so that they get no new replicas.
     pub fn cordon(&self, is_cordoned: impl Fn(&Path) -> bool) {
         self.statuses.send_if_modified(|all| {
             let mut changed = false;
@@ -155,8 +155,8 @@ impl LogManager {
         self.directory(directory)?.inodes()
     }
 
-    /// Saturates the directories that share their space with `path`, after a write to it ran out of space. It
-    /// waits for their disks. Returns whether any was online.
+    /// Marks the log directories that share disk space with `path` as saturated, after a write to `path` ran out
+    /// of space. Blocks on disk I/O. Returns whether any of them was online.
     pub fn release_ballast_for(&self, path: &Path, cause: &str) -> bool {
         let online = self.directories.iter().filter(|directory| directory.state() == State::Online);
         online
@@ -190,7 +190,7 @@ impl LogManager {
         self.last_epoch
     }
 
-    /// The device and inode of the first directory's lock file. A copy of the directory has others.
+    /// The device and inode of the first directory's lock file, which distinguish the directory from a copy of it.
     #[must_use]
     pub fn lock_identity(&self) -> Option<(u64, u64)> {
         self.directories.iter().find_map(|directory| directory.lock_identity())

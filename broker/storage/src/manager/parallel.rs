@@ -1,4 +1,4 @@
-//! Work that takes long and may hang, one thread for each directory.
+//! Runs slow work that may hang on a separate thread for each log directory.
 
 use std::io;
 
@@ -6,7 +6,7 @@ use tokio::sync::oneshot;
 
 use crate::simulation;
 
-/// Starts `work` on a thread of its own. The response never comes if it panics. A simulation does it at once.
+/// Runs `work` on a new thread, or inline in a simulation. No result is sent if `work` panics.
 pub(super) fn start<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> T + Send + 'static,

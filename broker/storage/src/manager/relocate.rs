@@ -66,7 +66,7 @@ enum MoveError {
     NoLastRecord,
     #[error("it was cancelled")]
     Cancelled,
-    /// The next start continues with the copy.
+    /// The broker is shutting down. The move resumes after the restart.
     #[error("the broker stops")]
     Stopped,
 }
@@ -80,7 +80,7 @@ impl From<DirectoryUnavailable> for MoveError {
 /// The size of one copy step.
 const CHUNK_BYTES: usize = 1024 * 1024;
 
-/// The interval at which a move that waits checks its pace.
+/// The interval at which a paused or throttled move checks whether it may continue.
 const PACE_CHECK: Duration = Duration::from_millis(10);
 
 /// The moves that are under way, and the preferences for where logs go.
@@ -170,7 +170,7 @@ impl LogManager {
         self.begin(partition, target, dir, None, pace)
     }
 
-    /// Continues with the move that has left `copy`.
+    /// Resumes the interrupted move whose future log is `copy`.
     pub(super) fn resume(&self, copy: &Unopened) -> Result<(), RelocateError> {
         let target = Arc::clone(&copy.directory);
         self.begin(&copy.partition, target, copy.dir.clone(), Some(copy.last_stop), Pace::Unlimited)
@@ -226,7 +226,7 @@ struct Relocation {
     dir: PathBuf,
     /// The checkpointed state of a future log from before the restart.
     begun: Option<LastStop>,
-    /// Whether the copy has been given the log's name.
+    /// Whether the future log's directory has been renamed to its final name.
     is_renamed: Cell<bool>,
     pace: PaceGuard,
     _tombstones: TombstoneHold,
@@ -244,7 +244,7 @@ impl Relocation {
 
         let moved = self.copy_and_swap();
         if matches!(moved, Err(MoveError::Stopped)) {
-            // It stays listed, to be closed with all others.
+            // Keep the future log registered, so that shutdown closes it with the other logs.
             return;
         }
 
@@ -259,7 +259,8 @@ impl Relocation {
                 tracing::warn!(%partition, %to, %error, "the move failed; the log stays in its directory");
                 // A copy that cannot be removed now is handled at the next start.
                 let _ = self.target.attempt(Access::Administer, || {
-                    // Until the copy has the log's name, a directory of that name is not this move's.
+                    // Before the rename, a directory with the final name does not belong to this move and must be
+                    // kept.
                     let copy = if self.is_renamed.get() { &self.final_dir() } else { &self.dir };
                     delete::remove_dir(copy)
                 });
@@ -354,7 +355,7 @@ impl Relocation {
             if until == Until::Near {
                 crate::simulation::pause();
                 self.wait_for_pace(source, batches.len(), began)?;
-                // A read also ends at the end of each segment.
+                // A short read may only mean the end of a segment, so check the end offset too.
                 if batches.len() < CHUNK_BYTES / 2 && copy.reader().end_offset() >= end {
                     return Ok(());
                 }
@@ -374,8 +375,8 @@ impl Relocation {
         }
     }
 
-    /// Gives the complete copy the log's name, and opens it there. For a moment both directories have the
-    /// log; after a crash the longer one serves.
+    /// Renames the caught-up future log to its final name, and reopens it. Both log directories briefly have the
+    /// partition; after a crash, the longer log is used.
     fn complete(&self, source: &Partition, copy: &Partition) -> Result<Arc<Partition>, MoveError> {
         let config = source.log().as_ref().map(|log| log.config().clone()).ok_or(PartitionError::Closed)?;
         let history = source.reader().history();
@@ -455,8 +456,8 @@ fn agree(source: &Partition, copy: &Partition) -> Result<Offset, PartitionError>
     }
 }
 
-/// The offset beyond which the copy's last epoch is not the log's. Only the ends of epochs are compared: in the
-/// copy of a compacted log, each begins at its first remaining record.
+/// The offset at which `copy` diverges from `log`. Only epoch end offsets are compared, because in the copy of a
+/// compacted log an epoch starts at its first surviving record.
 fn divergence(copy: &LogReader, log: &LogReader) -> Offset {
     let end = copy.end_offset().min(log.end_offset());
     match copy.latest_epoch().and_then(|epoch| log.end_offset_for_epoch(epoch)) {

@@ -1,4 +1,4 @@
-//! Gives up segments that an operator removed on purpose, which releases their space.
+//! Drops segments whose files an operator deleted on purpose, which releases their disk space.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use crate::directory::Access;
 use crate::partition::Condition;
 use crate::{DirectoryUnavailable, FileError, PartitionLog};
 
-/// The result of giving up a log's removed segments.
+/// The result of dropping the segments whose files were deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Released {
@@ -19,7 +19,7 @@ pub struct Released {
     pub bytes: u64,
     /// The log's start offset now.
     pub start_offset: Offset,
-    /// Removed offsets that follow remaining records. They count as damage.
+    /// Deleted ranges that were not at the start of the log. They leave holes, which are reported as damage.
     pub lost: Vec<Range<Offset>>,
 }
 
@@ -33,7 +33,7 @@ pub enum RemovalError {
     /// The log has all its files.
     #[error("no segment file of {0} was removed")]
     NothingRemoved(TopicPartition),
-    /// Another file has taken a segment's name.
+    /// A segment file was replaced by a different file.
     #[error("{} was replaced, not removed: `plimsoll log-dirs --restore` keeps both files", .0.display())]
     Replaced(PathBuf),
     /// The whole log directory is unusable.
@@ -56,8 +56,9 @@ impl LogManager {
         self.release_removed(partition, None).await
     }
 
-    /// The same for a tiered log, whose store has the local records before `copied_end`. The log keeps its start:
-    /// leading segments that have a copy count as offloaded, and all others as damage.
+    /// Like `confirm_removal`, for a tiered log whose records before `copied_end` are in remote storage. The log
+    /// start offset is unchanged: deleted leading segments with a remote copy count as offloaded, and all other
+    /// deleted segments as damage.
     ///
     /// # Errors
     /// As [`confirm_removal`](Self::confirm_removal).

@@ -19,7 +19,7 @@ use crate::directory::{Access, LogDirectory};
 const TICK: Duration = Duration::from_millis(200);
 /// The first pass starts no later than this, so that a broker that restarts often is scrubbed too.
 const FIRST_PASS: Duration = Duration::from_secs(60);
-/// The charge for opening a segment's files, which limits the rate for many small segments.
+/// The bytes charged to the rate limit for opening a segment, so that many small segments are throttled too.
 const SEGMENT_BYTES: usize = 16 << 10;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -56,7 +56,7 @@ impl LogManager {
     }
 }
 
-/// The bytes that were read and not yet slept for.
+/// Rate limiter debt: bytes read for which the scrubber has yet to sleep.
 #[derive(Debug, Default)]
 struct Debt(u64);
 
@@ -94,7 +94,7 @@ impl Scrubber {
         self.settings().bytes_per_second > 0 && !self.directory.is_impaired.load(Ordering::Relaxed)
     }
 
-    /// False if the pass was interrupted.
+    /// Scrubs every log in the directory once. Returns false if interrupted.
     pub(super) fn pass(&self) -> bool {
         // Only names are kept: the handle of a log that is deleted meanwhile would keep its files open.
         let logs = self.logs.current.within(&self.directory).into_iter();
@@ -111,7 +111,7 @@ impl Scrubber {
         })
     }
 
-    /// `None` if the log is not available. The directory has then handled any I/O error.
+    /// Scrubs one log. Returns `None` if the log is unavailable; the log directory has then handled any I/O error.
     fn scrub(&self, log: &PartitionLog, debt: &mut Debt) -> Option<()> {
         let place = log.place();
         let config = place.log().as_ref()?.config().clone();
@@ -124,8 +124,8 @@ impl Scrubber {
                 self.logs.scrubbing.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
                 self.pace(debt, bytes)
             });
-            // Only the result goes through the directory, because the sleeps above must not look like a
-            // stalled disk.
+            // Pass only the result to the directory's error handling. Running the whole scrub there would make its
+            // throttling sleeps look like a stalled disk.
             let mut result = Some(scrubbed).filter(|_| !place.is_closed());
             let mut scrubbed =
                 self.directory.attempt(Access::Append, || result.take().unwrap_or(Ok(None))).ok()??;

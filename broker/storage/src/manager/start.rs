@@ -135,7 +135,7 @@ impl LogManager {
         ))
     }
 
-    /// Continues with the move that has left `copy`. A copy that can be of no use is removed.
+    /// Resumes the interrupted move whose future log is `copy`, or removes `copy` if it is unusable.
     fn resume_or_remove(&self, copy: &Unopened) {
         let partition = &copy.partition;
         let path = copy.dir.display();
@@ -158,8 +158,8 @@ impl LogManager {
     }
 }
 
-/// Whether `used` is known to continue `double`. Logs that do not overlap may have nothing in common: the
-/// partition begins again at 0 while a directory is missing.
+/// Whether the duplicate log `double` is known to be superseded by `used`. Logs that do not overlap may be
+/// unrelated, because a partition restarts at offset 0 while its log directory is missing.
 fn is_redundant(double: &PartitionLog, used: &PartitionLog) -> bool {
     let History { start, end, .. } = double.history();
     let last_epoch = double.epoch_at(end.plus(-1));

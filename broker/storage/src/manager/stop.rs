@@ -12,12 +12,12 @@ use crate::PartitionLog;
 use crate::directory::{Access, LogDirectory, clean_stop};
 use crate::log::Log;
 
-/// A directory that hangs for longer is left as it is, to be recovered at the next start.
+/// The timeout for closing a log directory. After a timeout, its logs are recovered at the next start.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl LogManager {
-    /// Ends all work and closes every log. A directory whose logs all closed is marked for a quick start; the
-    /// marker keeps the broker's `epoch`.
+    /// Stops background work and closes every log. Each directory whose logs all closed gets a clean shutdown
+    /// marker with the broker `epoch`.
     pub async fn stop(&self, epoch: Option<BrokerEpoch>) {
         self.moves.stop(CLOSE_TIMEOUT).await;
 

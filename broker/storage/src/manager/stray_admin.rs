@@ -45,7 +45,7 @@ pub enum StrayError {
     /// Another operation is using the stray or its partition.
     #[error("another operation on {0} is in progress")]
     InProgress(TopicPartition),
-    /// Remote records are found by the topic id, so another id would lose them.
+    /// The stray has records in remote storage. They are keyed by topic id, so changing the id would lose them.
     #[error("{0} has records in remote storage under its topic id: it can be adopted only with that id")]
     HasRemoteRecords(TopicPartition),
 }
@@ -59,7 +59,7 @@ impl LogManager {
         &self,
         partition: &TopicPartition,
     ) -> Result<Option<LogIdentity>, DirectoryUnavailable> {
-        // In this order, a log that is opened meanwhile is not missed.
+        // Check the unopened logs first, so that a log that is opened concurrently is not missed.
         let unopened = self.logs.unopened_log(partition);
         if let Some(log) = self.get(partition) {
             return Ok(Some((&log).into()));
@@ -108,7 +108,7 @@ impl LogManager {
         .await
     }
 
-    /// Whether a stray has records that are only in remote storage, where its topic id finds them.
+    /// Whether a stray has records that exist only in remote storage, under its current topic id.
     ///
     /// # Errors
     /// When its directory cannot be read.
@@ -138,7 +138,7 @@ impl LogManager {
         };
         self.with_stray(stray, assign).await??;
         self.logs.strays.insert(Stray { topic_id: Some(topic_id), ..stray.clone() });
-        // A replica may be waiting for this decision.
+        // Notify the directory's watchers: a replica may be waiting for this stray to be resolved.
         stray.directory.announce();
         Ok(())
     }
@@ -213,7 +213,7 @@ impl LogManager {
         stray: &Stray,
         work: impl Fn(&Stray) -> Result<T, FileError> + Send + 'static,
     ) -> Result<T, StrayError> {
-        // The stray's unique name keeps this claim apart from that of a replica of the same partition.
+        // Claim the stray by its path, so as not to conflict with a live replica of the same partition.
         let claim = self.in_progress.claim(&TopicPartition::new(stray.path.to_string_lossy(), 0));
         let claim = claim.ok_or_else(|| StrayError::InProgress(stray.partition.clone()))?;
         let mut claim = Some(claim);

@@ -40,7 +40,7 @@ impl Stray {
     }
 
     fn read(directory: &Arc<LogDirectory>, path: PathBuf, named: TopicPartition) -> Result<Self, FileError> {
-        // The checkpoints have the whole name of a topic that is shortened in the directory's name.
+        // Prefer the topic name in the checkpoint, because the directory name may truncate it.
         let (partition, offsets) =
             checkpoint::read(&path)?.pop_first().unwrap_or((named, Offsets::default()));
         let topic_id = partition_metadata::load(&path)?;
@@ -110,7 +110,7 @@ impl Strays {
         self.keep(&place.directory, &from, partition, place.reader().offsets())
     }
 
-    /// Renames a log `-stray` that is not open.
+    /// Renames an unopened log's directory with the `-stray` suffix.
     pub(super) fn keep_unopened(&self, log: &Unopened) -> Result<(), FileError> {
         log.close();
         self.keep(&log.directory, &log.dir, &log.partition, log.last_stop.offsets)

@@ -18,7 +18,7 @@ pub struct LogUsage {
     pub segments: Vec<SegmentUsage>,
     /// The space of its directory and of the files that belong to no segment.
     pub other_bytes: u64,
-    /// The inodes of the same directory and files.
+    /// The inodes used by the log's directory and by the files that belong to no segment.
     pub other_inodes: u64,
 }
 
@@ -57,7 +57,8 @@ impl PartitionLog {
         self.administer(|log| log.usage()).await
     }
 
-    /// The size of the records that its saturated directory can move out of a segment, to free the rest of it.
+    /// The most record bytes that a saturated directory can copy out of a segment in order to delete the rest of
+    /// the segment.
     ///
     /// # Errors
     /// When its directory is offline or stalled.
@@ -98,14 +99,14 @@ impl PartitionLog {
             let reclaimed = log.reclaim(now_ms(), false)?;
             log.remove_deleted(now_ms())?;
             directory.outdate_checkpoints();
-            // The decision to delete more must not rest on the free space from before.
+            // Measure free space again, so that the caller does not delete more based on a stale value.
             directory.refresh_space();
             Ok(reclaimed.bytes)
         };
         self.administer(delete).await
     }
 
-    /// Uses the log on a thread of its directory, also while it lacks files.
+    /// Runs an operation on the log on an I/O thread, even if some of the log's files are missing.
     async fn administer<T: Send + 'static>(
         &self,
         mut work: impl FnMut(&mut Log) -> Result<T, FileError> + Send + 'static,

@@ -25,7 +25,7 @@ pub(crate) enum Condition {
     Behind,
 }
 
-/// The condition behind its lock.
+/// A log's `Condition`, guarded by a mutex.
 #[derive(Debug, Default)]
 pub(super) struct Kept(Mutex<Condition>);
 

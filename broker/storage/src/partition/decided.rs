@@ -25,7 +25,7 @@ impl PartitionLog {
         }
     }
 
-    /// The same, but it reads at least one batch into memory.
+    /// Like `find_decided`, but reads the batches into memory, and returns at least one.
     ///
     /// # Errors
     /// As [`find_decided`](Self::find_decided).
@@ -52,7 +52,8 @@ impl PartitionLog {
         upto: &mut Offset,
     ) -> Result<Option<Vec<AbortedTransaction>>, PartitionError> {
         match self.aborted_among(records, from, *upto).await {
-            // Compaction may have left no record before that transaction, and an empty response names no cause.
+            // Retry up to the affected transaction, but only if a record precedes it. After compaction there may
+            // be none, and an empty response would hide the error.
             Err(PartitionError::Read(ReadError::Damaged(damage)))
                 if (from.plus(1)..*upto).contains(&damage.offsets.start)
                     && !self.read(from, 1, damage.offsets.start, true).await?.0.is_empty() =>

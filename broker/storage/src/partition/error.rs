@@ -11,7 +11,7 @@ pub enum PartitionError {
     /// Its directory is full or lost: the controller moves the leadership, and the client tries again.
     #[error(transparent)]
     Unavailable(#[from] DirectoryUnavailable),
-    /// It was deleted or moved meanwhile: the caller looks it up again.
+    /// The log was deleted or moved concurrently. The caller should look it up again.
     #[error("the log is closed")]
     Closed,
     /// An internal error, whose cause has been logged. The operation may or may not have taken effect.
@@ -37,7 +37,8 @@ impl PartitionError {
             Self::Read(ReadError::OutOfRange { .. }) => ResponseError::OffsetOutOfRange,
             Self::Read(ReadError::Records(_)) => ResponseError::CorruptMessage,
             Self::Read(ReadError::Damaged(damage)) if damage.is_unrepairable => ResponseError::CorruptMessage,
-            // Clients retry this one, and find the records repaired or at another leader.
+            // This error is retriable: by the next attempt the records may be repaired, or the leader may have
+            // changed.
             Self::Read(ReadError::File(_) | ReadError::Damaged(_)) => ResponseError::KafkaStorageError,
         }
     }

@@ -61,7 +61,7 @@ struct Handle {
     gate: Arc<Gate<()>>,
     /// Whether the topic's config is known. Retention must never run with the defaults.
     is_configured: AtomicBool,
-    /// The topic's latest settings, also while the log cannot take them.
+    /// The topic's latest config, kept here even while it cannot be applied to the log.
     config: RwLock<Option<LogConfig>>,
 }
 
@@ -97,7 +97,7 @@ impl PartitionLog {
         Arc::ptr_eq(&self.at().directory, directory)
     }
 
-    /// Keeps it from moving to another directory.
+    /// Prevents the log from moving to another directory while the guard is held.
     pub(crate) async fn stay(&self) -> tokio::sync::RwLockReadGuard<'_, ()> {
         self.0.gate.read().await
     }
@@ -117,7 +117,7 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// The partition by name.
+    /// The topic name and partition index.
     #[must_use]
     pub fn topic_partition(&self) -> &TopicPartition {
         &self.0.name
@@ -154,7 +154,7 @@ impl PartitionLog {
         self.0.is_configured.load(Ordering::Relaxed)
     }
 
-    /// Does work that changes the log.
+    /// Queues an operation that modifies the log, and waits for its result.
     async fn write<T, E>(
         &self,
         access: Access,

@@ -37,7 +37,7 @@ impl PartitionLog {
         self.at().reader.last_stable_offset()
     }
 
-    /// The time for which its oldest open transaction has been the oldest, as far as this process has seen.
+    /// How long the same open transaction has held back the last stable offset, as observed by this process.
     #[must_use]
     pub fn open_transaction_age(&self) -> Option<Duration> {
         self.at().observe_open_transaction()

@@ -28,7 +28,7 @@ pub(crate) struct Partition {
     pub(super) condition: Kept,
     /// Set before the files are removed, so that a reader can tell why one is missing.
     is_closed: AtomicBool,
-    /// A copy that can be read without the log's lock.
+    /// The log's producer count, cached so that it can be read without the log's lock.
     pub(super) producer_count: AtomicUsize,
     /// The last stable offset while a transaction holds it back, and when that was first seen.
     held_back: Mutex<Option<(Offset, Instant)>>,
@@ -63,7 +63,7 @@ impl Partition {
         self.is_closed.load(Ordering::Acquire)
     }
 
-    /// Releases the log; nothing is done with it any more.
+    /// Marks the partition as closed, and returns its log.
     pub(crate) fn close(&self) -> Option<Log> {
         self.is_closed.store(true, Ordering::Release);
         self.reader.retire();
@@ -117,7 +117,7 @@ impl Partition {
         }
     }
 
-    /// Syncs the log. Most of it is done while others may append.
+    /// Syncs the log, mostly without blocking appends.
     pub(crate) fn flush(&self) -> Result<Offset, PartitionError> {
         self.read(LogReader::sync)?;
         self.with(self.log().as_mut(), Access::Administer, Log::flush)

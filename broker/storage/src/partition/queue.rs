@@ -9,7 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::Partition;
 use crate::log::Log;
 
-/// One operation. It gets no log when that was deleted or moved before its turn.
+/// A queued operation. It is passed `None` if the log was deleted or moved before it ran.
 pub(super) type Task = Box<dyn FnOnce(&Partition, Option<&mut Log>) + Send>;
 
 /// Operations are queued per log rather than in the thread pool. That keeps their order, avoids contention

@@ -12,7 +12,7 @@ use crate::log::Slice;
 pub struct Records(pub(super) Bytes);
 
 impl Records {
-    /// Their size on the wire.
+    /// The size of the batches on the wire.
     #[must_use]
     pub fn size_bytes(&self) -> usize {
         self.0.len()
@@ -48,11 +48,13 @@ impl Default for StoredRecords {
 }
 
 impl StoredRecords {
-    /// An offset from which on none of the batches, which end by `upto`, is transactional; `None` if none is.
+    /// An upper bound on the end offset of the transactional batches; `None` if there are none. All batches must
+    /// end at or before `upto`.
     pub(super) fn transactional_end(&self, upto: Offset) -> Option<Offset> {
         match self {
             Self::Slice(slice, _) => slice.transactional_end,
-            // The tail cache splits batches into pieces.
+            // Batches from the tail cache may span buffers, so skip parsing and assume that they are
+            // transactional.
             Self::Read(pieces) if pieces.len() > 1 => Some(upto),
             Self::Read(pieces) => {
                 let headers = Batches::new(pieces.first()?.clone()).flatten().map(|batch| batch.header);
@@ -61,7 +63,7 @@ impl StoredRecords {
         }
     }
 
-    /// Their size on the wire.
+    /// The size of the batches on the wire.
     #[must_use]
     pub fn size_bytes(&self) -> usize {
         match self {

@@ -31,9 +31,8 @@ impl PartitionLog {
         self.at().reader.damage()
     }
 
-    /// The damaged ranges in the order in which to repair them. Where there is no room for a copy of a
-    /// segment, it is split after a hole, which later damage in it would prevent. The last range then comes
-    /// first.
+    /// The damaged ranges in repair order. The last range comes first if there is no room to copy a segment: the
+    /// segment must then be split after the hole, which later damage in it would prevent.
     #[must_use]
     pub fn damage_in_repair_order(&self) -> Vec<Damage> {
         let mut damage = self.damage();
@@ -52,8 +51,8 @@ impl PartitionLog {
         self.at().reader.damage_count()
     }
 
-    /// Notes that no replica could supply `offsets`: clients get a final error from now on. True if that is
-    /// new.
+    /// Records that no replica could supply `offsets`, so that clients get a non-retriable error. Returns true if
+    /// the range was newly marked.
     pub fn mark_unrepairable(&self, offsets: &Range<Offset>) -> bool {
         self.at().reader.mark_unrepairable(offsets)
     }
@@ -93,8 +92,8 @@ impl PartitionLog {
         self.write(Access::Administer, |log| Ok::<_, FileError>(log.first_unsynced_hole())).await
     }
 
-    /// Truncates the log at that hole, as Kafka does, for a replica that has no other copy and has not led
-    /// since. Transactions that had ended after it get a marker again, in `epoch`.
+    /// Truncates the log at `first_unsynced_hole`, as Kafka does, for a replica that has no other copy and has not
+    /// led since the power loss. Transactions that had ended after the hole get a new marker in `epoch`.
     ///
     /// # Errors
     /// When the log cannot be truncated.
@@ -109,8 +108,9 @@ impl PartitionLog {
         Ok(truncated)
     }
 
-    /// Empties a follower's log that ends at its leader's start with uncommitted records of an earlier leader.
-    /// They can no longer be compared, and a transaction that they open may never get a marker.
+    /// Fully truncates a follower's log if it ends at `leader_start` with uncommitted records from an earlier
+    /// epoch. Those records cannot be checked for divergence, and a transaction that they open may never get a
+    /// marker.
     ///
     /// # Errors
     /// When the log cannot be truncated.
@@ -126,7 +126,7 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Truncates damage that no intact record follows, for a replica that then fetches those records again.
+    /// Truncates damaged records at the end of the log, so that the replica can fetch them again.
     ///
     /// # Errors
     /// When the log cannot be truncated.
@@ -156,7 +156,7 @@ impl Repair {
         self.patch.as_ref().map(Patch::wanted).unwrap_or_default()
     }
 
-    /// The base offset of the first of `batches`, if it is intact and of this log's history.
+    /// The base offset of the first of `batches`, if it is intact and does not diverge from this log.
     #[must_use]
     pub fn usable_from(&self, batches: Bytes, committed: Offset) -> Option<Offset> {
         self.patch.as_ref()?.usable_from(batches, committed)

@@ -18,17 +18,17 @@ use sources::TrackedSources;
 
 const FETCH_BYTES: usize = 1 << 20;
 
-/// The handling of records that no source supplies.
+/// What a repair does with damaged records that no source (a replica or remote storage) can supply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Unsupplied {
-    /// They stay damaged.
+    /// Leave the records marked as damaged.
     Keep,
-    /// They are dropped if a power loss explains them, and every source has confirmed that it lacks them.
+    /// Drop the records if they were unsynced at a power loss, and every source has confirmed that it lacks them.
     DropUnsynced,
-    /// They are dropped if every source has confirmed that it lacks them.
+    /// Drop the records if every source has confirmed that it lacks them.
     Drop,
-    /// They are dropped even if a source did not respond, or a transaction stays undecided.
+    /// Drop the records even if a source did not respond, or a transaction stays undecided.
     ForceDrop,
 }
 
@@ -69,7 +69,7 @@ pub struct Prepared {
     confirmed: BTreeMap<usize, bool>,
     /// The highest high watermark of the suppliers.
     committed: Offset,
-    /// The reason why it covers only a part of the hole.
+    /// Why the patch covers only part of the hole.
     shortfall: Option<RepairError>,
 }
 
@@ -89,7 +89,7 @@ impl Prepared {
 }
 
 impl<'a, S: Sources> Repairer<'a, S> {
-    /// The sources are asked in their order.
+    /// Creates a repairer that tries `sources` in order.
     pub const fn new(log: &'a PartitionLog, sources: S, unsupplied: Unsupplied) -> Self {
         Self { log, sources: TrackedSources::new(sources), unsupplied, dropped: Vec::new() }
     }
@@ -188,8 +188,8 @@ impl<'a, S: Sources> Repairer<'a, S> {
         damage.is_power_loss(self.log.end_offset(), config.flush_messages)
     }
 
-    /// Copies the next batches from the first source that has them. False if none does. A source that has given
-    /// records up counts only if no other has them.
+    /// Copies the next batches from the first source that has them, or returns false. A source that has itself
+    /// dropped the records as damaged is used only as a last resort.
     async fn copy(&mut self, prepared: &mut Prepared) -> Result<bool, PartitionError> {
         let from = prepared.repair.wanted().start;
         for takes_dropped in [false, true] {
@@ -223,7 +223,7 @@ impl<'a, S: Sources> Repairer<'a, S> {
         Ok(false)
     }
 
-    /// Returns whether the patch has taken any of the batches.
+    /// Adds fetched batches to the patch. Returns whether any were accepted.
     async fn add(
         &mut self,
         prepared: &mut Prepared,
@@ -245,7 +245,8 @@ impl<'a, S: Sources> Repairer<'a, S> {
         Ok(has_grown)
     }
 
-    /// Tells the patch whether the source has the record after the hole, and so the same history up to there.
+    /// Records in the patch whether the source has the record after the hole, which proves that the two logs have
+    /// not diverged before it.
     async fn confirm(&mut self, prepared: &mut Prepared, source: usize) -> Result<(), PartitionError> {
         if !prepared.confirmed.contains_key(&source) {
             let mut is_confirmed = false;

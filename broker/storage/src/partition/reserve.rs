@@ -53,7 +53,7 @@ impl PartitionLog {
     }
 }
 
-/// Only coordinators write into the reserve as a leader.
+/// The access that a leader append needs. Only coordinator writes may use a saturated directory's reserved space.
 pub(super) fn leader_access(batches: &Incoming, origin: Origin) -> Access {
     match origin {
         Origin::Coordinator | Origin::NextEpoch => {

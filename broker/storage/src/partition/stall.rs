@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::PartitionLog;
 use crate::DirectoryUnavailable;
 
-/// The time in one system call after which a fetch continues without the directory.
+/// How long a system call may block before fetches skip its log directory.
 const BLOCKED: Duration = Duration::from_secs(1);
 
 impl PartitionLog {
@@ -30,7 +30,8 @@ impl PartitionLog {
         }
     }
 
-    /// Waits until a read has been blocked for `duration`; false if that delays no other directory.
+    /// Waits until a read in this log's directory has been blocked for `duration`. Returns whether the broker has
+    /// other log directories.
     pub(super) async fn reads_blocked_for(&self, duration: Duration) -> bool {
         let place = self.place();
         place.directory.reads.activity().blocked_for(duration).await;

@@ -86,7 +86,7 @@ impl PartitionLog {
             return Ok(());
         }
 
-        // Appends do not wait for this part of the sync.
+        // Sync the records up front, which does not block appends.
         self.sync_records().await?;
         // A saturated directory reclaims on its own, without a new segment.
         let reclaims = !self.is_saturated();
@@ -121,7 +121,7 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// The end of the remote records, if the log may lack the state of their producers.
+    /// The offset at which the remote-only records end, if the log may lack a producer snapshot for it.
     #[must_use]
     pub fn offset_without_snapshot(&self) -> Option<Offset> {
         self.at().reader.offset_without_snapshot()
@@ -139,7 +139,7 @@ impl PartitionLog {
         self.write(Access::Append, move |log| log.restore_snapshot(offset, &producers.0)).await
     }
 
-    /// Adds the `earlier` epochs that precede all that the log knows, after its checkpoint of them was lost.
+    /// Prepends the `earlier` epochs to the leader epoch cache, after `leader-epoch-checkpoint` was lost.
     ///
     /// # Errors
     /// When its directory is offline.

@@ -159,13 +159,13 @@ impl Transfer {
 }
 
 impl PartitionLog {
-    /// Verifies the batches after `sent` while the consumer receives those, so that its next fetch need not wait.
+    /// Verifies the next batches while the consumer receives `sent`, so that its next fetch need not wait.
     pub(super) fn read_ahead(&self, sent: &Slice) {
         let Some((from, max_bytes, upto)) = sent.claim_read_ahead() else { return };
         let place = self.place();
         let Some(slot) = place.directory.reads.try_slot() else { return };
         Arc::clone(&place.directory).reads.push(Box::new(move || {
-            // The consumer's own read reports an error.
+            // Ignore errors: the consumer's next fetch reports them.
             let _ = place.read(|reader| reader.read(from, max_bytes, upto));
             drop(slot);
         }));

@@ -14,7 +14,7 @@ pub(super) struct Stepped {
     compactor: Compactor,
     scrubber: Scrubber,
     watcher: FileWatcher,
-    /// The directories that await removal, and the state in the last round.
+    /// The directories that await removal, and the log directory's state in the previous round.
     between_rounds: Mutex<(Vec<Deleted>, State)>,
 }
 

@@ -15,9 +15,9 @@ pub enum Pace {
     Unlimited,
     /// At most this many bytes per second.
     Limited(u64),
-    /// It waits, and keeps what it has copied.
+    /// The move is paused, and keeps its future log.
     Paused,
-    /// It ends, and its copy is removed.
+    /// The move is cancelled, and its future log is deleted.
     Cancelled,
 }
 
@@ -61,7 +61,7 @@ impl Paces {
         self.0.lock().shared_bytes_per_second = Some(bytes_per_second);
     }
 
-    /// Returns whether the partition is moving. A cancellation is final.
+    /// Sets the pace of a partition's move, unless it was cancelled. Returns whether the partition is moving.
     pub(super) fn set(&self, partition: &TopicPartition, pace: Pace) -> bool {
         let mut limits = self.0.lock();
         let Some(current) = limits.moves.get_mut(partition) else { return false };
@@ -77,7 +77,7 @@ impl Paces {
 }
 
 impl PaceGuard {
-    /// Counts a chunk against the shared rate, unless the previous chunk still uses that up.
+    /// Charges a chunk to the rate limit that all moves share. Returns false if the caller must wait.
     pub(super) fn take_shared(&self, bytes: usize) -> bool {
         let mut limits = self.0.0.lock();
         let last = limits.last_chunk.zip(limits.shared_bytes_per_second);

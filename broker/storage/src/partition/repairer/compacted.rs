@@ -1,4 +1,4 @@
-//! Makes a patch and its log agree where the replicas have not compacted the same records.
+//! Reconciles repaired records with the local log when the two replicas have compacted different records.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::partition::Repair;
 
 /// The next part of a source's log.
 enum Part {
-    /// Intact batches of this log's history. The source has nothing else before their end.
+    /// Intact batches that do not diverge from this log. The source has no other records up to their end offset.
     Batches(Vec<Batch>),
     /// Offsets whose state at the source is unknown.
     Unknown(Range<Offset>),
@@ -87,7 +87,7 @@ impl<S: Sources> Repairer<'_, S> {
                         batches.iter().for_each(|batch| found.lock().add(batch));
                         Ok(())
                     };
-                    // Decoding would occupy a thread of the runtime.
+                    // Decode on a separate thread, so as not to block the async runtime.
                     repair.write(add).await?;
                 }
                 Part::Unknown(_) => found.lock().interrupt(),
@@ -96,7 +96,7 @@ impl<S: Sources> Repairer<'_, S> {
         Ok(())
     }
 
-    /// Reads the first part of `rest`, and takes it out.
+    /// Reads from the source at the start of `rest`, and advances `rest` past what was read.
     async fn read_part(&mut self, source: usize, rest: &mut Range<Offset>) -> Result<Part, RepairError> {
         let log = self.log;
         let is_ours = |header: &BatchHeader| log.epoch_at(header.last_offset()) == Some(header.leader_epoch);

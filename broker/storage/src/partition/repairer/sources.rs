@@ -8,16 +8,16 @@ use wire::ids::Offset;
 
 use crate::ProducerSnapshot;
 
-/// A search asks for each of the first offsets, and then skips at most this fraction of the distance so far.
+/// The search for a readable offset advances by the distance covered so far divided by this, and by at least 1.
 const STEP_DIVISOR: i64 = 64;
 
 /// The response of a source.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Supply {
-    /// Its batches from the one that holds the offset, and the offset before which its records are committed.
+    /// The source's batches, starting with the one that contains the requested offset, and its high watermark.
     Batches(Bytes, Offset),
-    /// The offset is damaged there, or not within its log.
+    /// The offset is damaged at the source, or outside the source's log.
     Lacking,
     /// It is unknown whether the source has the offset.
     Unreachable,
@@ -35,7 +35,7 @@ pub trait Sources {
     fn producers_at(&mut self, offset: Offset) -> impl Future<Output = Option<ProducerSnapshot>>;
 }
 
-/// Sources, and those of them that have failed.
+/// The repair sources, with a record of which are unreachable.
 #[derive(Debug)]
 pub(super) struct TrackedSources<S> {
     sources: S,
@@ -73,8 +73,8 @@ impl<S: Sources> TrackedSources<S> {
         None
     }
 
-    /// The first offset within `offsets`, whose start the source lacks, at which it has a usable batch; their end if
-    /// there is none. `usable_from` gives the base offset of such a batch.
+    /// The first offset in `offsets` at which the source has a usable batch, or `offsets.end` if there is none.
+    /// The source is known to lack `offsets.start`. `usable_from` returns a batch's base offset if it is usable.
     pub(super) async fn next_readable(
         &mut self,
         source: usize,
@@ -89,7 +89,7 @@ impl<S: Sources> TrackedSources<S> {
             let fetched = self.fetch(source, probe, 1).await;
             match fetched.and_then(|(batches, committed)| usable_from(batches, committed)) {
                 Some(base) if start < base && base < available => available = base,
-                // The source starts inside that batch.
+                // The source's log start offset is inside this batch.
                 Some(base) if base <= start => available = probe,
                 _ => lacking = probe,
             }
