@@ -1,4 +1,4 @@
-//! The remote blocks in memory, and those on their way there. It bounds the memory of all remote reads.
+//! The cache of remote blocks, including downloads in progress. It bounds the memory of all remote reads.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,7 +15,7 @@ use crate::layout::UploadId;
 const BYTES_MAX: u64 = 48 << 20;
 /// Small downloads count as this much, which bounds their number.
 const WEIGHT_BYTES_MIN: u64 = 256 << 10;
-/// Blocks whose reader has not come back for this long make room for others.
+/// Blocks that no reader has used for this long may be evicted.
 pub(crate) const RESERVED_FOR: Duration = Duration::from_secs(2);
 const KEPT_FOR: Duration = Duration::from_secs(30);
 
@@ -51,9 +51,9 @@ impl Entry {
 /// The reason for a download.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Need {
-    /// A reader waits for it.
+    /// A reader is waiting for the blocks.
     Now,
-    /// A reader will probably want it.
+    /// The blocks are being prefetched.
     Ahead,
 }
 
@@ -75,7 +75,8 @@ impl BlockCache {
         self.bytes_max.fetch_min(bytes, Ordering::Relaxed);
     }
 
-    /// The run with a block. If there is none and it fits, `download` starts one of `blocks`, of `bytes`.
+    /// Returns the cached run that contains a block. On a miss, calls `download` to fetch `blocks`, if their
+    /// `bytes` fit into the cache.
     pub(crate) fn get_or_download(
         &self,
         segment: UploadId,

@@ -14,19 +14,19 @@ use crate::layout::{Segment, UploadId};
 #[derive(Debug, Default)]
 pub(crate) struct Catalog {
     segments: BTreeSet<Segment>,
-    /// The segments again, by the [power of two](length_class) above their number of offsets. That bounds a search, and
-    /// one long segment does not widen it among the short ones.
+    /// An index of the segments by offset count, rounded up to a [power of two](length_class). This bounds lookups
+    /// by offset: one long segment does not widen the search among the short ones.
     by_length: BTreeMap<u32, BTreeSet<Segment>>,
     size_bytes: u64,
-    /// The epochs from the manifests of segments that may be valid in part.
+    /// The leader epochs, read from their manifests, of segments that may partly diverge from the local log.
     epochs: HashMap<UploadId, Vec<(LeaderEpoch, Offset)>>,
-    /// Segments that lack an object. They do not count as copies.
+    /// Segments with an object missing from the store. Their records do not count as uploaded.
     broken: HashSet<UploadId>,
-    /// The offset in the `start` object.
+    /// The log start offset recorded in the store's `start` object.
     pub(crate) recorded_start: Option<Offset>,
 }
 
-/// Valid offsets of a segment.
+/// The range of a remote segment whose leader epochs match the local log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Span {
     pub(crate) segment: Segment,
@@ -47,7 +47,7 @@ fn length_class(segment: &Segment) -> u32 {
     u64::BITS - segment.end.0.abs_diff(segment.base.0).leading_zeros()
 }
 
-/// No segment of this length class that begins at `base` or before ends later.
+/// The maximum end offset of a segment in length class `class` that starts at or before `base`.
 fn last_end(base: Offset, class: u32) -> Offset {
     Offset(base.0.saturating_add(2_i64.saturating_pow(class)))
 }
@@ -105,7 +105,7 @@ impl Catalog {
         holding.into_iter()
     }
 
-    /// The segments whose names do not tell how much of them is valid, and whose epochs are not known yet.
+    /// The segments whose manifests must still be read to determine how much of them matches `history`.
     pub(crate) fn doubtful(&self, history: &History) -> Vec<Segment> {
         let is_doubtful = |segment: &&Segment| {
             segment.base < history.end

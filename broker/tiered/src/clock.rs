@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-/// In a [simulation](storage::simulation), it advances with the simulated time.
+/// The current instant. In a [simulation](storage::simulation), it follows the simulated clock.
 pub(crate) fn now() -> Instant {
     static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
     match storage::simulation::current() {

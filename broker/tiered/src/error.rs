@@ -61,7 +61,7 @@ impl RemoteError {
         matches!(self, Self::Missing(_) | Self::Damaged { .. } | Self::Gap(_))
     }
 
-    /// The protocol error code. As for local damage, clients retry all but a loss.
+    /// The protocol error code. As with local corruption, every error except data loss is retriable.
     #[must_use]
     pub fn response_error(&self) -> ResponseError {
         match self {

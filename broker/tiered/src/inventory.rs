@@ -1,4 +1,4 @@
-//! What the store has of a partition, read without a local log: after all disks are lost, nothing else is left.
+//! Inspects a partition in remote storage without a local log, for recovery after all disks are lost.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -17,7 +17,7 @@ use crate::{RemoteError, Tier};
 pub struct StoredPartition {
     /// The topic's name when its last segment was copied.
     pub topic: String,
-    /// The log that has these records and no local ones.
+    /// The offsets and leader epochs of a log that consists of only the remote records.
     pub history: History,
     /// The offsets that the store has segments for. There are several ranges only if some are lost.
     pub offsets: Vec<Range<Offset>>,

@@ -12,7 +12,7 @@ pub(crate) const PROBES: &str = "probes";
 /// One attempt to copy a range of a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct UploadId {
-    /// The partition's leader epoch at that time. A replica deletes no upload of a later one than it knows.
+    /// The leader epoch when the upload began. A replica never deletes an upload from a later epoch than its own.
     pub(crate) epoch: LeaderEpoch,
     pub(crate) random: u128,
 }
@@ -24,13 +24,13 @@ pub(crate) struct Segment {
     pub(crate) base: Offset,
     /// The epoch of the offset before `end`.
     pub(crate) last_epoch: LeaderEpoch,
-    /// No record is later. Records without a timestamp count with the time of the upload.
+    /// The segment's max timestamp. Records without a timestamp count as having the upload time.
     pub(crate) latest_ms: i64,
     pub(crate) size_bytes: u64,
     pub(crate) id: UploadId,
 }
 
-/// An upload that has begun, and is to end by `end`.
+/// The record of a started upload, which covers offsets up to at most `end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Intent {
     pub(crate) end: Offset,

@@ -10,7 +10,7 @@ use wire::ids::{LeaderEpoch, Offset, ProducerId};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
-    /// The name of this object, which thereby has a checksum too.
+    /// The manifest's own object name, included so that the checksum covers it.
     pub(crate) segment: String,
     pub(crate) topic: String,
     pub(crate) partition: i32,
@@ -89,7 +89,7 @@ impl Manifest {
 
 /// A line of JSON, and a line with its CRC-32C.
 pub(crate) fn encode(value: &impl Serialize) -> Bytes {
-    // Writing fails for no type that is used here.
+    // Serialization cannot fail for the types used here.
     let json = serde_json::to_string(value).unwrap_or_default();
     format!("{json}\n{:08x}\n", crc_fast::crc32_iscsi(json.as_bytes())).into()
 }

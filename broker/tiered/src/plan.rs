@@ -12,7 +12,7 @@ use crate::policy::{Policy, Situation};
 #[derive(Clone, Debug)]
 pub(crate) struct Local {
     pub(crate) history: History,
-    /// The active one last.
+    /// The local segments in offset order, ending with the active segment.
     pub(crate) segments: Vec<LocalSegment>,
     /// The last stable offset.
     pub(crate) stable: Offset,
@@ -34,7 +34,7 @@ impl Local {
         self.segments.iter().filter(among).map(|segment| segment.size_bytes).sum()
     }
 
-    /// The end of the closed segments that at least `kept_bytes` follow.
+    /// The end offset of the last closed segment that has at least `kept_bytes` of log after it.
     pub(crate) fn followed_by(&self, kept_bytes: Option<u64>) -> Offset {
         let mut following: u64 = self.segments.iter().map(|segment| segment.size_bytes).sum();
         let leading = self.closed().iter().take_while(|segment| {

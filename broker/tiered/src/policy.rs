@@ -25,13 +25,13 @@ pub struct Policy {
     pub local_retention_ms: Option<i64>,
     /// `local.retention.bytes`.
     pub local_retention_bytes: Option<u64>,
-    /// `remote.copy.lag.ms`: a closed segment is copied at this age ...
+    /// `remote.copy.lag.ms`: a closed segment is copied once it reaches this age.
     pub copy_lag_ms: Option<i64>,
-    /// `remote.copy.lag.bytes`: ... or when so many bytes follow it.
+    /// `remote.copy.lag.bytes`: a closed segment is copied once this many bytes follow it.
     pub copy_lag_bytes: Option<u64>,
 }
 
-/// The circumstances of a replica.
+/// A replica's role and disk state, which determine its tiering work.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Situation {
     /// The partition's leader epoch.
@@ -47,7 +47,7 @@ pub struct Situation {
 }
 
 impl Situation {
-    /// Whether local copies go regardless of local retention.
+    /// Whether uploaded segments should be deleted locally regardless of local retention.
     #[must_use]
     pub const fn is_urgent(&self) -> bool {
         self.is_short_of_space || self.is_saturated

@@ -29,7 +29,7 @@ pub struct Tier {
     pub(crate) manifests: Cache<UploadId, Arc<Manifest>, ManifestWeight, std::hash::RandomState>,
     /// One permit for each part that is being uploaded.
     pub(crate) uploads: Arc<Semaphore>,
-    /// The number of those permits, free or taken.
+    /// The total number of permits of `uploads`, free or taken.
     upload_permits: Mutex<usize>,
     /// One permit for each read that waits for the store.
     pub(crate) reads: Arc<Semaphore>,
@@ -101,8 +101,8 @@ impl Tier {
         self.store.save_identity_in(directory);
     }
 
-    /// Says whether a local log has records that are only in the store. A directory without any is then not taken
-    /// for a new store.
+    /// Sets whether any local log has remote-only records. If so, a directory without records is not accepted as a
+    /// new store.
     pub fn expect_records(&self, are_expected: bool) {
         self.store.expect_records(are_expected);
     }
@@ -113,7 +113,7 @@ impl Tier {
         &self.store.url
     }
 
-    /// The cause, if the latest request of some kind failed, or an upload that is still due.
+    /// The current error, if the latest request of any kind failed or a failed upload awaits a retry.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         self.store.health.failure()

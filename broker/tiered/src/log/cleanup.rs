@@ -36,8 +36,8 @@ impl RemoteLog {
             return Ok(());
         }
         if !expired.is_empty() && self.catalog.read().recorded_start < Some(start) {
-            // Recorded first, so that other replicas can tell these segments from lost ones. A store that is
-            // full must still be able to delete.
+            // Store the new log start offset first, so that other replicas can tell deleted segments from lost
+            // ones. Delete even if that write fails, since the store may be full.
             let recorded = self.record_start(start).await;
             self.delete_segments(expired, situation).await?;
             return if recorded.is_ok() { recorded } else { self.record_start(start).await };
@@ -63,7 +63,8 @@ impl RemoteLog {
         deletions.buffered(DELETIONS_AT_ONCE).try_collect().await
     }
 
-    /// The manifest goes last, so an interrupted deletion is found and repeated.
+    /// Deletes a remote segment. The manifest is deleted last, so that an interrupted deletion is found and
+    /// retried.
     pub(super) async fn delete_segment(&self, segment: Segment) -> Result<(), RemoteError> {
         self.tier.store.delete_all(&self.paths.data(segment.id)).await?;
         self.tier.store.delete(&self.paths.manifest(&segment)).await?;
@@ -121,7 +122,8 @@ impl RemoteLog {
         Ok(idle)
     }
 
-    /// Its replica may only have been slow, and may have written the manifest meanwhile. It checks that too.
+    /// Deletes an abandoned upload. If the uploader was merely slow and has written the manifest meanwhile,
+    /// deletes the manifest too.
     async fn discard_abandoned(&self, intent: &Intent) -> Result<(), RemoteError> {
         self.discard(intent).await?;
         self.list_from(intent.base).await?;
@@ -157,7 +159,8 @@ impl RemoteLog {
         };
         let mut is_clean = true;
 
-        // These go first: without its staging file, a manifest cannot appear after its data is deleted.
+        // Delete the staging files first, so that a staged manifest cannot be renamed into place after its data is
+        // deleted.
         for (intent, file) in staged {
             if is_abandoned(&intent) {
                 self.tier.store.delete_staged(file).await?;
@@ -175,7 +178,7 @@ impl RemoteLog {
                 is_clean = false;
             }
         }
-        // Until the start is recorded, a follower may be writing it.
+        // Delete the `start` object's staging files only once it exists. Until then, a follower may be writing it.
         if self.catalog.read().recorded_start.is_some() {
             self.tier.store.delete_staged_of(&self.paths.start()).await?;
         }
@@ -203,7 +206,8 @@ impl RemoteLog {
             let listed =
                 self.tier.store.list(&self.paths.manifests(), None, |name, _| Segment::parse(name)).await?;
             if !listed.is_empty() {
-                // Other replicas may still expect the segments.
+                // Store the log start offset first, so that other replicas do not report the deleted segments as
+                // lost.
                 self.record_start(self.log.start_offset()).await?;
             }
             self.delete_segments(listed, situation).await?;

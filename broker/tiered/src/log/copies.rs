@@ -17,11 +17,11 @@ impl RemoteLog {
         self.list_all(Duration::ZERO).await
     }
 
-    /// Reads for a repair, from the segments of the last listing. An offset without a copy is no loss here.
+    /// Reads records for a repair from the last listed segments. A missing offset is not reported as data loss.
     pub async fn supply(&self, mut from: Offset, max_bytes: usize) -> Supply {
         loop {
             match self.try_copies(from, &|span| self.read_span(span, max_bytes)).await {
-                // Compaction has left nothing of that segment from there on.
+                // The rest of this segment was compacted away, so continue with the next.
                 Ok(records) if records.batches.is_empty() => from = records.next_offset,
                 Ok(records) => return Supply::Batches(records.batches, records.next_offset),
                 Err(error) if error.is_loss() => return Supply::Lacking,
@@ -30,7 +30,7 @@ impl RemoteLog {
         }
     }
 
-    /// The first local offset of which the store does not confirm a copy now.
+    /// The first local offset that has no remote copy, as verified against the store now.
     ///
     /// # Errors
     /// When the store fails.

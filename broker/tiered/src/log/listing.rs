@@ -65,7 +65,7 @@ impl RemoteLog {
         self.resolve_doubtful().await
     }
 
-    /// A damaged `start` object explains no missing segment.
+    /// Reads the log start offset from the store's `start` object; `None` if the object is missing or corrupt.
     async fn read_start(&self) -> Result<Option<Offset>, RemoteError> {
         match self.tier.store.get(&self.paths.start(), None).await {
             Ok(content) => Ok(manifest::decode::<Start>(&content).ok().map(|it| Offset(it.log_start_offset))),
@@ -74,13 +74,14 @@ impl RemoteLog {
         }
     }
 
-    /// Reads the epochs of the segments that may be valid in part.
+    /// Reads the leader epochs of the remote segments that may partly diverge from the local log.
     async fn resolve_doubtful(&self) -> Result<(), RemoteError> {
         let doubtful = self.catalog.read().doubtful(&self.log.history());
         for segment in doubtful {
             match self.manifest(&segment).await {
                 Ok(manifest) => self.catalog.write().set_epochs(&segment, manifest.epochs()),
-                // It stays doubtful, which is not valid.
+                // Without a readable manifest, the segment's epochs stay unknown and it does not count as a valid
+                // copy.
                 Err(error) if error.is_loss() => {}
                 Err(error) => return Err(error),
             }

@@ -13,11 +13,11 @@ use crate::layout::{SNAPSHOT, Segment, UploadId, part_name};
 use crate::plan::Local;
 use crate::{Mode, Policy, RemoteError, Situation};
 
-/// A replica waits this long for each one that should copy before it ...
+/// Before it uploads a segment, a replica waits this long for each replica ranked ahead of it.
 const TURN: Duration = Duration::from_secs(3);
-/// ... and for the time that the copy takes at this rate.
+/// The assumed upload rate, used to estimate how long to wait for another replica's upload.
 const EXPECTED_BYTES_PER_SECOND: u64 = 20 << 20;
-/// The time from a refused upload to the next doubles from the first of these to the second.
+/// The minimum and maximum of the exponential backoff after the store refuses an upload.
 const REFUSAL_PAUSES: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(30);
 
 /// The state that maintenance keeps between rounds.
@@ -33,7 +33,7 @@ pub(super) struct Progress {
     pub(super) cleaned_in: Option<LeaderEpoch>,
     /// Whether the remote records were deleted since tiering was disabled.
     pub(super) is_emptied: bool,
-    /// The unfinished uploads of the last cleanup, each with the size of its objects and the time since when.
+    /// The unfinished uploads seen by the last cleanup, each with its size and when that size was first seen.
     pub(super) unfinished: HashMap<UploadId, (u64, Instant)>,
     refusal: Option<Refusal>,
 }
@@ -126,11 +126,12 @@ impl RemoteLog {
         if copied.is_err() && progress.refusal.is_none() {
             return copied;
         }
-        // Abandoned uploads may be what fills the store.
+        // Clean up even if the copy failed, because abandoned uploads may be filling the store.
         copied.and(self.delete_abandoned(situation, progress).await)
     }
 
-    /// Damage or a full disk may have left the log without the snapshot that follows its offloaded records.
+    /// Restores the producer snapshot at the end of the offloaded records, if corruption or a full disk left the
+    /// log without it.
     async fn restore_producers(&self, situation: &Situation) -> Result<(), RemoteError> {
         if let Some(offset) = self.log.offset_without_snapshot().filter(|_| !situation.is_saturated)
             && let Some(producers) = self.producers_at(offset).await
@@ -162,7 +163,8 @@ impl RemoteLog {
             if let Some(refusal) = progress.refusal.as_ref().filter(|it| crate::clock::now() < it.retry_at) {
                 return Err(RemoteError::Unavailable(refusal.cause.to_string()));
             }
-            // This round may be cancelled during the upload.
+            // Mark a cleanup as due during the upload, in case this round is cancelled and leaves a partial
+            // upload.
             let next_cleanup = progress.next_cleanup.take();
             let intent = self.begin_upload(offsets, situation.leader_epoch).await?;
             let began = crate::clock::now();
@@ -235,7 +237,7 @@ impl RemoteLog {
         if !may_copy || !progress.is_my_turn(copied_end, local.bytes_among(offsets.clone()), situation.rank) {
             return None;
         }
-        // Whoever has copied one segment goes on with the next.
+        // Keep the original wait start, so that this replica uploads the next segment without waiting again.
         progress.awaited = progress.awaited.map(|(_, since)| (offsets.end, since));
         Some(offsets)
     }
@@ -244,7 +246,8 @@ impl RemoteLog {
     async fn offload(&self, unwanted_end: Offset, situation: &Situation) -> Result<(), RemoteError> {
         let local = self.local();
         let history = &local.history;
-        // The producers' state behind damage may be wrong until the repair, which a saturated directory cannot do.
+        // Do not offload past damage: producer state after it may be wrong until the repair. A saturated directory
+        // cannot repair, so it offloads anyway.
         let damage = self.log.damage().first().filter(|_| !situation.is_saturated).map(|it| it.offsets.start);
         let unwanted_end = damage.map_or(unwanted_end, |start| start.min(unwanted_end));
         let end_with = |copied_end| local.offload_end(copied_end, unwanted_end, situation.is_saturated);
@@ -262,7 +265,7 @@ impl RemoteLog {
             confirmed = self.confirm(&span.segment).await;
             if let Err(error) = &confirmed {
                 if error.is_loss() {
-                    // The next round copies its records again.
+                    // Mark the segment as broken, so that the next round uploads its records again.
                     self.catalog.write().mark_broken(&span.segment);
                 }
                 break;
@@ -279,7 +282,7 @@ impl RemoteLog {
         confirmed
     }
 
-    /// Checks that the store has a segment's manifest, and all its other objects in their sizes.
+    /// Checks that a segment's manifest exists, and that its other objects exist with the expected sizes.
     pub(super) async fn confirm(&self, segment: &Segment) -> Result<(), RemoteError> {
         let manifest = self.download_manifest(segment).await?;
         let directory = self.paths.data(segment.id);

@@ -37,7 +37,7 @@ pub struct RemoteLog {
     catalog: RwLock<Catalog>,
     /// Whether the catalog has had a complete listing.
     is_listed: AtomicBool,
-    /// The end of the last complete listing. Locked during a listing.
+    /// When the last complete listing finished. Locked during a listing.
     listed_at: tokio::sync::Mutex<Option<Instant>>,
     /// Locked during maintenance.
     progress: tokio::sync::Mutex<maintain::Progress>,
@@ -54,13 +54,13 @@ pub struct RemoteLog {
 pub struct RemoteStatus {
     /// The remote segments.
     pub segments: usize,
-    /// Their size.
+    /// The total size of the remote segments.
     pub size_bytes: u64,
     /// The size of the closed local segments that have no copy.
     pub lag_bytes: u64,
     /// Whether the oldest local segment is closed and has a copy.
     pub can_offload: bool,
-    /// A fault that is not the whole store's.
+    /// An error specific to this partition, as opposed to an outage of the store.
     pub problem: Option<String>,
 }
 
@@ -109,7 +109,7 @@ impl RemoteLog {
     }
 
     fn local(&self) -> Local {
-        // Read first, so that it is not beyond the others.
+        // Read the last stable offset first, so that it cannot exceed the end offsets read below.
         let stable = self.log.last_stable_offset();
         Local { segments: self.log.local_segments(), history: self.log.history(), stable }
     }

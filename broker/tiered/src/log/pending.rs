@@ -50,7 +50,7 @@ impl RemoteLog {
             drop(permit);
             wake();
             tokio::time::sleep(RESERVED_FOR).await;
-            // The client has gone, unless the entry was collected and so dropped.
+            // If no fetch has collected the result by now, assume that the client is gone and discard it.
             if identity.and_then(|identity| identity.upgrade()).is_some() {
                 log.pending.0.lock().remove(&from);
             }
@@ -59,7 +59,8 @@ impl RemoteLog {
     }
 }
 
-/// The fetch that collects a read may have less room than the one that started it.
+/// Trims `records` to `max_bytes`: the fetch that collects a read may have a lower limit than the one that started
+/// it.
 fn limited(records: RemoteRecords, from: Offset, max_bytes: usize) -> RemoteRecords {
     let (batches, next_offset) = select(&records.batches, &(from..records.next_offset), max_bytes);
     RemoteRecords { batches, next_offset: next_offset.unwrap_or(records.next_offset), ..records }

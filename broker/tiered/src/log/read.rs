@@ -133,7 +133,7 @@ impl RemoteLog {
         })
     }
 
-    /// The block `first` and those after it that are in memory with it, and the index of the next one.
+    /// Returns block `first` with the following blocks of the same download, and the index of the next block.
     pub(super) async fn read_blocks(
         &self,
         segment: &Segment,
@@ -154,7 +154,7 @@ impl RemoteLog {
             self.read_ahead(segment, manifest, run.blocks.end);
         }
         let stored = match run.download.await {
-            // The damage may be in another block of the run.
+            // Retry with this block alone, because the corruption may be in another block of the download.
             Err(error) if error.is_loss() && run.blocks.len() > 1 => {
                 return Box::pin(self.read_blocks(segment, manifest, first, false)).await;
             }
@@ -225,7 +225,7 @@ impl RemoteLog {
     }
 }
 
-/// Returns the first block that `stored` does not have intact.
+/// Verifies `stored` against `blocks`. The error is the first corrupt block.
 fn verify(mut stored: &[u8], blocks: &[Block]) -> Result<(), Block> {
     for block in blocks {
         let bytes = stored.split_off(..block.bytes as usize);

@@ -13,7 +13,7 @@ use crate::layout::Segment;
 pub struct Restart {
     /// The offsets and epochs of the remote records.
     pub history: History,
-    /// The producers after them.
+    /// The producer state at the end of the remote records.
     pub producers: ProducerSnapshot,
 }
 
@@ -43,7 +43,7 @@ impl RemoteLog {
         Err(loss)
     }
 
-    /// The producers after a listed segment of this log that ends at `offset`.
+    /// The producer state at `offset`, if a known remote segment of this log ends there.
     pub async fn producers_at(&self, offset: Offset) -> Option<ProducerSnapshot> {
         let history = self.log.history();
         let fits = |segment: &Segment| segment.end == offset && history.ends_with(offset, segment.last_epoch);
@@ -56,7 +56,7 @@ impl RemoteLog {
         let path = self.paths.snapshot(segment.id);
         let producers = ProducerSnapshot::decode(&self.tier.store.get(&path, None).await?);
         let producers = producers.ok_or_else(|| RemoteError::damaged(path, "its checksum does not match"))?;
-        // The catalog must reach back to the start, for retention and for reads.
+        // Force a full listing: retention and reads need all segments from the log start offset on.
         self.is_listed.store(false, std::sync::atomic::Ordering::Release);
         Ok(Restart {
             history: History { start, local_start: segment.end, end: segment.end, epochs },

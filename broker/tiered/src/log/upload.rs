@@ -50,7 +50,7 @@ impl Draft {
         let mut max_timestamp = NO_TIMESTAMP;
         let mut is_transactional = false;
         for batch in Batches::new(batches.clone()) {
-            // The log sends its newest batches unverified.
+            // Check the CRC here, because the log returns its newest batches unverified.
             let batch = batch.and_then(|batch| batch.verify_crc().map(|()| batch));
             let header = batch
                 .map_err(|error| RemoteError::damaged(format!("for offset {}", self.next), error))?
@@ -81,14 +81,15 @@ impl Draft {
 }
 
 impl RemoteLog {
-    /// Announces an upload of `offsets`. Its object is empty, so even a full store takes it.
+    /// Writes the intent object that announces an upload of `offsets`. It is empty, so even a full store accepts
+    /// it.
     pub(super) async fn begin_upload(
         &self,
         offsets: Range<Offset>,
         epoch: LeaderEpoch,
     ) -> Result<Intent, RemoteError> {
         debug_assert!(offsets.start <= offsets.end, "the name of {offsets:?} could not be listed");
-        // A power loss must not end the log before records that the store has.
+        // Sync first, so that a power loss cannot leave the local log shorter than the remote one.
         self.log.sync_records().await?;
         let intent = Intent { end: offsets.end, base: offsets.start, id: UploadId::new(epoch) };
         self.tier.store.put(&self.paths.intent(&intent), Vec::new()).await?;
@@ -99,7 +100,8 @@ impl RemoteLog {
     /// to the catalog. The manifest is written only after every other object was read back.
     pub(super) async fn upload(&self, intent: Intent, pace: Pace<'_>) -> Result<(), RemoteError> {
         match self.try_upload(intent, pace).await {
-            // The leader may have taken it for abandoned, which it does only if the records need no copy.
+            // The leader may have deleted this upload as abandoned, which it does only if the records no longer
+            // need uploading.
             Err(_) if self.is_unnecessary(&intent).await => Err(RemoteError::Truncated),
             result => result,
         }
@@ -127,7 +129,8 @@ impl RemoteLog {
         let (draft, snapshot_bytes) = match uploaded {
             Ok(uploaded) => uploaded,
             Err(error) => {
-                // No manifest can follow. If this fails too, the intent has the leader try again.
+                // The upload cannot complete, so delete its objects. If that fails, the leader's cleanup finds the
+                // intent and retries.
                 let _ = self.discard(&intent).await;
                 return Err(error);
             }

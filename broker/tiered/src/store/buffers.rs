@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-/// The allocator itself reuses smaller buffers.
+/// The minimum size of a pooled buffer. The allocator already reuses smaller ones.
 const POOLED_BYTES_MIN: usize = 1 << 20;
 /// The limit on the memory of unused buffers.
 const IDLE_BYTES_MAX: usize = 16 << 20;
@@ -23,7 +23,7 @@ pub(super) struct Buffer {
 }
 
 impl BufferPool {
-    /// An empty buffer for `size_bytes`, and for at most an eighth more.
+    /// An empty buffer whose capacity is `size_bytes`, or at most an eighth more.
     pub(super) fn take(&self, size_bytes: usize) -> Buffer {
         let fitting = size_bytes..=size_bytes.saturating_add(size_bytes / 8);
         let reused = {

@@ -38,7 +38,8 @@ impl StoreConfig {
         })
     }
 
-    /// The options as the client names them, after those that follow from other settings.
+    /// Parses the options into the client's config keys. Implied options, such as the timeout, come before the
+    /// explicit ones.
     pub(super) fn options<K: FromStr>(
         &self,
         kind: &'static str,

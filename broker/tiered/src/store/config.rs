@@ -10,7 +10,7 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreScheme};
 use url::Url;
 
-/// The place of the remote objects.
+/// The location and client settings of the object store.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct StoreConfig {
     /// `s3://`, `gs://`, `az://` or `file://` with a path, or an absolute path.
@@ -28,7 +28,7 @@ impl std::fmt::Debug for StoreConfig {
     }
 }
 
-/// Why a store cannot be used, as far as that shows without a request.
+/// An invalid store configuration, detected without contacting the store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreConfigError {

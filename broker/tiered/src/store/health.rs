@@ -38,23 +38,24 @@ impl Operation {
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct OperationCounts {
-    /// All that have ended.
+    /// The number of completed requests, including failed ones.
     pub requests: u64,
-    /// Those that failed or timed out.
+    /// The number of requests that failed or timed out.
     pub errors: u64,
     /// The bytes of the objects that were read or written.
     pub bytes: u64,
-    /// The sum of their durations.
+    /// The total duration of the requests.
     pub time: Duration,
-    /// The cause, if the latest one failed.
+    /// The error of the latest request, if it failed.
     pub failure: Option<String>,
 }
 
-/// Each kind is tracked apart, because credentials may allow only some.
+/// The store's health, tracked per kind of request because the credentials may allow only some kinds.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     counts: Mutex<[OperationCounts; 4]>,
-    /// The causes of uploads that have failed and are still due. A full store takes small objects meanwhile.
+    /// The errors of failed uploads that await a retry. Tracked separately, because a full store still accepts
+    /// small objects.
     refusals: Mutex<Vec<Weak<str>>>,
 }
 
@@ -96,7 +97,7 @@ impl Health {
         latest.or_else(|| self.refusal())
     }
 
-    /// The store counts as failing for as long as the result is kept.
+    /// Records a refused upload. The store is reported as failing until the returned value is dropped.
     pub(crate) fn refuse(&self, cause: &str) -> Arc<str> {
         let cause = Arc::from(cause);
         self.refusals.lock().push(Arc::downgrade(&cause));

@@ -124,7 +124,7 @@ impl Store {
         result
     }
 
-    /// Keeps the identity of a store that is a directory in `directory`, for the time after a restart.
+    /// Persists a filesystem store's id in the local `directory`, so that it can be checked after a restart.
     pub(crate) fn save_identity_in(&self, directory: PathBuf) {
         if let Some(mount) = &self.mount {
             mount.local.get_or_init(|| directory);
@@ -161,7 +161,8 @@ impl Store {
                 }
                 response => response?,
             };
-            // A file is read in one call, and the size of a whole object is only the server's claim.
+            // Use a pooled buffer only for streamed range reads. A local file is read in one call, and the size
+            // that the server reports for a whole object is not trusted.
             if !is_range || !matches!(response.payload, GetResultPayload::Stream(_)) {
                 return Ok(response.bytes().await?);
             }
@@ -306,7 +307,7 @@ async fn within<T>(
     tokio::time::timeout(timeout, request).await.unwrap_or_else(timed_out)
 }
 
-/// Takes each item of a long operation within the timeout. An object that vanishes meanwhile is skipped.
+/// Consumes a stream, applying the timeout to each item. Objects that are deleted concurrently are skipped.
 async fn drain<T>(
     timeout: Duration,
     mut items: impl Stream<Item = object_store::Result<T>> + Unpin,

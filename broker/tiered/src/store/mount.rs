@@ -1,11 +1,10 @@
-//! Confirms that the path of a store that is a directory still leads to the store. When its filesystem is
-//! unmounted, the path leads to an empty directory that would take uploads.
+//! Checks that a filesystem store is still mounted. Otherwise uploads would go to the empty mount point.
 //!
 //! The store's identity is the name of an empty file in it. Brokers that find none at the same time each create
 //! one, so a store can have several. A broker keeps the first one that it sees in a local file's name.
 //!
-//! A broker that starts without a known id may be looking at the empty mount point. So until it has seen or written
-//! records there, it changes to a directory that has some.
+//! A broker that starts without a known id may be looking at the empty mount point. So the id is provisional until
+//! the broker has seen or written records there: if a directory with records appears, the broker adopts its id.
 
 use std::fs::File;
 use std::io;
@@ -18,18 +17,18 @@ use parking_lot::Mutex;
 use super::Failure;
 use crate::layout::TOPICS;
 
-/// Precedes the id in the store's file.
+/// The name prefix of the id file in the store.
 const IN_STORE: &str = "id.";
-/// Precedes the checksum of the store's path, and the id, in the broker's file.
+/// The name prefix of the broker's local id file. The checksum of the store's path and the id follow.
 const LOCAL: &str = "plimsoll.remote-store.";
-/// Takes the place of the id in the name of a second file, which exists once the id is final.
+/// The name suffix of the local marker file that is created once the store's id can no longer change.
 const FINAL: &str = "final";
 
 /// What a request is about to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Use {
     Read,
-    /// A write of no records. A store without an id gets one.
+    /// A health probe, which writes no records. It creates the store's id if there is none.
     Probe,
     /// A write of records, or the deletion of their local copy. It also makes the id final.
     Write,
@@ -38,13 +37,13 @@ pub(super) enum Use {
 #[derive(Debug)]
 pub(super) struct Mount {
     configured: PathBuf,
-    /// The cluster's directory within it.
+    /// This cluster's subdirectory of the store.
     own: PathBuf,
-    /// The directory of the broker's file.
+    /// The local directory in which the broker saves the store's id.
     pub(super) local: OnceLock<PathBuf>,
     /// Whether a local log has records that are only in the store.
     pub(super) expects_records: AtomicBool,
-    /// `None` until the broker's file was looked for.
+    /// The store's identity as known to this broker; `None` until the local id file has been looked up.
     known: Mutex<Option<Known>>,
 }
 
@@ -76,15 +75,15 @@ impl Mount {
         }
     }
 
-    /// Called before each request, and again after a write. A write would create a missing directory, and a read
-    /// would take its absence for lost objects.
+    /// Checks that the store is mounted, before each request and again after a write. Otherwise a write would
+    /// recreate the missing directory, and a read would report its objects as lost.
     pub(super) async fn confirm(self: &Arc<Self>, purpose: Use) -> Result<(), Failure> {
         let mount = Arc::clone(self);
         let confirmed = tokio::task::spawn_blocking(move || mount.check(purpose)).await;
         confirmed.unwrap_or_else(|error| Err(Failure::Other(error.to_string())))
     }
 
-    /// It holds no lock during a system call, because the store may hang.
+    /// Checks the store's identity. Holds no lock during system calls, because the filesystem may hang.
     fn check(&self, purpose: Use) -> Result<(), Failure> {
         std::fs::metadata(self.configured.join(".")).map_err(unusable)?;
         let mut known = self.load()?;
@@ -120,7 +119,8 @@ impl Mount {
         Ok(())
     }
 
-    /// Takes the present directory, which has records, for the store. The id of another one is forgotten.
+    /// Permanently accepts the currently mounted directory, which has records, as the store. Discards a
+    /// provisional id from another directory.
     fn finalize(&self, known: Known) -> Result<Known, Failure> {
         let id = match known.id {
             Some(id) if self.id_file(&id).try_exists().map_err(unusable)? => id,
@@ -143,7 +143,7 @@ impl Mount {
         Ok(current.clone())
     }
 
-    /// A store at another path is another store.
+    /// The name prefix of the local id file. It depends on the store's path, so a new path counts as a new store.
     fn local_prefix(&self) -> String {
         let path: PathBuf = self.configured.components().collect();
         format!("{LOCAL}{:08x}.", crc_fast::crc32_iscsi(path.as_os_str().as_encoded_bytes()))
@@ -165,7 +165,8 @@ impl Mount {
         Ok(self.known.lock().get_or_insert(known).clone())
     }
 
-    /// A failure must not stop the uploads that free a full disk. The next write tries again.
+    /// Saves the store's id locally. A failure is left for the next write to retry, so as not to block the uploads
+    /// that free a full disk.
     fn save(&self, id: &str) {
         let Some(local) = self.local.get() else { return };
         let known = self.known.lock().clone().unwrap_or_default();
@@ -185,7 +186,7 @@ impl Mount {
         }
     }
 
-    /// The configured directory itself is never created.
+    /// Creates a new id file in the store. Never creates the configured root directory.
     fn create_id(&self) -> io::Result<String> {
         let levels: Vec<_> = self.own.ancestors().take_while(|level| *level != self.configured).collect();
         for level in levels.into_iter().rev() {
@@ -203,7 +204,7 @@ impl Mount {
         self.own.join(format!("{IN_STORE}{id}"))
     }
 
-    /// `kind` and `path` name what the directory lacks.
+    /// The error for a store that was unmounted or replaced. `kind` and `path` describe what is missing.
     fn replaced(&self, kind: &str, path: &Path) -> Failure {
         Failure::Other(format!(
             "{} is not the directory that held the store. Mount it again. Only to \

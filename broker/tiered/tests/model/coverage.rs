@@ -1,4 +1,4 @@
-//! Counts how often each operation took effect, and what it met.
+//! Counts how often each operation took effect, and in which replica states.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -27,7 +27,7 @@ const RAREST_PAIRS: usize = 8;
 struct Counts {
     drawn: usize,
     effective: usize,
-    /// Of the effective ones, by circumstance.
+    /// How often the operation took effect in each `Circumstance`.
     during: [usize; CIRCUMSTANCES.len()],
 }
 

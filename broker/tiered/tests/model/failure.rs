@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// The rule that was broken. Shrinking keeps it.
+/// The invariant that was violated. A shrunk sequence must violate the same one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     /// A record is gone although nothing in the sequence allows that.
@@ -37,7 +37,7 @@ pub(crate) enum Kind {
     WrongStoreHealth,
     /// A power loss leaves damage that only an operator can clear.
     OperatorNeeded,
-    /// A replica does not rejoin, or a repair does not end, after all faults have.
+    /// A replica does not rejoin the ISR, or a repair does not finish, after all faults have been cleared.
     NoProgress,
     /// An assertion in the code has failed.
     Panic,

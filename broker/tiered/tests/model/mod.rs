@@ -65,7 +65,7 @@ fn fixed_seeds_pass() {
     assert_eq!(coverage.gaps(), [""; 0], "these never took effect, or were never met");
 }
 
-/// Shrinking depends on it.
+/// Shrinking requires runs to be deterministic.
 #[test]
 fn a_seed_does_the_same_in_every_run() {
     let run = || {

@@ -5,7 +5,7 @@ use super::coverage::Coverage;
 use super::sequence::Operation::{self, *};
 use super::sequence::{self, Batch, Sequence, Setup};
 
-/// A segment holds two batches of one record.
+/// Asserts that `operations` pass, with segments that hold two single-record batches.
 fn passes(replicas: usize, operations: &[Operation]) {
     let setup =
         Setup { replicas, segment_bytes: 174, ballast_bytes: 0, shares_disk: false, has_small_steps: false };

@@ -10,7 +10,7 @@ use crate::model::machine::Job;
 use crate::model::sequence::Work;
 
 impl Cluster<'_> {
-    /// Returns whether the log is known to be synced.
+    /// Runs the node's checkpoint task. Returns whether the log is known to be synced.
     pub(super) fn checkpoint(&mut self, node: usize) -> Checked<bool> {
         let Some(Replica { manager, log, .. }) = self.replica(node) else { return Ok(false) };
         manager.run_task(Task::Checkpoint);
@@ -29,7 +29,7 @@ impl Cluster<'_> {
         log.size_bytes() < before_bytes
     }
 
-    /// Returns whether it found damage.
+    /// Runs the node's scrubber. Returns whether it found damage.
     pub(super) fn scrub(&self, node: usize) -> bool {
         let Some(Replica { manager, log, .. }) = self.replica(node) else { return false };
         let before = log.damage_count();
@@ -37,7 +37,7 @@ impl Cluster<'_> {
         log.damage_count() > before
     }
 
-    /// Returns whether it changed the segments, or is about to.
+    /// Runs compaction on the node. Returns whether it changed the segments, or is about to.
     pub(super) fn compact(&mut self, node: usize, steps: Option<usize>) -> bool {
         let Some(Replica { manager, log, .. }) = self.replica(node) else { return false };
         let process = self.nodes[node].process();
@@ -73,7 +73,7 @@ impl Cluster<'_> {
         self.nodes[node].process().relocation.take().is_some()
     }
 
-    /// Returns whether such work was paused.
+    /// Resumes the node's paused `work`. Returns false if there was none.
     pub(super) fn resume(&mut self, node: usize, work: Work, steps: Option<usize>) -> Checked<bool> {
         let Some(process) = &mut self.nodes[node].process else { return Ok(false) };
         let job = match work {

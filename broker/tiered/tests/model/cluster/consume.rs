@@ -89,7 +89,7 @@ impl Cluster<'_> {
         Ok(!consumed.records.is_empty())
     }
 
-    /// The offset at which to go on after an error that a fault explains.
+    /// The offset at which to resume after a fetch error caused by an injected fault.
     fn skip_unreadable(&self, node: usize, from: i64, error: FetchError) -> Checked<i64> {
         let log = self.replica(node).unwrap().log;
         let error = match error {

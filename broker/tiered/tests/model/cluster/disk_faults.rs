@@ -62,7 +62,8 @@ impl Cluster<'_> {
         self.nodes[node].was_corrupted = true;
     }
 
-    /// Removes a file that follows from the batches, unless some of those are damaged or remote.
+    /// Removes a file that can be rebuilt from the batches, such as an index, unless some batches are damaged or
+    /// remote.
     pub(super) fn remove_derived_file(&mut self, node: usize, choice: usize) -> Checked<bool> {
         let Some(replica) = self.quiet_replica(node)? else { return Ok(false) };
         let is_complete = self.nodes[node].harmed.is_empty() && replica.log.local_start_offset().0 == 0;
@@ -75,7 +76,7 @@ impl Cluster<'_> {
         self.restart_after(node, |_| fs::remove_file(path).unwrap())
     }
 
-    /// The replica begins again, empty, in the other directory.
+    /// Removes the log directory that holds the replica, which restarts empty in the other directory.
     pub(super) fn remove_disk(&mut self, node: usize) -> Checked<bool> {
         let is_sole = self.setup.replicas == 1;
         let is_needed = if is_sole { self.topic.was_tiered() } else { self.isr.iter().eq([&node]) };
@@ -103,7 +104,7 @@ impl Cluster<'_> {
         })
     }
 
-    /// The node finds two logs of the partition. It may serve either.
+    /// Puts the removed log directory back. The node then has two logs of the partition, and may serve either.
     pub(super) fn return_disk(&mut self, node: usize) -> Checked<bool> {
         let is_sole = self.setup.replicas == 1;
         if self.nodes[node].removed_disk.is_none() || !is_sole && self.isr.iter().eq([&node]) {

@@ -79,7 +79,7 @@ impl Cluster<'_> {
         ids.find(|id| applies(&self.nodes[*id])).unwrap_or(node % self.setup.replicas)
     }
 
-    /// What the next operation meets, on any node.
+    /// The conditions that currently hold on any node, for coverage statistics.
     pub(super) fn circumstances(&self) -> Vec<Circumstance> {
         let mut found = Vec::new();
         for process in self.nodes.iter().filter_map(|node| node.process.as_ref()) {

@@ -12,9 +12,9 @@ use super::node::Replica;
 use crate::model::failure::{Checked, fail};
 use crate::model::machine::ready;
 
-/// The largest fetch. The batches of larger ones would stay in their file.
+/// The maximum fetch size. A larger fetch would return a file slice instead of batches in memory.
 pub(super) const FETCH_BYTES: usize = 60_000;
-/// Each fetch reads from one segment, and no log has this many.
+/// A bound on the fetches needed to catch up. Each reads from one segment, and no log has this many segments.
 const FETCHES_MAX: usize = 500;
 
 /// The leader's verdict on a follower's last epoch.
@@ -57,7 +57,7 @@ fn position(log: &PartitionLog) -> impl PartialEq + use<> {
 }
 
 impl Cluster<'_> {
-    /// A broker does this as soon as it learns that another one leads.
+    /// Truncates damage at the end of the node's log, as a broker does when it becomes a follower.
     pub(super) fn truncate_damaged_tail(&mut self, node: usize) -> Checked {
         let log = self.replica(node).unwrap().log;
         if std::mem::take(&mut self.nodes[node].process().is_idle) && log.has_holes() {

@@ -125,14 +125,14 @@ impl<'a> Cluster<'a> {
         Some((self.leader?, self.replica(self.leader?)?))
     }
 
-    /// Whether the node's disks explain that an operation fails.
+    /// Whether the node has an injected disk fault, so that operations may fail.
     fn is_impaired(&self, node: usize) -> bool {
         let is_saturated = self.replica(node).is_some_and(|replica| replica.log.is_saturated());
         let disks = self.machine.disks(node);
         is_saturated || disks.is_limited() || disks.has_died()
     }
 
-    /// The result of an operation on a node's log; `None` for an error that its disks explain.
+    /// The result of an operation on a node's log; `None` for an error expected from an injected disk fault.
     fn unless_impaired<T>(&self, node: usize, result: Result<T, PartitionError>) -> Checked<Option<T>> {
         match result {
             Ok(done) => Ok(Some(done)),

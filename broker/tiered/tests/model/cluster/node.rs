@@ -18,7 +18,7 @@ pub(super) struct Node {
     /// `log.dirs`.
     pub(super) directories: Vec<PathBuf>,
     pub(super) process: Option<Process>,
-    /// The epoch of whose leader's log this node has a prefix.
+    /// This node's log is a prefix of the leader's log in this epoch.
     pub(super) followed: LeaderEpoch,
     /// The offsets on its disks when it last ran.
     pub(super) local: Range<i64>,
@@ -26,13 +26,14 @@ pub(super) struct Node {
     pub(super) synced: i64,
     /// The offsets that a fault has destroyed here. A repair does not take them out.
     pub(super) harmed: BTreeSet<i64>,
-    /// The offsets that it has rightly reported as damaged, which include the gaps around the harmed ones.
+    /// The offsets that the node has correctly reported as damaged, including offset gaps next to those in
+    /// `harmed`.
     pub(super) reported: BTreeSet<i64>,
-    /// Whether any of that harm had another cause than a power loss.
+    /// Whether any offset in `harmed` was destroyed by something other than a power loss.
     pub(super) was_corrupted: bool,
     /// Whether it has not recovered from a power loss yet.
     pub(super) has_lost_power: bool,
-    /// The kind of the crash that is going to interrupt it.
+    /// How the node goes down when its scheduled crash happens.
     pub(super) planned_crash: Shutdown,
     /// The offset of its last fetch from the current leader.
     pub(super) fetched: Option<i64>,

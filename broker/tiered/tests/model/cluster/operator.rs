@@ -64,7 +64,7 @@ impl Cluster<'_> {
                     self.oracle.allow_deletion_before(offsets.end);
                 }
                 self.harm(node, offsets);
-                // It is refused if retention has given the segments up first.
+                // Ignore the result: confirming the removal fails if retention has already dropped the segments.
                 let name = log.topic_partition();
                 let _ = if self.topic.was_tiered() {
                     let copied_end =
@@ -125,8 +125,8 @@ impl Cluster<'_> {
         Ok(true)
     }
 
-    /// A Kafka follower names each segment after its first batch, and has not compacted the records that it got
-    /// compacted. It keeps none of this broker's own files.
+    /// Makes the node's files look like a Kafka follower's: each segment is named after its first batch, and there
+    /// is no cleaner checkpoint and no `plimsoll.*` file.
     pub(super) fn import_from_kafka(&mut self, node: usize) -> Checked<bool> {
         let Some(replica) = self.quiet_replica(node)? else { return Ok(false) };
         if !self.nodes[node].harmed.is_empty() || self.topic.was_tiered() {
@@ -151,7 +151,8 @@ fn rename_after_first_batch(segment: &Path) {
     let renamed = segment.with_file_name(format!("{:020}.log", first.base_offset.0));
     if renamed != segment {
         fs::rename(segment, &renamed).unwrap();
-        // A segment need not have these. The others have offsets relative to its name, and are rebuilt.
+        // Rename these files if they exist. The offset and time indexes are relative to the base offset, so they
+        // are rebuilt.
         for extension in ["snapshot", "txnindex"] {
             let _ = fs::rename(segment.with_extension(extension), renamed.with_extension(extension));
         }

@@ -55,7 +55,8 @@ impl Cluster<'_> {
         Ok(true)
     }
 
-    /// As in `replica/manager/damage.rs`. The markers that it appends belong to an epoch of their own.
+    /// Truncates at the first hole left by a power loss, as `replica/manager/damage.rs` does. Rewritten
+    /// transaction markers get a new leader epoch.
     fn truncate_unsynced(&mut self, node: usize) -> Checked {
         let Replica { log, remote, .. } = self.replica(node).unwrap();
         let Some(hole) = self.unless_impaired(node, ready(log.first_unsynced_hole()))?.flatten() else {
@@ -72,7 +73,7 @@ impl Cluster<'_> {
         let allowed = &mut self.oracle.allowed;
         allowed.committed = allowed.committed.min(hole.0);
         allowed.expirable = allowed.expirable.min(hole.0);
-        // A crash between the markers would leave a part of them, which the model could not name.
+        // Cancel any scheduled crash: the model could not tell which markers were written before it.
         self.machine.disks(node).revive();
         let epoch = LeaderEpoch(self.oracle.epoch.0 + 1);
         let Some(truncated) = self.unless_impaired(node, ready(log.truncate_unsynced(epoch)))?.flatten()
@@ -103,7 +104,7 @@ impl Cluster<'_> {
         }
     }
 
-    /// Spares a new directory the writing of its ballast, which would take longer than the whole sequence.
+    /// Pre-creates the ballast file, because writing it would take longer than the whole sequence.
     fn allocate_ballast(&self, node: usize) {
         for directory in self.nodes[node].directories.iter().filter(|directory| !directory.exists()) {
             std::fs::create_dir_all(directory).unwrap();
@@ -123,7 +124,8 @@ impl Cluster<'_> {
         Ok(log)
     }
 
-    /// Holes behind the last sync are no fault of the code. Neither is the end that a sole replica has lost.
+    /// Records the losses that a power loss may cause: holes after the last sync, and the unsynced tail of a sole
+    /// replica.
     fn accept_power_loss(&mut self, node: usize, log: &PartitionLog) {
         let synced = self.nodes[node].synced;
         let holes = log.damage().into_iter().flat_map(|damage| damage.offsets.start.0..damage.offsets.end.0);
@@ -136,11 +138,12 @@ impl Cluster<'_> {
         }
     }
 
-    /// Returns whether the node ran.
+    /// Stops the node. Returns whether it was running.
     pub(super) fn stop(&mut self, node: usize, mut how: Shutdown) -> bool {
         let is_last_in_sync = self.isr.iter().eq([&node]);
         if is_last_in_sync && self.setup.replicas > 1 && how != Shutdown::Clean {
-            // A power loss would lose committed records that others have, which takes an unclean election.
+            // Only kill the last in-sync replica. A power loss could lose committed records, and recovering them
+            // would need an unclean election.
             how = Shutdown::Kill;
         }
         if how != Shutdown::Clean {
@@ -166,7 +169,7 @@ impl Cluster<'_> {
         has_run
     }
 
-    /// Stops a node cleanly, changes what it finds, and starts it again.
+    /// Stops a node cleanly, applies `change`, and restarts the node.
     pub(super) fn restart_after(&mut self, node: usize, change: impl FnOnce(&mut Self)) -> Checked<bool> {
         self.stop(node, Shutdown::Clean);
         change(self);

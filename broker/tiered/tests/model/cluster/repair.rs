@@ -12,7 +12,7 @@ use super::fetch::FETCH_BYTES;
 use crate::model::failure::{Checked, fail};
 use crate::model::machine::ready;
 
-/// Each patch fills a hole or a segment, and no log has this many.
+/// A bound on the patches in one repair. Each fills a hole or a segment, and no log has this many.
 const PATCHES_MAX: usize = 300;
 
 /// The other copies of one node's log.
@@ -69,7 +69,7 @@ impl Cluster<'_> {
         self.repair_with(node, unsupplied, pauses)
     }
 
-    /// Returns whether there was any damage.
+    /// Repairs the node's log. Returns whether it had any damage.
     pub(super) fn repair_with(&mut self, node: usize, unsupplied: Unsupplied, pauses: bool) -> Checked<bool> {
         let Some(log) = self.replica(node).map(|replica| replica.log) else { return Ok(false) };
         if self.leader.is_some() && !self.isr.contains(&node) {
@@ -102,7 +102,8 @@ impl Cluster<'_> {
                 };
 
                 let is_pending = unreachable.iter().any(|source| is_awaited.get(*source) != Some(&false));
-                // The documented exception to a power loss that needs no operator.
+                // An undecidable transaction is the documented case in which a power loss needs an operator, so
+                // treat it as corruption.
                 self.nodes[node].was_corrupted |= matches!(result, Err(RepairError::Undecidable(_)));
                 match result {
                     Ok(()) if !self.is_impaired(node) => continue,
@@ -116,8 +117,8 @@ impl Cluster<'_> {
         Ok(!damage.is_empty())
     }
 
-    /// The operator's command. Where it cannot abort every transaction, it is repeated with `--force`, which makes
-    /// no promise for those.
+    /// Runs `--drop-damaged`. If that cannot abort every affected transaction, retries with `--force`, which
+    /// leaves their outcome unspecified.
     pub(super) fn drop_damaged(&mut self, node: usize, force: bool) -> Checked<bool> {
         let had_damage = self.repair_with(node, Unsupplied::Drop, false)?;
         let Some(log) = self.replica(node).map(|replica| replica.log).filter(|_| force) else {
@@ -138,8 +139,8 @@ impl Cluster<'_> {
         Ok(true)
     }
 
-    /// Records that an operator gives up while a source is away count as lost. So do those that a source may have
-    /// deleted, or compacted away once the policy no longer explains its gaps.
+    /// Installs a patch. The oracle accepts a dropped record as lost if an unreachable source was ignored, if the
+    /// record was deletable, or if it may have been compacted away before compaction was disabled.
     fn install(&mut self, prepared: Prepared, ignores_source: bool) -> Result<(), RepairError> {
         let mut dropped = Vec::new();
         let result = ready(prepared.install(&mut dropped));

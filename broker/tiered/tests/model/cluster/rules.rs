@@ -27,7 +27,7 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    /// Returns whether there were any.
+    /// Stops the nodes that have crashed. Returns whether there were any.
     fn stop_crashed_nodes(&mut self) -> bool {
         let crashed: Vec<_> = self.node_ids().filter(|node| self.machine.disks(*node).has_died()).collect();
         for node in &crashed {
@@ -68,7 +68,8 @@ impl Cluster<'_> {
         for damage in log.damage() {
             let offsets = damage.offsets.start.0..damage.offsets.end.0;
             let mut known = state.harmed.range(offsets.clone()).chain(state.reported.range(offsets.clone()));
-            // A hole reaches up to the next intact batch, also from before the start across a gap.
+            // In a compacted log, damage before the local start offset can extend past it, up to the next intact
+            // batch.
             let follows_harm = damage.offsets.start == log.local_start_offset()
                 && self.oracle.was_compacted
                 && state.harmed.range(..offsets.start).next().is_some();

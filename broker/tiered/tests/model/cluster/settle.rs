@@ -34,7 +34,7 @@ impl<'a> Cluster<'a> {
 
     fn end_faults(&mut self) -> Checked {
         self.machine.store().set_state(StoreState::Working);
-        // The longest pause after a refused upload.
+        // Advance the clock by the maximum upload backoff.
         self.machine.advance(30_000);
         self.allow_retention();
         for node in self.node_ids() {
@@ -103,12 +103,12 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    /// A value that compaction has missed shows only once its tombstone is gone.
+    /// Compacts until tombstones expire, which exposes any deleted value that compaction failed to remove.
     fn expire_tombstones(&mut self) -> Checked {
         if !self.topic.config().compact {
             return Ok(());
         }
-        // Each of these nearly fills a segment, and only closed segments are compacted.
+        // Use batches that nearly fill a segment to force a roll, because only closed segments are compacted.
         let value_bytes = Some(self.setup.segment_bytes as usize - 80);
         let batch = Batch { producer: 0, key: 100, count: 1, value_bytes, commits: true, acks_all: true };
         for _ in 0..2 {
@@ -121,7 +121,7 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    /// What a replica knows must follow from its files.
+    /// Kills, restarts and elects each in-sync replica, to check that it rebuilds its state from its files.
     fn lead_after_restart(&mut self) -> Checked {
         for node in self.isr.clone() {
             self.stop(node, Shutdown::Kill);

@@ -11,7 +11,7 @@ use crate::model::machine::ready;
 use crate::model::sequence::{Cleanup, Retention, Setup, Tiering};
 
 const MINUTE_MS: i64 = 60_000;
-/// It is longer than all short waits of a sequence together.
+/// `delete.retention.ms`. It exceeds the sum of all short waits in a sequence.
 const DELETE_RETENTION_MS: i64 = 24 * 60 * MINUTE_MS;
 
 pub(super) struct Topic {

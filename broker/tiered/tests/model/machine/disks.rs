@@ -16,7 +16,7 @@ use storage::simulation::Change;
 use super::files::{files_below, overwrite};
 use crate::model::random::Random;
 
-/// The unit in which writes are lost. It is as much smaller than a real block as the segments are.
+/// The unit in which writes are lost. It is scaled down from a real block, like the model's segments.
 const BLOCK_BYTES: u64 = 128;
 const PLENTY: u64 = 1 << 40;
 
@@ -26,7 +26,7 @@ pub(crate) struct Disks {
     /// The position of the first unsynced byte, by inode.
     unsynced: HashMap<u64, u64>,
     limit: Option<Limit>,
-    /// The changes that are still made before the node dies.
+    /// The number of filesystem changes left before the node crashes.
     changes_left: Option<usize>,
     has_died: bool,
 }
@@ -73,7 +73,7 @@ impl Disks {
         });
     }
 
-    /// Returns whether a filesystem was limited.
+    /// Removes the capacity limits. Returns whether there were any.
     pub(crate) fn free(&mut self) -> bool {
         self.limit.take().is_some()
     }

@@ -40,7 +40,7 @@ impl Executor {
         }
     }
 
-    /// Returns whether there were any.
+    /// Completes the pending store requests. Returns whether there were any.
     fn finish_requests(&self) -> bool {
         let has_requests = || self.0.metrics().num_alive_tasks() > 0;
         if !has_requests() {
@@ -49,7 +49,7 @@ impl Executor {
         self.0.block_on(async {
             tokio::task::yield_now().await;
             while has_requests() {
-                // It ends after the file operations that were queued before it.
+                // A barrier: this empty task completes after all file operations queued before it.
                 tokio::task::spawn_blocking(|| {}).await.unwrap();
                 tokio::task::yield_now().await;
             }
@@ -61,6 +61,6 @@ impl Executor {
 pub(crate) enum Step<T> {
     Done(T),
     Answered,
-    /// It waits for a lock that paused work holds.
+    /// The future is waiting for a lock held by paused background work.
     Blocked,
 }

@@ -12,14 +12,14 @@ thread_local! {
     static TURN: RefCell<Option<(Sender<()>, Receiver<()>)>> = const { RefCell::new(None) };
 }
 
-/// Dropping it lets the work run to its end.
+/// Background work that runs step by step. Dropping the job lets it run to completion.
 pub(crate) struct Job {
     resume: Sender<()>,
     paused: Receiver<()>,
 }
 
 impl Job {
-    /// The work begins with the first step.
+    /// Creates a paused job. `work` does not start until the first step is run.
     pub(crate) fn new(machine: &Arc<Machine>, work: impl FnOnce() + Send + 'static) -> Self {
         let (resume, resumed) = channel();
         let (pause, paused) = channel();

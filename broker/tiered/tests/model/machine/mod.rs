@@ -22,7 +22,7 @@ pub(crate) use files::{files_below, overwrite};
 pub(crate) use job::Job;
 pub(crate) use store::{CLUSTER_ID, Store};
 
-/// It is in the past, so that the real modification time of a file never makes it expire.
+/// The initial simulated time. It is in the past, so that a file's real mtime never triggers retention.
 const START_MS: i64 = 1_600_000_000_000;
 
 type Work = Box<dyn FnOnce() + Send>;
@@ -30,7 +30,7 @@ type Work = Box<dyn FnOnce() + Send>;
 pub(crate) struct Machine {
     now_ms: AtomicI64,
     step_bytes_max: u64,
-    /// By node.
+    /// The disks of each node, by node index.
     disks: Vec<Mutex<Disks>>,
     store: Mutex<Store>,
     spawned: Mutex<Option<Work>>,
@@ -43,7 +43,7 @@ thread_local! {
     static CURRENT: RefCell<Option<Arc<Machine>>> = const { RefCell::new(None) };
 }
 
-/// Keeps the current thread on the machine.
+/// A guard that keeps the current thread in the simulated environment.
 pub(crate) struct OnMachine {
     _entered: Entered,
 }
@@ -85,7 +85,7 @@ impl Machine {
         self.disks[node].lock()
     }
 
-    /// It is on a disk of its own, which has no faults.
+    /// The node's metadata directory, which is exempt from injected disk faults.
     pub(crate) fn metadata_directory(&self, node: usize) -> PathBuf {
         let directory = self.root.path().join(format!("metadata-{node}"));
         std::fs::create_dir_all(&directory).unwrap();
@@ -96,7 +96,7 @@ impl Machine {
         self.store.lock()
     }
 
-    /// The long work that the code has just started.
+    /// Takes the background job that the code under test has just spawned.
     pub(crate) fn take_spawned(self: &Arc<Self>) -> Option<Job> {
         self.spawned.lock().take().map(|work| Job::new(self, work))
     }
@@ -105,7 +105,7 @@ impl Machine {
         self.panic.lock().clone()
     }
 
-    /// `None` for the parents of the nodes' directories.
+    /// The disks of the node that owns `path`; `None` for a path above the nodes' directories.
     fn disks_of(&self, path: &Path) -> Option<MutexGuard<'_, Disks>> {
         self.disks.iter().map(Mutex::lock).find(|disks| disks.holds(path))
     }
@@ -136,7 +136,8 @@ impl Environment for Machine {
     }
 
     fn closable_files_max(&self) -> Option<usize> {
-        // Files are then closed between the steps of all long work.
+        // With small steps, allow only one open file, so that files get closed between the steps of background
+        // jobs.
         (self.step_bytes_max < u64::MAX).then_some(1)
     }
 

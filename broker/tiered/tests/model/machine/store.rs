@@ -27,7 +27,7 @@ pub(crate) struct Store {
     state: StoreState,
     /// The ids of the uploads that have a damaged object.
     damaged_uploads: BTreeSet<String>,
-    /// Their offsets.
+    /// The offsets covered by `damaged_uploads`.
     damaged_offsets: BTreeSet<i64>,
 }
 
@@ -99,7 +99,7 @@ impl Store {
         root.join(format!("{CLUSTER_ID}/v1/topics/{topic_id}/0"))
     }
 
-    /// Ordered by their end.
+    /// The topic's remote segments, ordered by end offset.
     pub(crate) fn segments(&self, topic_id: TopicId) -> Vec<RemoteSegment> {
         let parse = |(manifest, _): (PathBuf, _)| {
             let fields: Vec<_> = manifest.file_name()?.to_str()?.splitn(6, '_').collect();
@@ -128,7 +128,8 @@ impl Store {
         let segments = self.segments(topic_id);
         let Some(chosen) = segments.get(choice % segments.len().max(1)) else { return false };
 
-        // Copies of the same range differ only in a random id, so a choice among them could not be repeated.
+        // Damage every copy of the range. Copies differ only in a random id, so picking one would not be
+        // reproducible.
         for segment in segments.iter().filter(|segment| segment.offsets == chosen.offsets) {
             let data = self.partition(topic_id).join("data").join(&segment.upload);
             let object = match choice % 5 {

@@ -13,9 +13,9 @@ pub(crate) struct Consumed {
     pub(crate) last_stable_offset: i64,
     /// The records at `read_uncommitted`.
     pub(crate) records: BTreeMap<i64, Content>,
-    /// The offsets of those at `read_committed`.
+    /// The offsets of the records visible at `read_committed`.
     pub(crate) committed: BTreeSet<i64>,
-    /// The offsets at which a fault explains that the fetch failed.
+    /// The offsets at which the fetch failed because of an injected fault.
     pub(crate) unreadable: BTreeSet<i64>,
     /// Whether the replica has damage that is not repaired yet.
     pub(crate) has_damage: bool,
@@ -106,7 +106,7 @@ impl Oracle {
         self.was_compacted && is_obsolete
     }
 
-    /// A tombstone goes only after all earlier values of its key.
+    /// Checks that a tombstone is removed only after all earlier values of its key.
     fn check_deleted_keys(&self, consumed: &Consumed) -> Checked {
         let mut last_read = BTreeMap::new();
         for offset in &consumed.committed {

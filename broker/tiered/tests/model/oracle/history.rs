@@ -19,7 +19,7 @@ pub(crate) struct Entry {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Content {
-    /// Each value is unique. A tombstone has none.
+    /// A data record. Its value is unique, or absent for a tombstone.
     Record {
         key: u8,
         value: Option<u64>,
@@ -30,7 +30,7 @@ pub(crate) enum Content {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Transaction {
     pub(crate) first_offset: i64,
-    /// The outcome that its marker has, or is going to have.
+    /// Whether the transaction has committed or will commit.
     pub(crate) commits: bool,
 }
 

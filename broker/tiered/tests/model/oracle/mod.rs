@@ -10,7 +10,7 @@ use wire::ids::LeaderEpoch;
 pub(crate) use consumer::Consumed;
 pub(crate) use history::{Content, Entry, History, SentBatch, Transaction};
 
-/// The allowances that belong to one log. A sole replica has a second log while its disk is away.
+/// The data that one log is allowed to be missing. A sole replica has a second log while its disk is removed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Allowances {
     /// The highest high watermark so far.
@@ -19,7 +19,7 @@ pub(crate) struct Allowances {
     pub(crate) deletable: i64,
     /// The tombstones before this offset may be older than `delete.retention.ms`.
     pub(crate) expirable: i64,
-    /// The offsets of which the faults have at some time left no intact copy.
+    /// The offsets that at some point had no intact copy because of injected faults.
     pub(crate) lost: BTreeSet<i64>,
     /// The offsets that only `--drop-damaged --force` could give up. A transaction whose marker was there may take
     /// the outcome of its producer's next one.

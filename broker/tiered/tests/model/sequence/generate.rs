@@ -1,5 +1,5 @@
-//! Draws a sequence from a seed. Each seed uses a random subset of the features, so that those which it has
-//! meet often, and a fault in one does not hide those in the others.
+//! Generates a sequence from a seed. Each seed enables a random subset of the features, so that they interact
+//! often and a bug in one feature does not mask bugs in others.
 
 use std::collections::BTreeSet;
 

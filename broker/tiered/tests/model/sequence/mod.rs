@@ -18,7 +18,7 @@ pub(crate) const AMPLE_BALLAST_BYTES: u64 = 1536 << 10;
 /// The settings that stay the same during a sequence.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setup {
-    /// Each is on a node of its own, which has two log directories.
+    /// The number of replicas. Each is on its own node, which has two log directories.
     pub(crate) replicas: usize,
     pub(crate) segment_bytes: u64,
     pub(crate) ballast_bytes: u64,

@@ -53,7 +53,7 @@ pub(crate) enum Operation {
     SetRetention(Retention),
     SetTiering(Tiering),
 
-    // Background work. With `steps` it pauses after so many, until it is resumed.
+    // Background work. If `steps` is set, the work pauses after that many steps until it is resumed.
     Checkpoint {
         node: usize,
     },
@@ -100,7 +100,8 @@ pub(crate) enum Operation {
     Start {
         node: usize,
     },
-    /// The node dies in the middle of whatever makes the next change after so many.
+    /// Crashes the node after a given number of filesystem changes, in the middle of whichever operation is
+    /// running.
     CrashAfter {
         node: usize,
         changes: usize,
@@ -116,7 +117,7 @@ pub(crate) enum Operation {
         node: usize,
         choice: usize,
     },
-    /// Leaves so many bytes free, or with `None` no inodes.
+    /// Fills the disk until the given number of bytes is free. `None` exhausts its inodes instead.
     FillDisk {
         node: usize,
         free_bytes: Option<u64>,
@@ -211,7 +212,7 @@ pub(crate) struct Tiering {
     pub(crate) local_bytes: Option<u64>,
 }
 
-/// Work that takes time.
+/// Background work that can be paused and resumed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Work {
     Move,
@@ -224,18 +225,18 @@ pub(crate) enum Work {
 pub(crate) enum Shutdown {
     Clean,
     Kill,
-    /// The number decides which unsynced blocks survive.
+    /// A power loss, with the seed that selects which unsynced blocks survive.
     PowerLoss(u8),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StoreState {
     Working,
-    /// Its path does not exist.
+    /// The store's path does not exist.
     Unreachable,
-    /// Its path is an empty directory.
+    /// The store's path is an empty directory.
     Unmounted,
-    /// It takes only very small objects.
+    /// The store accepts only very small objects.
     Full,
 }
 

@@ -16,7 +16,7 @@ pub(crate) fn shrink(mut sequence: Sequence, mut fails: impl FnMut(&Sequence) ->
     }
 }
 
-/// It goes from the end, because later operations depend on earlier ones.
+/// Tries removing `chunk` operations at a time, from the end, because later operations depend on earlier ones.
 fn remove_chunks(sequence: &mut Sequence, chunk: usize, fails: &mut impl FnMut(&Sequence) -> bool) {
     let mut end = sequence.operations.len();
     while end > 0 {
