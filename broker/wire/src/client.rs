@@ -230,7 +230,7 @@ async fn write_requests(
         {
             return;
         }
-        // TLS keeps what the socket did not take until it is flushed.
+        // Flush after writing, because TLS buffers the bytes that the socket did not accept.
         if let Err(error) = async {
             writer.write_all(&frame).await?;
             writer.flush().await

@@ -19,7 +19,7 @@ const READ_BYTES_MAX: usize = 1 << 20;
 const PREALLOCATED_BYTES_MAX: usize = 64 << 20;
 static PREALLOCATED_BYTES: AtomicUsize = AtomicUsize::new(0);
 
-/// A part of [`PREALLOCATED_BYTES`].
+/// One frame's reservation in [`PREALLOCATED_BYTES`].
 #[derive(Debug)]
 struct Preallocation(usize);
 

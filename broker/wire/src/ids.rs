@@ -255,7 +255,7 @@ impl fmt::Display for TopicPartition {
 pub struct TopicIdPartition {
     /// The topic id.
     pub topic_id: TopicId,
-    /// The partition by name.
+    /// The topic name and partition index.
     pub topic_partition: TopicPartition,
 }
 

@@ -20,10 +20,10 @@ const MAGIC: i8 = 2;
 /// The source of a batch's timestamps (`message.timestamp.type`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TimestampType {
-    /// The producer.
+    /// The producer sets the timestamps.
     #[default]
     CreateTime,
-    /// The leader, at the append: every record has the batch's max timestamp.
+    /// The leader sets the timestamp on append. Every record has the batch's max timestamp.
     LogAppendTime,
 }
 

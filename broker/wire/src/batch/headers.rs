@@ -41,7 +41,7 @@ impl Headers {
         &self.0
     }
 
-    /// Decodes them one by one.
+    /// Decodes the headers lazily.
     pub fn iter(&self) -> impl Iterator<Item = Header> {
         let mut rest = self.0.clone();
         let _count = varint::take_i32(&mut rest);

@@ -14,7 +14,8 @@ const WINDOW_BYTES: usize = 16 << 10;
 const KEPT_CONTEXT_BYTES_MAX: usize = 3 << 20;
 
 thread_local! {
-    /// Creating a context executes CPUID, which a hypervisor traps, and costs a fifth of decoding a batch.
+    /// A reused zstd context. Creating one executes CPUID, which traps in a VM, and costs a fifth as much as
+    /// decoding a batch.
     static ZSTD_CONTEXT: Cell<Option<DCtx<'static>>> = const { Cell::new(None) };
 }
 

@@ -48,7 +48,8 @@ impl Batch {
     pub fn scan_keys(&self, inflated_bytes_max: usize) -> Result<KeyScan<'_>, RecordError> {
         let held = match self.read_records(inflated_bytes_max.min(HELD_BYTES_MAX)) {
             Err(RecordError::Compression(CompressionError::TooLarge { .. })) => {
-                // No key is reported from a batch that consumers cannot decompress.
+                // Validate the whole batch first, so that no key is reported from a batch that consumers cannot
+                // decompress.
                 self.walk_records(inflated_bytes_max, drop)?;
                 None
             }
@@ -59,7 +60,8 @@ impl Batch {
 }
 
 impl KeyScan<'_> {
-    /// Calls `visit` for each record. It must not decompress a batch, since large zstd windows take turns.
+    /// Calls `visit` for each record. `visit` must not decompress a batch, because the global lock for large zstd
+    /// windows may be held.
     ///
     /// # Errors
     /// When a record cannot be decoded. Those before it have been visited.

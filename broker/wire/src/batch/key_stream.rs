@@ -14,7 +14,7 @@ pub(super) struct KeyStream<'a> {
     key: Cursor<Vec<u8>>,
     /// Limited to the rest of the current record.
     input: Take<BufReader<Box<dyn Read + 'a>>>,
-    /// Dropped after the decoder.
+    /// The lock for large zstd windows. It must be dropped after the decoder.
     _window: Option<MutexGuard<'static, ()>>,
 }
 

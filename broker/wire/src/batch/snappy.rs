@@ -11,7 +11,7 @@ const XERIAL_BLOCK_BYTES: u64 = 32 * 1024;
 const RATIO_MAX: usize = 22;
 
 pub(super) fn compress(mut input: impl Read, mut output: impl Write) -> io::Result<()> {
-    // The version, and the oldest version that can read it.
+    // The xerial header: magic, version, and minimum compatible version.
     output.write_all(&[XERIAL_MAGIC, &1_i32.to_be_bytes(), &1_i32.to_be_bytes()].concat())?;
     let mut encoder = snap::raw::Encoder::new();
     let mut block = Vec::new();

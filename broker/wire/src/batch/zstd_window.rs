@@ -7,14 +7,14 @@ use zstd::zstd_safe::{find_frame_compressed_size, get_frame_content_size};
 
 use super::Compression;
 
-/// The largest window of the levels up to 19.
+/// The largest window that zstd uses at compression levels up to 19.
 const SMALL_WINDOW_BYTES_MAX: u64 = 8 << 20;
 const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 const SINGLE_SEGMENT: u8 = 1 << 5;
 
 static LARGE_WINDOW: Mutex<()> = Mutex::new(());
 
-/// Waits for its turn if `content` needs a large window. The guard must outlive the decoder.
+/// Takes the global lock if `content` needs a large zstd window. The guard must outlive the decoder.
 pub(super) fn reserve(codec: Compression, content: &[u8]) -> Option<MutexGuard<'static, ()>> {
     let is_large = codec == Compression::Zstd && largest_window(content) > SMALL_WINDOW_BYTES_MAX;
     is_large.then(|| LARGE_WINDOW.lock().unwrap_or_else(PoisonError::into_inner))

@@ -50,7 +50,7 @@ impl Session {
         self.is_logging_in = true;
         let lifetime = self.login.run(LoginChannel(client)).await?;
         self.is_logging_in = false;
-        // The margin is for requests that wait in a queue before the server reads them.
+        // Re-authenticate at three quarters of the lifetime, to leave time for requests that are still queued.
         self.renewal = lifetime.and_then(|lifetime| begun.checked_add(lifetime / 4 * 3));
         Ok(())
     }

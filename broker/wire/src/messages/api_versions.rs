@@ -63,7 +63,7 @@ schema! {
         name: StrBytes [3..],
         /// The level.
         max_version_level: i16 [3..],
-        /// The same level.
+        /// The finalized level, equal to `max_version_level`.
         min_version_level: i16 [3..],
     }
 }

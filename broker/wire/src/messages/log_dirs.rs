@@ -13,7 +13,7 @@ schema! {
 
     /// The requested partitions of one topic.
     pub struct DescribableLogDirTopic {
-        /// Their topic.
+        /// The topic name.
         topic: TopicName [0..],
         /// The partition indexes.
         partitions: Vec<i32> [0..],
@@ -49,7 +49,7 @@ schema! {
     pub struct DescribeLogDirsTopic {
         /// Its name.
         name: TopicName [0..],
-        /// Its partitions there.
+        /// The topic's partitions in this directory.
         partitions: Vec<DescribeLogDirsPartition> [0..],
     }
 

@@ -64,7 +64,7 @@ pub use txn_offset_commit::{
     TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 
-/// The maximum encoded size of such a message, enough for 800,000 partitions. Decoded, it takes up to 25
+/// The maximum encoded size of a message in this module, enough for 800,000 partitions. Decoded, it takes up to 25
 /// times as much.
 const BYTES_MAX: usize = 16 << 20;
 

@@ -31,7 +31,7 @@ schema! {
         is_renew_ack: bool [2..],
         /// The partitions to add to the session, with acknowledgements.
         topics: Vec<ShareTopic> [0..],
-        /// The partitions to remove from it.
+        /// The partitions to remove from the share session.
         forgotten_topics_data: Vec<ForgottenShareTopic> [0..],
     }
 

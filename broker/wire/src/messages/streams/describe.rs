@@ -57,7 +57,7 @@ schema! {
     pub struct DescribedTopology {
         /// The topology epoch.
         epoch: i32 [0..],
-        /// Its parts.
+        /// The subtopologies.
         subtopologies: Option<Vec<DescribedSubtopology>> [0..],
     }
 
@@ -91,13 +91,13 @@ schema! {
         client_host: StrBytes [0..],
         /// The epoch of the member's topology.
         topology_epoch: i32 [0..],
-        /// The instance that the member is a thread of.
+        /// The process id of the Streams instance that runs the member.
         process_id: StrBytes [0..],
         /// `application.server`
         user_endpoint: Option<Endpoint> [0..],
         /// `client.tag.*`
         client_tags: Vec<KeyValue> [0..],
-        /// The reported positions of its local state.
+        /// The changelog offsets that the member reported for its tasks.
         task_offsets: Vec<TaskOffset> [0..],
         /// The reported ends of the changelogs.
         task_end_offsets: Vec<TaskOffset> [0..],

@@ -31,15 +31,15 @@ schema! {
         standby_tasks: Option<Vec<TaskIds>> [0..],
         /// The warm-up tasks that it owns.
         warmup_tasks: Option<Vec<TaskIds>> [0..],
-        /// The instance that the member is a thread of.
+        /// The process id of the Streams instance that runs the member.
         process_id: Option<StrBytes> [0..],
         /// `application.server`
         user_endpoint: Option<Endpoint> [0..],
         /// `client.tag.*`
         client_tags: Option<Vec<KeyValue>> [0..],
-        /// The positions of its local state.
+        /// The changelog offsets of the member's tasks.
         task_offsets: Option<Vec<TaskOffset>> [0..],
-        /// The ends of the changelogs.
+        /// The changelog end offsets of the member's tasks.
         task_end_offsets: Option<Vec<TaskOffset>> [0..],
         /// Whether all members are to shut down.
         shutdown_application: bool [0..],
