@@ -78,7 +78,7 @@ async fn controllers_found_one_quorum() {
     })
     .await;
 
-    // The third comes back at another address, which it makes known itself.
+    // Restart the third controller at a new address, which it must announce to the quorum itself.
     nodes.remove(3).stop().await;
     let file = folder.path().join("3.properties");
     let moved = std::fs::read_to_string(&file).unwrap().replace(&hosts[3], &hosts[5]);

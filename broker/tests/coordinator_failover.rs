@@ -25,8 +25,8 @@ fn log_bytes(cluster: &mut Cluster, partition: i32) -> impl Fn() -> u64 + use<> 
     move || segment.metadata().unwrap().len()
 }
 
-/// Broker 1 coordinates the group `b` in partition 0. It has taken over `app` in partition 1, whose end broker 3
-/// cannot write.
+/// Starts a cluster where broker 1 coordinates group `b` in offsets partition 0, and has taken over group `app` in
+/// partition 1. The end of partition 1 is uncommitted, because broker 3 cannot replicate it.
 async fn take_over() -> Cluster {
     let properties = [
         ("offsets.commit.timeout.ms", "1000"),

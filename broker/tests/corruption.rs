@@ -220,7 +220,7 @@ async fn a_damaged_leader_stays_if_its_successors_disk_has_failed() {
     let client = cluster.client(1).await;
     until("the damage is met", async || fetch(&client, "t", 0).await.error_code != 0).await;
 
-    // A replica that gives up its role does so before the metadata changes again.
+    // Wait for a later metadata change: if the replica were going to resign as leader, it would have by then.
     cluster.create_topic_on("later", &[1]).await;
     cluster.produce_until_accepted("later", "a", 1).await;
     assert_eq!(cluster.partition("t", 1).await.unwrap().leader_id.0, 1);
@@ -228,7 +228,8 @@ async fn a_damaged_leader_stays_if_its_successors_disk_has_failed() {
     cluster.stop().await;
 }
 
-/// Zeroes a block of the second record while a broker is stopped, and takes away the evidence of any sync.
+/// Simulates a power loss: stops a broker, zeroes a block of the second record, removes the clean shutdown marker
+/// and resets the recovery point.
 async fn lose_block(cluster: &mut Cluster, id: i32) {
     cluster.stop_member(id).await;
     let directory = cluster.member(id).disk.path().to_owned();

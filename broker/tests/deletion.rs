@@ -2,7 +2,7 @@
 
 use crate::cluster::{Cluster, until};
 
-/// It deletes its replica as soon as it is back.
+/// A broker that was down during the deletion deletes its replica when it restarts.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_topic_is_deleted_by_brokers_that_come_back() {
     let mut cluster = Cluster::start(2).await;
@@ -18,7 +18,7 @@ async fn a_topic_is_deleted_by_brokers_that_come_back() {
     cluster.stop().await;
 }
 
-/// Its log ends before the leader's starts, so it continues from the leader's start offset.
+/// The follower's log ends before the leader's log start offset, so it resumes from that offset.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_whose_next_records_were_deleted_gets_in_sync_again() {
     let mut cluster = Cluster::start(2).await;
@@ -34,7 +34,7 @@ async fn a_replica_whose_next_records_were_deleted_gets_in_sync_again() {
     cluster.stop().await;
 }
 
-/// The next leader does not have them either, although no other change wakes the followers.
+/// The deleted records are gone on the next leader too, even if nothing else wakes the followers' fetches.
 #[tokio::test(flavor = "multi_thread")]
 async fn records_are_deleted_on_every_replica_before_the_answer() {
     let cluster = Cluster::start(2).await;

@@ -26,7 +26,7 @@ async fn another_replica_leads_until_there_is_space_again() {
         sent.push(value);
     }
     assert_ne!(cluster.partition("t", 1).await.unwrap().leader_id.0, full);
-    // `kafka-log-dirs` asks no broker that is not in this list.
+    // The full broker must stay listed, because `kafka-log-dirs` queries only the brokers in DescribeCluster.
     let listed = cluster.client(1).await.call(DescribeClusterRequest::default()).await.unwrap();
     assert_eq!(listed.brokers.len(), 3);
 

@@ -29,7 +29,7 @@ const LAYERS: &[&str] = &[
     "join",
 ];
 
-/// The same for `storage::log`.
+/// The modules of `storage::log`. Each may use only those after it.
 const LOG_LAYERS: &[&str] = &[
     "tests",
     "offline",
@@ -52,7 +52,7 @@ const LOG_LAYERS: &[&str] = &[
     "defaults",
 ];
 
-/// The same for `metadata::quorum`.
+/// The modules of `metadata::quorum`. Each may use only those after it.
 const QUORUM_LAYERS: &[&str] = &[
     "migration",
     "lifecycle",

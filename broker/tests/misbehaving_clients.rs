@@ -117,7 +117,7 @@ async fn produce(client: &Client, topic: &str, batch: Bytes) -> Option<ResponseE
         .with_partition_data(vec![data]);
     let request =
         ProduceRequest::default().with_acks(-1).with_timeout_ms(60_000).with_topic_data(vec![topic]);
-    // The last version that names topics.
+    // Version 12 is the last that identifies topics by name.
     let response = client.call_at(request, 12).await.unwrap();
     ResponseError::try_from_code(response.responses[0].partition_responses[0].error_code)
 }
@@ -183,7 +183,7 @@ async fn no_claimed_length_aborts_a_broker_under_an_address_space_limit() {
     let _announcing: Vec<_> = (0..200).map(announce).collect();
     for api in broker::api::broker::Broker::APIS.iter().filter(|api| api.key < 10_000) {
         for version in api.versions.min..=api.versions.max {
-            // The test `fuzz` puts such a length at every array of every message.
+            // Send huge array lengths. The `fuzz` test does this for every array of every message.
             for body in [&[0x7f, 0xff, 0xff, 0xff][..], &[0, 0xff, 0xff, 0xff, 0xff, 0x07]] {
                 is_answered(broker.address, api.key, version, body);
             }

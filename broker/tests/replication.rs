@@ -119,7 +119,8 @@ async fn a_follower_fetches_over_num_replica_fetchers_connections() {
     cluster.stop().await;
 }
 
-/// A broker that was restored from a backup has its own cluster's epoch, and the original leader's address.
+/// A broker restored from a backup into another cluster may still fetch from the original leader, with a broker
+/// epoch that the original cluster never registered.
 #[tokio::test(flavor = "multi_thread")]
 async fn fetches_with_an_unregistered_epoch_do_not_displace_the_follower() {
     let cluster = Cluster::start(2).await;

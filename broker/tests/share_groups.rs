@@ -41,7 +41,7 @@ async fn configure(client: &Client) {
         .with_configs(settings.map(set).into());
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
     ask(client, request, |response| response.responses[0].error_code).await;
-    // The broker applies it a moment later.
+    // Wait for the config, which the broker applies asynchronously.
     let resource =
         DescribeConfigsResource::default().with_resource_type(GROUP_CONFIG).with_resource_name(text(GROUP));
     let resource = resource.with_configuration_keys(None);

@@ -1,4 +1,5 @@
-//! A log is deleted only on evidence. Any other is kept as a stray, which an operator can adopt or delete.
+//! A log is deleted only if the metadata proves that it should be. Any other unassigned log is kept as a stray,
+//! which an operator can adopt or delete.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -19,7 +19,7 @@ struct Home {
 
 impl Home {
     fn new() -> Self {
-        // An address of its own keeps other tests from taking the port.
+        // Use a random loopback address, so that other tests cannot take the port.
         let host = format!("127.{}.{}.1:0", rand::random_range(1..255), rand::random_range(0..255));
         let address = TcpListener::bind(host).unwrap().local_addr().unwrap();
         Self { directory: tempfile::tempdir().unwrap(), address }

@@ -35,7 +35,7 @@ const MIB: u64 = 1 << 20;
 /// full.
 const ROOMY: u64 = 512 * MIB;
 
-/// A broker; the first is the controller as well.
+/// One broker of the test cluster. The first broker is also the controller.
 pub(crate) struct Member {
     pub(crate) id: i32,
     pub(crate) disk: QuotaDir,
@@ -77,7 +77,7 @@ impl Cluster {
         self.add_member_on(QuotaDir::builder().quota(ROOMY).build().unwrap(), id, cluster_id, extra).await;
     }
 
-    /// One broker on a disk of the caller's.
+    /// Starts a single broker on `disk`.
     pub(crate) async fn start_on(disk: QuotaDir, extra: Vec<(&'static str, String)>) -> Self {
         let mut cluster = Self { members: Vec::new(), controller: String::new() };
         cluster.add_member_on(disk, 1, &uuid_to_string(random_uuid()), extra).await;

@@ -19,7 +19,8 @@ const RISKS: [&str; 9] = [
     "whole_topic",
 ];
 
-/// Waits for an option of broker 1's advice, and checks the order of all.
+/// Waits until broker 1 suggests a way to free space with this `risk` and `topic`, and checks the order of all
+/// suggestions.
 async fn option(cluster: &Cluster, risk: &str, topic: &str) -> Value {
     let mut found = None;
     until(&format!("{risk} is advised for {topic}"), async || {
@@ -44,7 +45,7 @@ fn used_by_logs(disk: &QuotaDir) -> u64 {
     used_bytes(disk).saturating_sub(ballast.map_or(0, |file| file.len()))
 }
 
-/// Follows one option, and returns the groups that it said would lose records.
+/// Applies one suggestion for freeing space. Returns the groups that were predicted to lose records.
 async fn follow(cluster: &Cluster, disk: &QuotaDir, risk: &str, topic: &str) -> Value {
     let mut option = option(cluster, risk, topic).await;
     let (predicted, used) = (option["freed_bytes"].as_u64().unwrap(), used_by_logs(disk));

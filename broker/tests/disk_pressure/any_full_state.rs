@@ -15,13 +15,13 @@ use super::remedies::execute;
 use super::support::*;
 use crate::cluster::{Cluster, until};
 
-/// Its reserve holds the files that a split of the largest segment adds.
+/// Large enough that, once released, the ballast has room for splitting the largest segment.
 const BALLAST_BYTES: u64 = 4 * MIB;
-/// The ballast and the margin above it.
+/// The free space that the directory needs to come back online: the ballast plus a margin.
 const RETURN_BYTES: u64 = BALLAST_BYTES + 4 * MIB;
 const RETURN_INODES: u64 = 96;
 const COMPACTED_KEYS: i64 = 3;
-/// Small enough for a piece of a split.
+/// The record value size. A record must fit into one step of a segment split.
 const VALUE_BYTES: usize = 100_000;
 
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ struct Topic {
     damaged: Option<i64>,
     /// The offsets that the advice said would be lost.
     given_up: BTreeSet<i64>,
-    /// The most unread records that the group was said to lose.
+    /// The maximum number of unread records that the advice predicted the group would lose.
     unread_max: i64,
     may_lose_oldest: bool,
     may_lose_consumed: bool,
@@ -146,7 +146,7 @@ async fn next_option(cluster: &Cluster, last: &Value) -> Option<Value> {
 }
 
 async fn assert_losses_were_announced(cluster: &Cluster, topic: &Topic) {
-    // Damage that stays cannot be read, and was there before the advice.
+    // Start after any remaining damaged record: it is unreadable, but not because of the advice.
     let from = topic.damaged.filter(|offset| !topic.given_up.contains(offset)).map_or(0, |offset| offset + 1);
     let arguments = [
         "-C",

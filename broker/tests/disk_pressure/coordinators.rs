@@ -89,7 +89,7 @@ async fn commits_continue_behind_an_open_transaction_and_leave_it_room_to_end() 
     let abort = open_transaction(&client).await;
     saturate(&cluster, 1, "t").await;
 
-    // Twice the ballast, which fits only if it is compacted.
+    // Commit twice the ballast's size in offsets, which fits only if the offsets topic is compacted.
     for _ in 0..1000 {
         until("the offset is committed", async || try_commit(&client, "group".to_owned(), 4000).await).await;
     }

@@ -91,7 +91,7 @@ async fn a_replica_moves_to_another_directory_while_it_is_written() {
     let (cluster, disks) = start_with_two_disks().await;
     let source = begin_slow_move(&cluster, &disks).await;
     cluster.produce("t", "32", 1).await.unwrap();
-    // The copy waits for each of these in turn.
+    // The move must stay unfinished under each: first a hold on reassignments, then Kafka's rate limit.
     for changes in [
         [("movements.held", "reassignment"), (RATE, "100000000")],
         [(KAFKA_RATE, "1"), ("movements.held", "balancing")],

@@ -14,14 +14,14 @@ use tokio::process::Command;
 use super::support::{PLIMSOLL, stdout};
 use crate::cluster::Cluster;
 
-/// Runs it as it is written, without a terminal and without other programs.
+/// Runs a suggested command verbatim, without a terminal or access to other programs.
 pub(crate) async fn execute(command: &str) {
     let mut shell = Command::new("/bin/sh");
     shell.env("PATH", Path::new(PLIMSOLL).parent().unwrap()).args(["-c", command]).stdin(Stdio::null());
     stdout(shell.output().await.unwrap());
 }
 
-/// Without `brokers`, it cancels the reassignment of a topic's only partition.
+/// Reassigns a topic's only partition to `brokers`, or cancels its reassignment if that is `None`.
 pub(crate) async fn alter_reassignment(cluster: &Cluster, topic: &str, brokers: Option<&[i32]>) {
     let replicas = brokers.map(|brokers| brokers.iter().map(|id| (*id).into()).collect());
     let topic = ReassignableTopic::default()

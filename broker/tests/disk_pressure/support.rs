@@ -25,7 +25,7 @@ pub(crate) const RECORD_BYTES: usize = 250_000;
 pub(crate) const PLIMSOLL: &str = env!("CARGO_BIN_EXE_plimsoll");
 pub(crate) const ALL_BROKERS: (i8, &str) = (4, "");
 
-/// Free space that is past each watermark of [`settings`], and not past the next.
+/// Amounts of free space that each cross one disk watermark of [`settings`], but not the next.
 pub(crate) const LOW: u64 = 28 * MIB;
 pub(crate) const HIGH: u64 = 22 * MIB;
 pub(crate) const CRITICAL: u64 = 12 * MIB;

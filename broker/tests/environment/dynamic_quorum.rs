@@ -159,7 +159,7 @@ async fn a_paused_controller_keeps_its_place() {
     nodes[2].signal(Signal::STOP);
     let mut copy = copy_of(&nodes[2], false);
     copy.start();
-    // Longer than the others wait for one response of the original.
+    // Wait until the other controllers' requests to the paused controller have timed out.
     tokio::time::sleep(Duration::from_secs(4)).await;
     nodes[2].signal(Signal::CONT);
     copy.until_response("/health", 503, "stays out of the quorum").await;

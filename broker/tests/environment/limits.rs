@@ -1,4 +1,4 @@
-//! What listeners share, and what a node reports when it cannot write.
+//! Limits that listeners share, and the errors that a node reports when it cannot write.
 
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,

@@ -108,7 +108,7 @@ async fn read(client: &Client, topic: Uuid, offset: i64) -> Vec<BatchHeader> {
     batches.inspect(|batch| batch.verify_crc().unwrap()).map(|batch| batch.header).collect()
 }
 
-/// Falls behind, and connects anew for each step.
+/// Runs a lagging consumer that reconnects for each step.
 async fn consume(node: &Process, consumer: usize, topic: Uuid, end: Instant) {
     let mut offset = 0;
     while Instant::now() < end {

@@ -24,7 +24,7 @@ async fn a_killed_broker_registers_again_within_its_session() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_does_not_stay_connected_to_the_wrong_broker() {
     let mut nodes = cluster([BOTH, "broker", "broker"], &[]);
-    // Broker 2's name still leads to the machine that broker 1 has now.
+    // Simulate stale DNS: broker 2 advertises the address that now belongs to broker 1.
     let stale = format!("PLAINTEXT://{}", nodes[0].address());
     nodes[1].set(&[("KAFKA_ADVERTISED_LISTENERS", &stale)]);
     nodes[2].set(&[("KAFKA_LOG4J_ROOT_LOGLEVEL", "DEBUG")]);

@@ -37,7 +37,7 @@ fn mutate(input: &mut Vec<u8>, random: &mut StdRng) {
     input.splice(at..input.len().min(at + removed), inserted.iter().copied());
 }
 
-/// Makes an allocation by a claimed length abort the test, as it would a broker under `ulimit -v`.
+/// Limits the address space like `ulimit -v`, so that allocating by a forged length aborts the test.
 fn limit_address_space() {
     setrlimit(Resource::As, Rlimit { current: Some(2 << 30), ..getrlimit(Resource::As) }).unwrap();
 }
@@ -72,7 +72,7 @@ fuzz!(batches: 5000, checkpoints: 400, indexes: 400, messages: 10_000, produce: 
 fn no_length_of_any_message_and_version_exhausts_the_address_space() {
     limit_address_space();
     for seed in targets::messages::seeds() {
-        // The recorded arrays have 1 or 2 elements: in 4 bytes, or in a varint that counts from 1.
+        // Find the array lengths in the seed. They are 1 or 2, encoded as an int32 or as a compact length (N + 1).
         for at in 3..seed.len() {
             let (removed, length) = match seed[at..] {
                 [0, 0, 0, 1 | 2, ..] => (4, EXTREMES[0]),

@@ -122,7 +122,8 @@ async fn only_the_thousand_largest_topics_have_series() {
             .with_num_partitions(1)
             .with_replication_factor(1)
     };
-    // A forwarded request has five seconds, which a debug build may need for all of these at once.
+    // Create the topics in chunks: in a debug build, a single request could exceed the 5-second forwarding
+    // timeout.
     for topics in Vec::from_iter((0..1010).map(topic)).chunks(101) {
         client.call(CreateTopicsRequest::default().with_topics(topics.to_vec())).await.unwrap();
     }

@@ -55,7 +55,7 @@ pub(crate) fn cluster<const N: usize>(roles: [&str; N], extra: &[(&str, &str)]) 
     nodes
 }
 
-/// The same, once all are ready.
+/// Starts nodes with these roles, and waits until all are ready.
 pub(crate) async fn started<const N: usize>(roles: [&str; N], extra: &[(&str, &str)]) -> [Process; N] {
     let mut nodes = cluster(roles, extra);
     nodes.iter_mut().for_each(Process::start);

@@ -27,7 +27,7 @@ pub(crate) async fn start(directory: &Path) -> (Node, Client) {
     start_with(directory, &[]).await
 }
 
-/// The same, with properties that override the usual ones.
+/// Like `start`, with `extra` properties that override the defaults.
 pub(crate) async fn start_with(directory: &Path, extra: &[(&str, &str)]) -> (Node, Client) {
     let directory = directory.to_str().unwrap();
     let properties: Properties = [

@@ -130,7 +130,7 @@ async fn lose_all_but_one_disk(store: &Store) -> (Cluster, Member) {
     (lose_all_disks(cluster, store, 1).await, survivor)
 }
 
-/// Starts that broker, and adopts its log as `topic`.
+/// Starts the `survivor` broker, and adopts its stray log as `topic`.
 async fn adopt_as(cluster: &mut Cluster, survivor: Member, topic: &str) {
     cluster.members.push(survivor);
     cluster.start_member(2).await;

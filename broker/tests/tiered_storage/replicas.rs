@@ -146,7 +146,7 @@ async fn a_follower_catches_up_with_a_leader_that_keeps_offloading() {
     append(&cluster, "t", 0..10).await;
     until_local_segments(&cluster, 1, "t", 1).await;
 
-    // Its restarts fail until its backoff has reached the limit.
+    // Make the follower's attempts to resume from remote storage fail until its backoff reaches the maximum.
     let rule = Rule::new("fault", Effect::Errno(ErrorNumber(Errno::IO)))
         .on([Operation::Read])
         .at("**/producers.snapshot");

@@ -15,7 +15,7 @@ pub(crate) async fn until_some<T>(what: &str, attempt: impl AsyncFnMut() -> Opti
     until_some_within(TIMEOUT, what, attempt).await
 }
 
-/// The same, with another timeout. An attempt that hangs counts against it too.
+/// Like `until_some`, with a custom timeout, which also covers an attempt that hangs.
 pub(crate) async fn until_some_within<T>(
     timeout: Duration,
     what: &str,
