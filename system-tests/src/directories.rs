@@ -18,7 +18,7 @@ pub(crate) fn cargo_target_directory() -> Option<PathBuf> {
     profile.parent().map(Path::to_owned)
 }
 
-/// Cargo keeps a lock in each directory that it puts binaries into.
+/// Whether `directory` is a Cargo output directory, recognized by Cargo's lock file.
 pub(crate) fn is_cargo_target(directory: &Path) -> bool {
     directory.join(".cargo-lock").exists()
 }

@@ -99,7 +99,7 @@ fn run_session(
     plan: &Plan,
     test: impl FnOnce(&mut TestCluster<'_>) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    // The test's steps are not known yet, so the cluster is prepared for every fault that needs no other program.
+    // The test's steps are not known yet, so enable every kind of fault that needs no external tool.
     let layout = Layout { links: true, power_loss: true, ..plan.layout() };
     let features = Features { client_proxies: true, ..plan.features() };
     let mut cluster = context.cluster_with(&layout, plan.cluster.separate_controller, features)?;

@@ -23,7 +23,7 @@ pub fn is_interrupted() -> bool {
     INTERRUPTED.load(Ordering::Relaxed)
 }
 
-/// Sleeps for `duration`, or until the run is interrupted. This is for faults whose effect no condition shows.
+/// Sleeps for `duration`, or until the run is interrupted. Use this only when there is no condition to poll for.
 pub fn pause(duration: Duration) {
     let until = Instant::now() + duration;
     while let Some(left) = until.checked_duration_since(Instant::now()).filter(|_| !is_interrupted()) {
@@ -34,7 +34,7 @@ pub fn pause(duration: Duration) {
 /// Why a wait ended without its condition.
 #[derive(Debug, thiserror::Error)]
 pub enum WaitError {
-    /// It did not come true in time.
+    /// The condition was not met in time.
     #[error("timed out after {} s: {last}", patience.as_secs())]
     TimedOut {
         /// The timeout.
@@ -42,7 +42,7 @@ pub enum WaitError {
         /// The result of the last probe.
         last: String,
     },
-    /// It cannot come true any more.
+    /// The condition can no longer be met.
     #[error("{0}")]
     Hopeless(String),
     /// The run was interrupted.
@@ -53,7 +53,7 @@ pub enum WaitError {
 /// The result of checking a condition once.
 #[derive(Debug)]
 pub enum Probe<T> {
-    /// It holds.
+    /// The condition holds.
     Ready(T),
     /// It can never hold, for this reason.
     Hopeless(String),

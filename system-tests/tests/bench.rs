@@ -32,7 +32,7 @@ fn measure(directory: &Path, nodes: u8, rows: &str) -> anyhow::Result<BTreeSet<S
         let text = |field| figure.get(field).and_then(Value::as_str).context("a field is missing");
         ensure!(["median", "lowest", "highest"].map(number).iter().all(Option::is_some), "{figure}");
         ensure!(number("nodes") == Some(nodes.into()), "{figure}");
-        // CPU time is counted in ticks, of which a tiny round may take none.
+        // CPU time may be zero, because a tiny round can take less than one clock tick.
         ensure!(number("median") > Some(0.0) || text("name")?.contains("CPU"), "{figure}");
         Ok(format!("{}/{}", text("target")?, text("name")?))
     };

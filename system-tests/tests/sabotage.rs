@@ -66,7 +66,7 @@ mod checks {
 
     use super::*;
 
-    /// For the bugs that show as a condition that never comes true.
+    /// The timeout for bugs that are detected by a wait timing out.
     const SHORT_TIMEOUT: Duration = Duration::from_secs(20);
 
     struct Setup {
@@ -156,7 +156,7 @@ mod checks {
         Ok(())
     }
 
-    /// Returns the failure.
+    /// Runs the scenario with `bug`, and returns the failure message, if any.
     fn run(bug: Option<Bug>, setup: &Setup) -> anyhow::Result<Option<String>> {
         let mut cast = ClusterSpec::new(Plimsoll::prepare(|line| eprintln!("{line}"))?);
         if let Some(bug) = bug {
@@ -177,7 +177,7 @@ mod checks {
             .create(&cluster, &orders.config("cleanup.policy", policy).config("delete.retention.ms", 0))?;
         context.create(&cluster, &NewTopic::spread("idle", 2, 1))?;
 
-        // Some bugs begin after a number of requests.
+        // Use small batches, because some bugs trigger only after a number of requests.
         let load = Load { record_bytes: 100, records_per_second: Some(1_000), ..Load::new("orders", 1) }
             .client("batch.num.messages", "5");
         let options = LoadOptions::default().tombstones(setup.is_compacted);

@@ -11,7 +11,7 @@ use super::{Figure, Measured, Plan, Samples, disk, floor, java, latency, through
 use crate::cluster::RunFolder;
 use crate::target::ClusterSpec;
 
-/// The name that selects every row but [`SINGLE_RECORDS`].
+/// The `--rows` value that selects every workload except [`SINGLE_RECORDS`].
 pub(crate) const ALL: &str = "all";
 /// The workloads that run by default.
 pub(crate) const DEFAULT_ROWS: [&str; 4] = [RESTART, "raw", "librdkafka", SINGLE_RECORDS];
@@ -29,7 +29,7 @@ pub(crate) struct Row {
     /// Measures the same load without a broker.
     baseline: Option<Baseline>,
     is_on_disk: bool,
-    /// Whether an unmeasured round comes first, in which a JIT compiler learns the row's code paths.
+    /// Whether to run an unmeasured round first, to warm up the JVM's JIT compiler.
     warms_up: bool,
     /// Whether all rounds use one topic, because creating it takes long.
     keeps_topic: bool,
@@ -105,7 +105,7 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
-    /// The default directory for the rows on disk.
+    /// The default data directory for the workloads that need a real disk.
     pub(crate) const DISK: &str = "/var/tmp";
 
     pub(crate) fn of(names: &[impl AsRef<str>]) -> Self {
@@ -115,7 +115,7 @@ impl Selection {
     }
 }
 
-/// Measures the selected rows. Those on disk get clusters of their own, after the others have stopped.
+/// Measures the selected workloads. Workloads that need a real disk run last, on separate clusters.
 pub(crate) fn run_rows(
     directory: &Path,
     specs: &[ClusterSpec],
@@ -180,7 +180,7 @@ impl Run<'_> {
         Ok(subjects)
     }
 
-    /// Runs a row once on each subject. Round 0 is not recorded.
+    /// Runs a workload once on each cluster. Round 0 is the warm-up and is not recorded.
     fn round(
         &mut self,
         row: &Row,

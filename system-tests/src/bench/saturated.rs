@@ -55,7 +55,7 @@ pub fn run_saturated(
     Ok(samples.into_figures())
 }
 
-/// Writes the records, and reads them once so that both states find them in the page cache.
+/// Produces the records and consumes them once, so that every measurement reads from the page cache.
 fn prepare(cluster: &Cluster, plan: Plan) -> anyhow::Result<()> {
     for topic in [TOPIC, TRIGGER] {
         cluster.operator().create_topic(&NewTopic::spread(topic, PARTITIONS, 1))?;

@@ -67,7 +67,8 @@ impl Subject {
         Ok(Self { target, cluster, leader, tls })
     }
 
-    /// The time from the start of a process to its first response, and the cluster's memory then.
+    /// Measures a restart: the time from process start to first response, and the cluster's memory usage
+    /// afterwards.
     pub(super) fn restart(&mut self) -> anyhow::Result<Measured> {
         let node = first_node(&mut self.cluster)?;
         node.stop(TIMEOUT)?;
@@ -91,7 +92,8 @@ impl Subject {
         Load::single(plan.shape()).fill(self.leader, topic, half)?;
         raw::consume(&self.leader.into(), topic)?;
         self.delete_topic(topic)?;
-        // A JIT compiler counts calls, so it also needs many small requests, and fetches that wait.
+        // JIT compilation is triggered by call counts, so also warm up with many small requests and long-polling
+        // fetches.
         let topic = "small-warm-up";
         let records = plan.warm_up_bytes / (128 << 10);
         self.create(&self.topic(topic))?;

@@ -65,14 +65,14 @@ pub(super) fn size_label(nodes: Option<u8>) -> String {
     nodes.map_or_else(String::new, |nodes| format!("{nodes} node{}", if nodes == 1 { "" } else { "s" }))
 }
 
-/// Adds the `librdkafka:` prefix, which the released names of those figures lack.
+/// The display name of a result. Adds the `librdkafka:` prefix to librdkafka results, whose JSON names lack it.
 pub(super) fn label(name: &str) -> String {
     let is_librdkafka =
         ["produced", "consumed", "broker CPU s per"].iter().any(|start| name.starts_with(start));
     if is_librdkafka { format!("librdkafka: {name}") } else { name.to_owned() }
 }
 
-/// About three significant digits.
+/// Formats a value with about three significant digits.
 pub(super) fn rounded(value: f64) -> String {
     let decimals =
         [(100.0, 0), (10.0, 1), (0.1, 2)].iter().find(|(from, _)| value >= *from).map_or(3, |it| it.1);

@@ -15,7 +15,8 @@ use crate::wait::{self, Probe, TIMEOUT};
 pub(super) const RAW_PRODUCED: [&str; 2] = ["raw: produced, MiB/s", "raw: broker CPU s per GiB produced"];
 /// 64,000 bytes of 100-byte records.
 const SMALL_RECORDS: Shape = Shape::new(640, 100);
-/// Plimsoll serves newer batches without any check, so a backlog must be older than this.
+/// The pause between producing and consuming. Plimsoll skips verification when it serves batches younger than
+/// this, which would inflate the consume rate.
 const BACKLOG_AGE: Duration = Duration::from_millis(200);
 
 pub(super) fn raw(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
@@ -127,7 +128,8 @@ pub(super) fn five_groups(subject: &mut Subject, round: &Round<'_>) -> anyhow::R
     Ok(consumed.in_bytes(["five-groups: consumed, MiB/s", "five-groups: broker CPU s per GiB"]))
 }
 
-/// Each connection writes to two partitions in turn, with one request in flight. All nodes lead.
+/// Benchmarks many connections. Each alternates between two partitions, with one request in flight. Leaders are
+/// spread over all nodes.
 pub(super) fn connections(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
     const CONNECTIONS: i32 = 500;
     const BATCH: Shape = Shape::new(10, 100);

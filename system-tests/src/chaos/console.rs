@@ -43,7 +43,7 @@ pub(super) struct Row<'a> {
     pub(super) name: String,
     pub(super) used_bytes: u64,
     pub(super) size_bytes: u64,
-    /// As the broker last reported it.
+    /// The directory state that the broker last reported.
     pub(super) state: &'a str,
 }
 
@@ -68,7 +68,7 @@ pub(super) enum Command {
     Quit,
 }
 
-/// Shared by the thread of the terminal and that of the steps.
+/// The console state, shared by the terminal thread and the thread that runs the steps.
 #[derive(Debug, Default)]
 pub(super) struct Console {
     pub(super) bootstrap: String,
@@ -78,7 +78,7 @@ pub(super) struct Console {
     pub(super) faults: Vec<String>,
     pub(super) latest: Latest,
     pub(super) selected: usize,
-    /// The newest is last.
+    /// The event log, oldest first.
     pub(super) events: Vec<Event>,
     /// The step in progress, and its start.
     pub(super) running: Option<(String, Instant)>,
@@ -113,7 +113,7 @@ impl Console {
         })
     }
 
-    /// The command of a key. Moving the selection has none.
+    /// Handles a key press and returns its command, if any. Keys that move the selection return `None`.
     pub(super) fn press(&mut self, key: KeyEvent) -> Option<Command> {
         // In raw mode, the terminal sends Ctrl-C as a key and not as a signal.
         if key.modifiers.contains(KeyModifiers::CONTROL) && matches!(key.code, KeyCode::Char('c' | 'C' | 'd'))

@@ -13,12 +13,12 @@ use crate::step::{Script, Step};
 
 const NUMBER_MAX: u32 = 10_000;
 
-/// The scenario file is complete after every step, so a session that is killed is saved too.
+/// Records a session as a scenario file. The file is updated after every step, so it survives a killed session.
 pub(crate) struct Recording {
     plan: Plan,
     file: File,
     path: PathBuf,
-    /// The part of the plan's text that is in the file.
+    /// The number of bytes of the serialized plan already written to the file.
     written_bytes: usize,
     json: Option<PathBuf>,
 }
@@ -93,7 +93,7 @@ impl Recording {
 impl Drop for Recording {
     fn drop(&mut self) {
         if self.written_bytes == 0 {
-            // At worst, an empty file stays.
+            // Ignore the error: at worst, an empty file is left behind.
             let _ = fs::remove_file(&self.path);
         }
     }

@@ -10,7 +10,7 @@ use super::console::{Console, KEYS, Row};
 use crate::action::Disks;
 
 const BAR_CELLS: u64 = 20;
-/// The table and the events keep this many lines, however many faults there are.
+/// The minimum height of the disk table and of the event list, however many faults are displayed.
 const TABLE_LINES_MIN: usize = 3;
 const EVENT_LINES_MIN: usize = 3;
 
@@ -18,7 +18,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, console: &Console) {
     let width = usize::from(frame.area().width);
     let height = usize::from(frame.area().height);
     let mut head = wrap("bootstrap ", console.bootstrap.split(','), ",", width);
-    // Any of the addresses is enough for a client.
+    // Show at most two lines of bootstrap addresses: a client needs only one address.
     head.truncate(2);
     head.push(summary(console));
     let faults = match console.faults.is_empty() {

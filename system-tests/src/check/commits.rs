@@ -32,7 +32,8 @@ pub(crate) fn rewound(
         };
         for resumption in resumptions.iter().filter(|resumption| resumption.partition == partition) {
             let Resumption { offset, assigned_at, .. } = *resumption;
-            // Markers and aborted records lie between the committed offset and the first record after it.
+            // The committed offset may be below the first record received, because consumers skip transaction
+            // markers and aborted records. Compute the range of possible committed offsets.
             let candidates = || {
                 let earlier = reads.iter().filter(|read| read.partition == partition && read.offset < offset);
                 earlier.map(|read| read.offset + 1).max().unwrap_or(0)..=offset

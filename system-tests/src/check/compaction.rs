@@ -44,7 +44,8 @@ impl Compaction {
         self.0.get(&(sent.partition, rules.keys.key(sent.stamp.id)))
     }
 
-    /// Whether a later record of the same key is there, or the key's tombstone may have expired.
+    /// Whether compaction may have removed the record: its key has a later record, or a tombstone that may have
+    /// expired.
     pub(super) fn may_remove(&self, sent: &Sent, rules: &Rules) -> bool {
         let Some(latest) = self.latest(sent, rules) else { return false };
         let sequence = sent.stamp.id.sequence;

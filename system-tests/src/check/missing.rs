@@ -47,7 +47,8 @@ impl<'a> Explanations<'a> {
         self.may_be_deleted(sent, place) || self.compaction.may_remove(sent, self.rules)
     }
 
-    /// The acknowledged records that were not read at the end, and that nothing may have removed.
+    /// The acknowledged records that are missing from the final read, unless retention, DeleteRecords or
+    /// compaction may have removed them.
     pub(super) fn unexplained<'h>(&self, history: &'h History, index: &Index<'_>) -> Vec<&'h Sent> {
         // The last sequence and offset that were acknowledged, by producer and partition.
         let mut last: BTreeMap<(u32, i32), (u64, i64)> = BTreeMap::new();

@@ -92,8 +92,8 @@ pub(crate) fn deliverable(history: &History, rules: &Rules) -> Vec<(RecordId, (i
     index.present.iter().copied().filter(stays).collect()
 }
 
-/// The part of a history that a declared loss leaves intact. Offsets may have been used twice, so only the
-/// final read counts.
+/// Restricts a history to the records sent after `until`, up to which the scenario allows data loss. Offsets may
+/// have been reused after the loss, so only the final read is kept.
 fn after_loss(history: &History, until: Duration, rules: &Rules) -> History {
     let index = Index::of(history, rules);
     let is_later = |sent: &Sent| sent.sent_at > until;

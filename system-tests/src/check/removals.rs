@@ -1,4 +1,5 @@
-//! What may be missing from a topic. It follows from what the scenario did, never from what a broker reports.
+//! Determines which records may legitimately be missing from a topic, based on the scenario's own requests and
+//! never on what a broker reports.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -36,7 +37,7 @@ pub(super) struct Candidate {
 pub(crate) struct Removals {
     /// The offsets of DeleteRecords requests, by partition.
     deleted_below: BTreeMap<i32, i64>,
-    /// When DeleteRecords last asked for everything, by partition.
+    /// The time of the last DeleteRecords request up to the high watermark, by partition.
     emptied_at: BTreeMap<i32, Duration>,
     retention_ms: Vec<Limit>,
     retention_bytes: Vec<Limit>,
@@ -50,12 +51,12 @@ pub(crate) struct Removals {
 }
 
 impl Removals {
-    /// Only the records before these offsets are removed.
+    /// Allows the removal of only the records below each partition's offset in `starts`.
     pub(crate) fn below(starts: BTreeMap<i32, i64>) -> Self {
         Self { deleted_below: starts, ..Self::default() }
     }
 
-    /// For the topics of the coordinators, which are compacted and trimmed by their owners.
+    /// The removals allowed in internal topics, which are compacted and whose coordinators delete old records.
     pub(crate) fn internal(partitions: impl Iterator<Item = i32>) -> Self {
         let starts = partitions.map(|partition| (partition, i64::MAX)).collect();
         Self { is_compacted: true, tombstone_ms: Some(0), ..Self::below(starts) }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::{Finding, Removals};
 use crate::operator::{ReplicaContents, StoredRecord};
 
-/// Compares the records before offset `end`. Retention and compaction run on each replica at its own time, so
-/// a replica may lack what they permit.
+/// Compares the replicas' records below offset `end`. Replicas run retention and compaction independently, so a
+/// replica may lack records that are eligible for removal.
 pub(crate) fn differences(
     partition: i32,
     replicas: &[ReplicaContents],

@@ -1,4 +1,4 @@
-//! The values that a topic's properties may have had, according to the cluster's journal.
+//! The values that a topic's configs may have had, derived from the recorded admin requests.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -37,7 +37,7 @@ pub(super) const DELETE_RETENTION_MS: Property = Property {
 /// Looks up a property in one node's `server.properties`.
 pub(crate) type NodeSettings<'a> = Box<dyn Fn(&str) -> Option<String> + 'a>;
 
-/// A value, and when a confirmed change replaced it.
+/// A config value, and the time at which an acknowledged config change replaced it.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Period {
     pub(super) value: String,

@@ -44,7 +44,7 @@ pub(crate) fn summary(
     lines.join("\n")
 }
 
-/// The lowest and highest lost offset of each partition, which tell a lost head from a lost tail.
+/// The lowest and highest lost offset of each partition, to show whether the start or the end of the log was lost.
 fn lost_offsets(findings: &[Finding]) -> Option<String> {
     let mut ranges: BTreeMap<i32, (i64, i64)> = BTreeMap::new();
     for finding in findings {

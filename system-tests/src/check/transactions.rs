@@ -33,7 +33,7 @@ pub(super) fn intermediate(history: &History) -> Vec<Anomaly> {
 /// Finds transactions with an unknown outcome that are only partly visible.
 pub(super) fn torn(history: &History, index: &Index<'_>, missing: &[&Sent]) -> Vec<Anomaly> {
     let mut absent: BTreeMap<Key, RecordId> = BTreeMap::new();
-    // What is missing of a committed transaction is reported as lost.
+    // Skip committed transactions: their missing records are already reported as lost.
     for sent in missing.iter().filter(|sent| history.fate(&sent.stamp) == Fate::Unknown) {
         if let Some(transaction) = sent.stamp.transaction {
             absent.entry((sent.stamp.id.producer, transaction)).or_insert(sent.stamp.id);

@@ -100,7 +100,8 @@ impl Arguments {
         Ok(config.create_with_context(Failures::default())?)
     }
 
-    /// The only instance takes every partition, so a restart need not wait for the old session to expire.
+    /// Creates a consumer with all partitions assigned manually, so that a restart need not wait for the old group
+    /// session to expire.
     fn consumer(&self) -> anyhow::Result<BaseConsumer> {
         let consumer: BaseConsumer =
             self.client().set("group.id", NAME).set("enable.auto.commit", "false").create()?;

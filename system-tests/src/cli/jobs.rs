@@ -6,7 +6,7 @@ use std::path::Path;
 
 use crate::cluster::MIB;
 
-/// A scenario waits for most of its time.
+/// Concurrent scenarios per CPU. Scenarios spend most of their time waiting.
 const JOBS_PER_CPU: usize = 2;
 /// The memory for the nodes, clients and disks of one scenario.
 const JOB_BYTES: u64 = 512 * MIB;

@@ -28,9 +28,9 @@ use crate::cluster::RunFolder;
 use crate::sabotage::{self, Bug};
 use crate::{report, scenario, wait};
 
-/// Time from a signal to the exit of any command. A scenario's watchdog acts earlier, and writes the report.
+/// The deadline for exiting after a signal. A running scenario's watchdog fires earlier and writes the report.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(120);
-/// timeout(1) signals both its child and the process group, which must count as one request.
+/// Signals within this window count as one, because timeout(1) signals both its child and the process group.
 const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_millis(100);
 
 /// Runs clusters on full and faulty disks, and checks what their clients saw.

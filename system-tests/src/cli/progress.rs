@@ -9,7 +9,8 @@ use crate::view::{Overview, View};
 /// Prints a line for each scenario as it ends, and its steps if it failed.
 pub(super) struct Progress {
     overview: Overview,
-    /// With one target, the lines are the rows of the result table. With several, the table follows them.
+    /// Whether only one broker implementation is tested. If so, the progress lines double as the result table;
+    /// otherwise the table is printed at the end.
     has_one_target: bool,
 }
 

@@ -154,7 +154,8 @@ impl Arguments {
             );
             return Ok(NonZeroUsize::MIN);
         }
-        // A file's applications may use fixed ports or paths, and Java's start-up needs the CPUs.
+        // Default to one job for scenario files, whose applications may use fixed ports or paths, and for Apache
+        // Kafka, whose JVM start-up is CPU-heavy.
         let has_file = scenarios.iter().any(|scenario| matches!(scenario, Chosen::File(_)));
         let has_java = self.target.iter().chain(&self.upgrade_to).any(|name| *name != TargetName::Plimsoll);
         Ok(self
@@ -162,7 +163,8 @@ impl Arguments {
             .unwrap_or_else(|| if has_file || has_java { NonZeroUsize::MIN } else { jobs::default() }))
     }
 
-    /// Reads every file now, so that a mistake in the last one does not show after the others have run.
+    /// The scenarios to run. All scenario files are parsed up front, so that an invalid file is reported before
+    /// anything runs.
     fn chosen(&self) -> anyhow::Result<Vec<Chosen>> {
         if self.scenarios.is_empty() && self.filesystem.is_some() && !self.all {
             return Ok(scenario::ON_FILESYSTEMS.iter().map(Chosen::BuiltIn).collect());
@@ -180,7 +182,7 @@ impl Arguments {
             let is_path = name.contains(['/', '.']) || Path::new(name).exists();
             ensure!(is_path, "no scenario is called `{name}`: see `system-tests list`");
             let mut plan = files::read(Path::new(name))?;
-            // The report finds a result by its name.
+            // Make the name unique, because the report looks up results by scenario name.
             let mut names =
                 iter::once(plan.name.clone()).chain((2..).map(|number| format!("{}-{number}", plan.name)));
             plan.name = names.find(|name| taken.insert(name.clone())).unwrap_or_default();

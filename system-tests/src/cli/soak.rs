@@ -20,9 +20,9 @@ use crate::soak::{Coverage, Draw, Feature, KnownFailure, Selection};
 use crate::view::View;
 use crate::{report, soak, wait};
 
-/// A selection that skips this many seeds in a row is reported as impossible.
+/// Give up after the filters have rejected this many consecutive seeds.
 const SKIPPED_SEEDS_MAX: u64 = 20_000;
-/// A seed repeats its steps but not the brokers' timing, so a known failure may need several runs.
+/// The number of attempts to reproduce a known failure. A seed determines the steps but not the brokers' timing.
 const RECHECK_ATTEMPTS: u32 = 4;
 const EVENTS_MAX: u64 = 10_000;
 
@@ -139,7 +139,8 @@ impl Arguments {
             let plan = soak::schedule(&format!("seed-{seed}"), &draw);
             let passed = files::run(suite, &plan)?;
             let steps = suite.record().scenarios.last().map_or(&[][..], |scenario| &scenario.steps);
-            // A step that fails the run has still taken place, unlike one that was allowed to fail.
+            // Coverage counts the steps that succeeded and the step that failed the run, but not tolerated
+            // failures.
             let performed = steps.iter().filter(|step| step.held).chain(steps.last().filter(|_| !passed));
             coverage.add(&draw.features_in(&Vec::from_iter(performed.map(|step| step.name.as_str()))));
 
@@ -190,7 +191,7 @@ impl Arguments {
     }
 }
 
-/// The first seed from `first` on that is not skipped, with its draw.
+/// The first seed from `first` on that `selection` accepts, with the cluster and events that it generates.
 fn next_draw(selection: &Selection, first: u64, events: usize) -> anyhow::Result<(u64, Draw)> {
     let mut seeds = (0..SKIPPED_SEEDS_MAX).map(|skipped| first.wrapping_add(skipped));
     seeds.find_map(|seed| Some((seed, selection.draw(seed, events)?))).with_context(|| {

@@ -1,4 +1,5 @@
-//! Faults between clients and brokers. A proxy before each client listener applies them to single requests.
+//! Fault injection between clients and brokers. A proxy in front of each client listener applies faults to
+//! individual requests.
 
 mod fault;
 mod message;

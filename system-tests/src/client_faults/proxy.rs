@@ -16,9 +16,9 @@ use tokio::time::{Instant, sleep_until};
 use super::request::Request;
 use super::rules::{Connection, Decision, Handling, Rules};
 
-/// More than a broker accepts or sends by default.
+/// The maximum frame size, which exceeds the broker's default request and response limits.
 const FRAME_BYTES_MAX: u32 = 256 << 20;
-/// The most requests of a connection that wait for the broker, and the most responses that are delayed.
+/// The per-connection limit on in-flight requests, and on delayed responses.
 const QUEUE_LENGTH: usize = 64;
 
 /// Proxies the client listener of a node. `on_end` is called when a fault has reached its `count`.
@@ -105,7 +105,8 @@ impl Proxy {
                 in_flight.send(InFlight { decision, metadata_version }).await.map_err(|_| closed())?;
             }
             if is_last {
-                // Later requests would lose their responses too, beyond the fault's `count`.
+                // Stop forwarding, because the connection is about to be reset. Further requests would lose their
+                // responses too, exceeding the fault's `count`.
                 return std::future::pending().await;
             }
         }
@@ -120,7 +121,8 @@ impl Proxy {
         decision
     }
 
-    /// Reads on while earlier responses are delayed, so that the latencies of pipelined requests overlap.
+    /// Reads the broker's responses without waiting for delayed ones to be delivered, so that the delays of
+    /// pipelined requests overlap.
     async fn collect(
         &self,
         mut broker: ReadHalf<'_>,
@@ -150,7 +152,7 @@ impl Proxy {
 
 async fn deliver(mut responses: Receiver<Scheduled>, mut client: WriteHalf<'_>) -> io::Result<()> {
     while let Some((due, frame)) = responses.recv().await {
-        // A timer would round the time up to the next millisecond.
+        // Skip the timer if the response is already due: Tokio rounds sleeps up to the next millisecond.
         if due > Instant::now() {
             sleep_until(due).await;
         }

@@ -8,8 +8,8 @@ use super::message::Value;
 use super::request::Request;
 use crate::conformance::protocol::schema::{Field, Kind};
 
-/// The nested lists of a response that have an item for each item in a list of the request, as pairs of their
-/// names. Clients look for the error in the innermost one, or at the top if there is none.
+/// Pairs the names of the request and response arrays that mirror each other, such as topics and then partitions.
+/// The error code goes in the innermost array, or at the top level if there is no array.
 type Mirrors = &'static [(&'static str, &'static str)];
 
 const BY_PARTITION: Mirrors = &[("Topics", "Topics"), ("Partitions", "Partitions")];
@@ -46,7 +46,7 @@ pub(crate) fn refusable_apis() -> impl Iterator<Item = &'static str> {
     APIS.iter().map(|(name, _)| *name)
 }
 
-/// The frame of the response, or `None` if it would have no place for the error.
+/// Encodes an error response to `request`. Returns `None` if the response would contain no error code field.
 pub(super) fn refuse(request: &Request<'_>, error: ErrorCode) -> Option<Vec<u8>> {
     let (_, mirrors) = APIS.iter().find(|(name, _)| *name == request.api.name)?;
     encode(request, error, mirrors)

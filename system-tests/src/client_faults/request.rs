@@ -13,7 +13,7 @@ use crate::conformance::protocol::schema::{self, Api, Field};
 /// The fields that identify a topic in a list of topics.
 const TOPIC_FIELDS: [&str; 4] = ["Name", "Topic", "TopicName", "TopicId"];
 
-/// By API key.
+/// The API definitions, by API key.
 static APIS: LazyLock<BTreeMap<i16, &Api>> = LazyLock::new(|| {
     let names = ApiKey::iter().map(|key| format!("{key:?}")).chain(refusable_apis().map(String::from));
     names.filter_map(|name| schema::api(&name)).map(|api| (api.key, api)).collect()
@@ -45,7 +45,8 @@ pub(super) struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// `None` for a malformed or unknown request, which is left to the broker to refuse.
+    /// Parses a request frame. Returns `None` for a malformed or unknown request, which the broker is left to
+    /// reject.
     pub(super) fn parse(frame: &'a [u8]) -> Option<Self> {
         let (key, rest) = frame.split_first_chunk()?;
         let (version, rest) = rest.split_first_chunk()?;
@@ -74,7 +75,7 @@ impl<'a> Request<'a> {
         matches!(self.api.name, "Fetch" | "ShareFetch")
     }
 
-    /// Whether it continues a fetch session, and so lists only the partitions that have changed.
+    /// Whether this is an incremental fetch, which lists only the partitions that changed in its fetch session.
     pub(super) fn is_incremental_fetch(&self) -> bool {
         let epoch = self.body.scalar("SessionEpoch").or(self.body.scalar("ShareSessionEpoch"));
         self.is_fetch()

@@ -17,20 +17,21 @@ const SESSION_TOPICS_MAX: usize = 10_000;
 #[derive(Debug, Default)]
 pub(crate) struct Rules {
     rules: Vec<Rule>,
-    /// By topic name. Newer requests have only the id, which their client got from a Metadata response.
+    /// Topic IDs by name, learned from Metadata responses. Newer request versions identify topics only by ID.
     topic_ids: HashMap<Vec<u8>, Vec<u8>>,
 }
 
 #[derive(Debug)]
 struct Rule {
     fault: ClientFault,
-    /// The nodes on which it is still in effect.
+    /// The nodes on which the fault is still active.
     nodes: Vec<i32>,
     matched: u64,
     hits: Arc<AtomicU64>,
 }
 
-/// Counts an affected request when it is dropped, so that a lost response counts only after the broker has acted.
+/// Increments a fault's hit count on drop, so that a lost response is counted only after the broker has handled
+/// the request.
 #[derive(Debug)]
 pub(super) struct Hit(Arc<AtomicU64>);
 
@@ -54,7 +55,7 @@ pub(super) enum Handling {
     Forward,
     Reset,
     LoseResponse(Hit),
-    /// The client gets this frame, and the broker nothing.
+    /// Respond with this frame without forwarding the request to the broker.
     Respond(Vec<u8>),
 }
 
@@ -113,10 +114,12 @@ impl Rules {
         }
     }
 
-    /// Latencies add up. Of the other faults, the earliest that is due applies.
+    /// Decides which faults apply to a request. Delays are summed; of the other faults that trigger, only the
+    /// first added applies.
     pub(super) fn decide(&mut self, connection: &mut Connection, request: &Request<'_>) -> Decision {
         let mut decision = Decision::default();
-        // The runner's own requests observe the cluster and write the input.
+        // Never inject faults into the test runner's own requests, which monitor the cluster and produce the test
+        // input.
         if request.client_id.starts_with(CLIENT_ID) {
             return decision;
         }
@@ -165,7 +168,8 @@ impl Rule {
             Effect::LoseResponse => decision.handling = Handling::LoseResponse(Hit(Arc::clone(&self.hits))),
             // A broker, too, closes the connection when a request with `acks=0` fails.
             Effect::Fail(_) if !request.has_response() => decision.handling = Handling::Reset,
-            // The error belongs to each partition, so the fault stays due until a request lists them all.
+            // Fetch errors are per partition, but an incremental fetch omits partitions. End the fetch session,
+            // and inject the error into the full fetch that follows.
             Effect::Fail(_) if request.api.name == "Fetch" && request.is_incremental_fetch() => {
                 decision.handling =
                     refusal::end_fetch_session(request).map_or(Handling::Reset, Handling::Respond);

@@ -19,8 +19,8 @@ impl Node {
 }
 
 impl Cluster {
-    /// Gives the controller and replication listeners of these stopped nodes their other address, and writes it
-    /// into every node's list of voters.
+    /// Switches the controller and replication listeners of these stopped nodes to their alternate IP address, and
+    /// updates every node's voter list.
     pub(crate) fn change_addresses(&mut self, ids: &[i32]) -> anyhow::Result<()> {
         for id in ids {
             let node = self.node(*id)?;

@@ -25,7 +25,7 @@ pub(super) struct ClientProxies {
 }
 
 impl ClientProxies {
-    /// Takes over the client addresses of nodes that have not started.
+    /// Starts a proxy on each node's client address. The nodes must not have started yet.
     pub(super) fn start(nodes: &mut [Node], is_secure: bool) -> anyhow::Result<Self> {
         let runtime = proxy_runtime()?;
         let rules = Arc::default();

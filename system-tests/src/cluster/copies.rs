@@ -24,12 +24,12 @@ pub(crate) struct CopiedNode {
 }
 
 impl Node {
-    /// Copies some of its disks into plain directories, in the same order.
+    /// Copies the given disks into plain directories, and returns the copies in the same order.
     pub(crate) fn copy_disks(&self, disks: &[&Disk]) -> anyhow::Result<Vec<Disk>> {
         self.copy_disks_to(&self.host, disks)
     }
 
-    /// The process is paused meanwhile, so the copies show one moment, as after a crash.
+    /// Copies disks to `host` while the node is paused, so that the copies are crash-consistent.
     fn copy_disks_to(&self, host: &Arc<dyn Host>, disks: &[&Disk]) -> anyhow::Result<Vec<Disk>> {
         let was_paused = self.is_paused();
         self.signal(Signal::STOP);
@@ -46,7 +46,7 @@ impl Node {
         copies
     }
 
-    /// Starts a second process on a copy of all its disks. Its output is kept like that of a node.
+    /// Starts a clone of this node on copies of all its disks. The clone's output is logged like any node's.
     pub(crate) fn start_copy(&self) -> anyhow::Result<CopiedNode> {
         self.start_copy_on(&self.host_for_copy()?, self.settings.clone())
     }
@@ -92,7 +92,7 @@ impl Node {
 }
 
 impl CopiedNode {
-    /// The status line and the body of its `/health`.
+    /// The status line and body of the node's `/health` response.
     pub(crate) fn health(&self) -> anyhow::Result<String> {
         metrics::get(self.ip, "/health").context("reading /health")
     }

@@ -33,10 +33,10 @@ pub struct Disk {
     path: PathBuf,
     volume: Arc<dyn Volume>,
     host: Arc<dyn Host>,
-    /// The rules last set, for volumes that do not list their own.
+    /// The most recently set fault rules, for volumes that cannot be queried for their rules.
     rules: Arc<Mutex<Vec<Rule>>>,
     was_filled: AtomicBool,
-    /// Names its faults in the report.
+    /// Records this disk's faults for the report.
     pub(crate) events: EventSource,
     pub(super) rule_log: OnceLock<Arc<RuleLog>>,
 }
@@ -114,13 +114,13 @@ impl Disk {
         })
     }
 
-    /// The path of a rule that matches its segments. Such paths start at the mount point.
+    /// A fault rule glob that matches this disk's segment files, relative to the mount point.
     pub(crate) fn segment_glob(&self) -> String {
         let inside = self.path.strip_prefix(self.volume.path()).unwrap_or(Path::new(""));
         inside.join("*/*.log").display().to_string()
     }
 
-    /// Where it is mounted on its host.
+    /// The disk's path on its host.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -159,7 +159,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Like [`Self::set_faults`], but a rule that is left out still counts as injected.
+    /// Like [`Self::set_faults`], but the check for rules that never fired keeps tracking the removed rules. Used
+    /// to suspend rules temporarily.
     fn replace_rules(&self, rules: Vec<Rule>) -> anyhow::Result<()> {
         if let Some(log) = self.rule_log.get() {
             // Removing a rule discards its hit count, so read the counts first.
@@ -239,7 +240,7 @@ impl Disk {
         let _suspension = self.suspend_blocking_faults()?;
         self.volume.lose_power().with_context(|| format!("cutting the power of {}", self.name))?;
         self.events.instant("power loss");
-        // The file that fills a disk is never synced.
+        // The filler file is never synced, so the disk is no longer full after a power loss.
         self.events.set(FILLED, false);
         Ok(())
     }
@@ -320,7 +321,7 @@ impl Disk {
     pub fn fill(&self) -> anyhow::Result<()> {
         ensure!(!self.hangs(), "{} hangs", self.name);
         self.was_filled.store(true, Ordering::Relaxed);
-        // Filling a slow disk at its own rate would take minutes.
+        // Suspend delays and throttling, or filling the disk would take minutes.
         let _suspension = self.suspend_blocking_faults()?;
         let mut shell = Command::new("sh");
         shell.args(["-c", FILL, "fill"]).arg(self.path().join(FILLER_FILE));

@@ -12,7 +12,7 @@ use super::Node;
 use crate::backend::Process;
 use crate::report::{EventKind, EventLog, Recorder, Subject};
 
-/// The interval at which a process is checked for an exit that no step waits for.
+/// The polling interval for detecting unexpected process exits.
 const EXIT_INTERVAL: Duration = Duration::from_millis(100);
 const PAUSED: &str = "paused";
 
@@ -103,9 +103,9 @@ impl EventSource {
 struct ProcessState {
     process: Box<dyn Process>,
     events: EventSource,
-    /// Whether it was sent SIGTERM.
+    /// Whether the process was sent SIGTERM.
     is_stopping: bool,
-    /// Whether its end has been recorded.
+    /// Whether the process's exit has been recorded.
     is_down: bool,
 }
 

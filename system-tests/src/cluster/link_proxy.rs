@@ -61,8 +61,8 @@ impl LinkProxies {
         Ok(Self { isolated, controllers, _runtime: runtime })
     }
 
-    /// Isolates these nodes, replacing any earlier partition. No other node reaches the controller listener of
-    /// a `firewalled` one.
+    /// Isolates `nodes`, replacing any earlier network partition, and blocks other nodes' connections to the
+    /// controller listeners of the `firewalled` nodes.
     pub(super) fn isolate(&self, nodes: &[i32], firewalled: &[i32]) {
         self.isolated.send_replace(nodes.to_vec());
         for (id, isolated) in &self.controllers {
@@ -88,8 +88,8 @@ impl Proxy {
     }
 
     async fn connect(self, inbound: TcpStream) -> io::Result<()> {
-        // Peers retry a node that is down many times a second, so this comes before the costly lookup. Such
-        // an attempt therefore fails at once, on either side of a partition.
+        // Connect before the expensive lookup of the source node, because peers retry a stopped node many times a
+        // second. Connections to a stopped node therefore fail at once, even across a network partition.
         let outbound = TcpStream::connect(self.back).await?;
         inbound.set_nodelay(true)?;
         outbound.set_nodelay(true)?;
@@ -117,7 +117,7 @@ impl Link {
         let mut buffer = vec![0; CHUNK_BYTES];
         loop {
             let read = from.read(&mut buffer).await;
-            // The end of the connection does not cross the partition either.
+            // A network partition holds back EOF and errors as well as data.
             self.wait_until_up().await?;
             match read? {
                 0 => return Ok(()),
@@ -126,9 +126,10 @@ impl Link {
         }
     }
 
-    /// A peer that is not a node, such as an admin tool, is on the side of the nodes that are not isolated.
+    /// Waits until no network partition separates the two ends. A peer that is not a node, such as an admin tool,
+    /// counts as not isolated.
     async fn wait_until_up(&mut self) -> io::Result<()> {
-        // Without a partition the peer does not matter, and a slow lookup must not delay the bytes.
+        // If no node is isolated, do not wait for the slow lookup of the peer's node ID.
         if self.isolated.borrow().is_empty() {
             return Ok(());
         }
@@ -147,7 +148,7 @@ mod tests {
 
     use super::*;
 
-    /// A proxy before node 1, whose lookups the test answers.
+    /// A proxy in front of node 1. The test answers the proxy's socket owner lookups.
     struct Fixture {
         front: SocketAddr,
         lookups: mpsc::Receiver<Lookup>,

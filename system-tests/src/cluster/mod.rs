@@ -61,7 +61,7 @@ const LOG_TAIL_LINES: usize = 12;
 
 /// The highest id of a broker. The next one is that of the separate controller.
 pub(crate) const NODES_MAX: u8 = CONTROLLER_ID - 1;
-/// The most log directories of a node. Each is a mount with threads of its own.
+/// The maximum number of log directories per node. Each directory is a mount with its own threads.
 pub(crate) const DIRECTORIES_MAX: u8 = 32;
 
 /// Optional parts of a cluster.
@@ -69,7 +69,8 @@ pub(crate) const DIRECTORIES_MAX: u8 = 32;
 pub(crate) struct Features {
     /// Every listener uses SASL_SSL, and ACLs are enforced.
     pub(crate) secure: bool,
-    /// On a backend that cannot cut links, proxies do it instead of network namespaces.
+    /// Simulate network partitions with TCP proxies instead of network namespaces, if the backend cannot partition
+    /// the network itself.
     pub(crate) link_proxies: bool,
     /// Clients connect through proxies that can inject faults.
     pub(crate) client_proxies: bool,
@@ -99,7 +100,7 @@ pub struct Cluster {
     isolated: Vec<i32>,
     /// The nodes whose controller listener no other node reaches now.
     firewalled: Vec<i32>,
-    /// The addresses that nodes have left, which drop all packets.
+    /// The nodes' former IP addresses. Packets to these addresses are dropped.
     former_addresses: Vec<IpAddr>,
     link_proxies: Option<LinkProxies>,
     client_proxies: Option<ClientProxies>,
@@ -319,7 +320,7 @@ impl Cluster {
         metrics::scrape(node).context("reading the metrics")
     }
 
-    /// An operator for all nodes. It tries paused and recently isolated nodes last.
+    /// An admin client for the cluster. It tries paused and recently isolated nodes last.
     #[must_use]
     pub fn operator(&self) -> Operator {
         let mut nodes: Vec<_> = self.nodes.iter().collect();

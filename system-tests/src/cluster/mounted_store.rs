@@ -14,7 +14,8 @@ use crate::backend::{Backend as _, Host, Loopback, Medium};
 use crate::wait::{self, Probe, TIMEOUT};
 
 const SIZE_BYTES: u64 = 4096 * MIB;
-/// A full store still takes a probe or a manifest, but no large segment.
+/// The free space left when simulating a full remote store: enough for a health probe or a manifest, but not for a
+/// large segment.
 const LEFT_WHEN_FULL_BYTES: u64 = 64 << 10;
 
 const UNMOUNTED: &str = "unmounted";
@@ -29,7 +30,7 @@ pub(crate) struct MountedStore {
     path: PathBuf,
     host: Arc<dyn Host>,
     rule_log: OnceLock<Arc<RuleLog>>,
-    /// Names its faults in the report.
+    /// Records the store's faults for the report.
     pub(super) events: EventSource,
 }
 
@@ -59,7 +60,7 @@ impl MountedStore {
         self.disk.as_ref().context("the store is not mounted")
     }
 
-    /// Leaves the mount point as a writable directory without the store's objects.
+    /// Unmounts the store. The mount point remains a writable directory, without the store's objects.
     pub(crate) fn unmount(&mut self) -> anyhow::Result<()> {
         let Some(disk) = self.disk.take() else { return Ok(()) };
         disk.repair()?;
@@ -80,10 +81,10 @@ impl MountedStore {
         Ok(())
     }
 
-    /// Mounts it again, which hides what was written below the mount point, and removes its other faults.
+    /// Remounts the store and clears its faults. Files written to the bare mount point become hidden.
     pub(crate) fn repair(&mut self) -> anyhow::Result<()> {
         if self.disk.is_none() {
-            // The former mount ends only when its last file is closed.
+            // Retry, because the lazily unmounted filesystem lives until its last open file is closed.
             self.disk = Some(wait::until(TIMEOUT, || mount(&self.host).map(Probe::Ready))?);
             self.rule_log.get().into_iter().for_each(|log| self.log_rules_in(log));
         }
@@ -108,7 +109,7 @@ impl MountedStore {
     }
 }
 
-/// The files of a disk with a control socket outlive its mount.
+/// Mounts the store's disk. It is given a control socket because such disks keep their files across a remount.
 fn mount(host: &Arc<dyn Host>) -> anyhow::Result<Disk> {
     Disk::create(host, "store", Medium::Quota { bytes: SIZE_BYTES, power_loss: false }, true)
 }

@@ -1,4 +1,5 @@
-//! Nodes that reach each other by names whose addresses change, as pods do. Clients keep the first addresses.
+//! Makes nodes reach each other by host names whose IP addresses change, like Kubernetes pods. Clients keep using
+//! the original addresses.
 
 use std::fmt::Write as _;
 use std::net::{IpAddr, Ipv4Addr};
@@ -60,7 +61,8 @@ impl Node {
         format!("node{}", self.id)
     }
 
-    /// Moves to an address that no node has had. A cluster has fewer than ten nodes, so the last digit stays.
+    /// Moves the node to an unused IP address by adding 10 to the last octet. With fewer than ten nodes, addresses
+    /// cannot collide.
     fn take_next_address(&mut self) -> anyhow::Result<()> {
         let old = self.peer_ip;
         let IpAddr::V4(current) = old else { anyhow::bail!("{old} is no IPv4 address") };

@@ -43,17 +43,17 @@ pub struct Node {
     pub(super) target: Arc<dyn Target>,
     pub(super) next: Option<Arc<dyn Target>>,
     pub(super) properties: PathBuf,
-    /// The contents of `properties`.
+    /// The contents of the node's `server.properties`.
     pub(super) settings: BTreeMap<String, String>,
     pub(super) cluster_id: String,
     pub(super) log: PathBuf,
     pub(super) clock: Option<WallClock>,
-    /// The id of its latest process, for the link proxies.
+    /// The PID of the node's latest process. The inter-node proxies use it to find which node opened a connection.
     pub(super) latest_process: Arc<AtomicU32>,
     pub(super) paused: AtomicBool,
-    /// Names its outages and faults in the report.
+    /// Records the node's outages and faults for the report.
     pub(crate) events: EventSource,
-    /// The TLS address and the client properties for the target's own commands, in a secured cluster.
+    /// The TLS address and client properties file for the broker's CLI tools, in a secured cluster.
     pub(super) command_config: Option<(SocketAddr, PathBuf)>,
 }
 
@@ -163,7 +163,7 @@ impl Node {
         let Some(process) = self.process.take() else { return };
         self.paused.store(false, Ordering::Relaxed);
         process.signal(Signal::KILL);
-        // This fails only if the host is lost, and the process with it.
+        // Ignore the error: it occurs only if the host is gone, in which case the process is gone too.
         let _suspensions = self.suspend_blocking_faults();
         drop(process);
     }
@@ -269,7 +269,7 @@ impl Node {
     /// Runs the command `name` of `plimsoll` against this node, and returns its JSON.
     pub(crate) fn plimsoll(&self, name: &[&str], arguments: &[&str]) -> anyhow::Result<Vec<u8>> {
         let address = self.command_config.as_ref().map_or(self.address, |(address, _)| *address);
-        // Only a target that can restore files has this command.
+        // Get the `plimsoll` binary's path from the restore command, which Apache Kafka does not have.
         let restore = self.target.restore(address).ok_or(Skip("only Plimsoll has `log-dirs`"))?;
         let mut command = Command::new(restore.get_program());
         command.args(name).args(["--json", "--broker"]).arg(address.to_string());
@@ -288,7 +288,7 @@ impl Node {
         Ok(output.stdout)
     }
 
-    /// The status line and the body of its `/health`.
+    /// The status line and body of the node's `/health` response.
     pub(crate) fn health(&self) -> anyhow::Result<String> {
         metrics::get(self.address.ip(), "/health").context("reading /health")
     }

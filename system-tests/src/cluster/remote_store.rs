@@ -82,7 +82,7 @@ impl RemoteStore {
             .property("rsm.config.secret.access.key", SECRET_KEY)
     }
 
-    /// Names the store's faults in the report from now on.
+    /// Starts recording the store's faults for the report.
     pub(crate) fn record(&self, recorder: &Arc<Recorder>) {
         self.disk.events.attach(recorder, Subject::Disk("remote store".into()));
     }
@@ -107,7 +107,8 @@ impl RemoteStore {
         Ok(())
     }
 
-    /// Discards what a directory has not synced. An S3 server is trusted to sync.
+    /// Simulates a power loss by discarding a directory store's unsynced data. An S3 server is assumed to be
+    /// durable.
     pub(crate) fn lose_power(&self) -> anyhow::Result<()> {
         if self.server.is_none() { self.disk.lose_power() } else { Ok(()) }
     }

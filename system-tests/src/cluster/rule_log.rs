@@ -10,7 +10,7 @@ use quotafs::fault::Rule;
 
 use crate::report::{Activity, Recorder};
 
-/// The start of the name under which a rule that never fired is recorded as a failed step.
+/// The name prefix of the failed step that is recorded for a fault rule that never fired.
 pub(crate) const RULE_CHECK: &str = "check fault rule ";
 
 /// The fault rules of a cluster's disks. Those that never fired are reported when the last disk is dropped.
@@ -28,7 +28,7 @@ impl RuleLog {
 
 impl Drop for RuleLog {
     fn drop(&mut self) {
-        // The step that failed must stay the last one of the record.
+        // If a step has already failed, record no further steps: the failed step must remain last in the report.
         let has_failed = matches!(self.recorder.activity().0, Activity::Failed(_));
         for name in self.injections.get_mut().unfired() {
             if has_failed {
@@ -42,7 +42,7 @@ impl Drop for RuleLog {
     }
 }
 
-/// A rule, from when it is set on a first filesystem until it is removed from the last.
+/// Tracks one fault rule for as long as it is set on at least one filesystem.
 #[derive(Debug)]
 struct Injection {
     rule: Rule,
@@ -50,7 +50,8 @@ struct Injection {
     has_fired: bool,
 }
 
-/// A rule that is on several filesystems at once has to fire on only one of them, since the others may be idle.
+/// The injected fault rules. A rule set on several filesystems needs to fire on only one, since the others may be
+/// idle.
 #[derive(Debug, Default)]
 pub(super) struct Injections(Vec<Injection>);
 

@@ -14,7 +14,7 @@ use crate::operator::Operator;
 use crate::report::Recorder;
 
 const DISK_INTERVAL: Duration = Duration::from_millis(200);
-/// An unoptimized broker needs tens of milliseconds of CPU time for each scrape.
+/// The interval between metrics scrapes. Each scrape costs a debug-build broker tens of milliseconds of CPU time.
 const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 const LEADER_INTERVAL: Duration = Duration::from_millis(500);
 

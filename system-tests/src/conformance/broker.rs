@@ -12,7 +12,7 @@ use super::session::{Client, errors};
 use crate::cluster::{Cluster, Layout, RunFolder};
 use crate::target::ClusterSpec;
 
-/// A topic id for the share state that loads the share coordinator.
+/// A dummy topic ID for the request that makes the share coordinator load.
 const WARM_UP_TOPIC_ID: &str = "d2FybS11cC10b3BpYy1pZA";
 
 /// Running nodes. Dropping it ends their processes and removes their files.
@@ -50,7 +50,7 @@ impl Process {
 pub(super) struct Broker {
     address: SocketAddr,
     controller: IpAddr,
-    /// Strings that are particular to this node, each with the name that replaces it in responses.
+    /// Node-specific strings, each with the placeholder that replaces it when responses are normalized.
     pub(super) names: Vec<(String, String)>,
     /// A loopback address that the tool keeps bound, for requests that carry an endpoint.
     pub(super) held: SocketAddr,
@@ -59,7 +59,8 @@ pub(super) struct Broker {
 
 impl Broker {
     pub(super) fn connect(address: SocketAddr) -> anyhow::Result<Self> {
-        // The cases change the broker's configuration and write to its internal topics.
+        // Accept only a local broker, because the test cases change its configuration and write to its internal
+        // topics.
         ensure!(address.ip().is_loopback(), "{address} is not a loopback address");
         let mut client = Client::open(address)?;
         load_coordinators(&mut client)?;

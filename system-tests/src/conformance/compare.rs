@@ -92,8 +92,8 @@ pub(super) fn differences(kafka: &Value, plimsoll: &Value) -> Vec<Difference> {
     found
 }
 
-/// Joins the adjacent ranges of records that are delivered again. Kafka lists them one by one if their batch
-/// was acknowledged in part.
+/// Merges adjacent offset ranges of redelivered share group records. Kafka lists each record separately if its
+/// batch was partially acknowledged.
 fn join_redeliveries(value: &mut Value) {
     if let Some(Value::Array(ranges)) = value.get_mut("AcquiredRecords") {
         let number = |range: &Value, name: &str| range.get(name).and_then(Value::as_i64).unwrap_or(0);

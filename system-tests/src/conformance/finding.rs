@@ -37,8 +37,8 @@ pub(super) struct Lists {
 }
 
 impl Lists {
-    /// Compares the outcomes of a sequence. A generated one ends at its first finding or listed error
-    /// code, after which the brokers' states may differ.
+    /// Compares both brokers' responses to a sequence. For a generated sequence, stops at the first unexpected
+    /// difference or known error code mismatch, because the brokers' states may then diverge.
     pub(super) fn findings(&self, sequence: &Sequence, kafka: &[Value], plimsoll: &[Value]) -> Vec<Finding> {
         let mut findings = Vec::new();
         for (index, (step, (kafka, plimsoll))) in
@@ -46,7 +46,8 @@ impl Lists {
         {
             let (differences, has_diverged) = self.unlisted(sequence, index, step, kafka, plimsoll);
             if let Some(first) = differences.first() {
-                // One wrong error code can have a different cause on each line of a case.
+                // Group error code mismatches by source line, since the same wrong code can have a different cause
+                // on each line.
                 let place = if first.is_error() && !sequence.is_generated() { &step.origin } else { "" };
                 findings.push(Finding {
                     sequence: sequence.name.clone(),
@@ -67,8 +68,8 @@ impl Lists {
         findings
     }
 
-    /// A step's unlisted differences, and whether any listed one is in an error code. Such a difference also
-    /// excuses the response's other fields, which depend on the error.
+    /// Returns a step's unexpected differences, and whether it has a known error code mismatch. Such a mismatch
+    /// also excuses the other response fields, which depend on the error.
     fn unlisted(
         &self,
         sequence: &Sequence,

@@ -32,9 +32,9 @@ impl List {
         Self { entries: (1..).zip(text.lines()).filter_map(entry).collect() }
     }
 
-    /// Whether a pattern matches `signature`, which is `sequence: step => path: Kafka's -> Plimsoll's`. A
-    /// pattern `A ; B ; C` applies `C` to it only if steps that match `A` and then `B` are among the
-    /// `earlier` ones.
+    /// Whether any pattern matches `signature`, a difference formatted as
+    /// `sequence: step => path: Kafka's value -> Plimsoll's value`. A pattern `A ; B ; C` matches if `C` matches
+    /// the signature, and `A` and `B` match `earlier` steps in that order.
     pub(super) fn covers(&self, signature: &str, earlier: &[impl ToString]) -> bool {
         let matching = self.entries.iter().filter(|entry| {
             let mut parts = entry.pattern.split(" ; ").collect::<Vec<_>>();

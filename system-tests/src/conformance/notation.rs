@@ -3,7 +3,8 @@
 use anyhow::{Context as _, bail, ensure};
 use serde_json::{Map, Value};
 
-/// The bracket depth before each character, or `None` within quotes. A bracket has the depth outside it.
+/// Yields each character with its index and bracket depth, which is `None` within quotes. A bracket itself has the
+/// outer depth.
 pub(super) fn depths(text: &str) -> impl Iterator<Item = (usize, char, Option<i32>)> {
     let mut depth = 0;
     let mut quoted = false;

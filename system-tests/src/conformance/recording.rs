@@ -1,4 +1,4 @@
-//! Kafka's recorded outcomes: one file for each area, and one line for each run of equal outcomes.
+//! Kafka's recorded responses, in one file per test area. Consecutive identical responses share a line.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

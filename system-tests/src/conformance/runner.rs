@@ -18,7 +18,7 @@ use crate::target::ClusterSpec;
 pub(super) struct Implementation<'a> {
     /// The single node that all runners share, if a sequence needs it.
     pub(super) node: Option<Broker>,
-    /// The program for the cluster that each runner starts, if a sequence needs one.
+    /// The spec of the cluster that each runner starts, if any sequence needs a cluster.
     pub(super) spec: Option<ClusterSpec>,
     /// The directory with the properties.
     pub(super) directory: &'a Path,
@@ -59,8 +59,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// The outcomes of a sequence, and the first step whose condition is unmet or whose outcome changes in a
-    /// second run.
+    /// Runs a sequence twice to detect flakiness. Returns the outcomes, and the first step whose `until` condition
+    /// is unmet or whose outcome differs between the runs.
     pub(super) fn run_twice(&mut self, sequence: &Sequence) -> anyhow::Result<(Vec<Value>, Option<String>)> {
         let first = self.run(sequence, &[])?;
         let second = self.run(sequence, &[])?;

@@ -20,7 +20,7 @@ use crate::cluster::Layout;
 use crate::target::{ApacheKafka, ClusterSpec, Plimsoll};
 use crate::wait::{self, Probe};
 
-/// The most clusters of Plimsoll that run at once. Their sequences mostly wait.
+/// The maximum number of concurrent Plimsoll clusters. Cluster tests spend most of their time waiting.
 const MAX_CLUSTERS: usize = 4;
 
 #[derive(Debug)]
@@ -140,7 +140,7 @@ impl Suite {
         Ok((Implementation { node, spec, directory: &self.options.directory }, None))
     }
 
-    /// A cluster of Kafka is three Java processes, so only one runs.
+    /// The concurrency limits. Only one Kafka cluster runs at a time, because each needs three JVMs.
     fn jobs(&self, kafka: Source<'_>) -> Jobs {
         let on_clusters = match kafka {
             Source::Live(_) => 1,
@@ -223,7 +223,7 @@ impl Suite {
         Ok(failed)
     }
 
-    /// Shrinks the first generated sequence of each cause.
+    /// For each distinct cause of differences, minimizes the first generated sequence that showed it.
     fn shrink<'a>(
         &self,
         causes: &mut [Vec<Finding>],

@@ -18,7 +18,7 @@ const KAFKA_RUNS: usize = 3;
 #[derive(Clone, Copy)]
 pub(super) struct Jobs {
     pub(super) on_node: usize,
-    /// Each of these starts a cluster.
+    /// The number of concurrent sequences that each need their own cluster.
     pub(super) on_clusters: usize,
 }
 

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::OperatorError;
 
-/// A request, or a declaration of the scenario.
+/// An admin request, or a fact that the scenario declares to the history checker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     CreateTopic(String, BTreeMap<String, String>),
@@ -49,7 +49,7 @@ pub(crate) struct Entry {
     pub(crate) at: Instant,
 }
 
-/// The changes to one cluster, in order. All operators of the cluster share it.
+/// The ordered log of admin changes to one cluster, shared by all its admin clients.
 #[derive(Debug, Default)]
 pub(crate) struct Journal(Mutex<Vec<Entry>>);
 

@@ -88,7 +88,7 @@ impl Operator {
         Self { brokers, last_responder: Arc::default(), journal: Arc::default() }
     }
 
-    /// Notes this operator's changes in a cluster's journal.
+    /// Records this client's admin requests in `journal`, for the history checker.
     pub(crate) fn with_journal(self, journal: &Arc<Journal>) -> Self {
         Self { journal: Arc::clone(journal), ..self }
     }

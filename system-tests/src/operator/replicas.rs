@@ -60,11 +60,12 @@ impl StoredRecord {
 pub(crate) struct ReplicaContents {
     pub(crate) node: i32,
     pub(crate) start: i64,
-    /// Where reading began. Remote storage, which all replicas share, is left out.
+    /// The local log start offset, where reading began. Remote segments are skipped because all replicas share
+    /// them.
     pub(crate) local_start: i64,
     /// The size of the batches that were read.
     pub(crate) bytes: u64,
-    /// In the order of their offsets.
+    /// The records, in offset order.
     pub(crate) records: Vec<StoredRecord>,
 }
 
@@ -114,7 +115,7 @@ pub(crate) struct ReplicaReader {
 }
 
 impl ReplicaReader {
-    /// The replica's own last stable offset, which a follower tells only in a fetch.
+    /// The replica's own last stable offset. A follower reports it only in Fetch responses.
     pub(crate) fn last_stable(&mut self, topic: &str, partition: i32) -> anyhow::Result<i64> {
         let end = offset_of(&self.offsets(topic, &[partition], Position::End)?, partition)?;
         Ok(self.fetch(topic, partition, end)?.last_stable_offset)

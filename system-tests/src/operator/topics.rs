@@ -82,8 +82,8 @@ pub struct PartitionView {
 }
 
 impl PartitionView {
-    /// Whether it has a leader. For a partition without one, Plimsoll names the broker whose directory has
-    /// failed, so that clients learn the cause; that broker is not in sync.
+    /// Whether the partition has a leader that is in the ISR. For an offline partition, Plimsoll reports the
+    /// broker with the failed directory as leader, outside the ISR, so that clients learn the cause.
     #[must_use]
     pub fn is_led(&self) -> bool {
         self.leader.is_some_and(|leader| self.in_sync.contains(&leader))
@@ -95,7 +95,7 @@ impl PartitionView {
         self.is_led() && self.in_sync.len() == self.replicas.len()
     }
 
-    /// Its name and state, for a message.
+    /// Formats the partition's name and state for an error message.
     pub(crate) fn describe(&self, topic: &str) -> String {
         let leader = self.leader.map_or_else(|| "no leader".into(), |id| format!("leader {id}"));
         format!(

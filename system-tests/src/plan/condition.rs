@@ -10,7 +10,8 @@ use crate::action::{Disks, Nodes};
 /// The states that a broker reports for a log directory.
 pub(crate) const DIRECTORY_STATES: [&str; 5] = ["online", "saturated", "stalled", "detached", "offline"];
 
-/// An optional topic restricts a condition to its partitions.
+/// A condition that a step waits for or asserts. Where a variant has an optional topic, only that topic's
+/// partitions are checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Condition {
     InSync(Option<String>),
@@ -19,7 +20,8 @@ pub(crate) enum Condition {
     LeadsNothing(Nodes, Option<String>),
     OutOfSync(Nodes, Option<String>),
     QuorumInSync,
-    /// One of [`DIRECTORY_STATES`]. Without an index, `online` means every directory and the others mean any.
+    /// A log directory is in the given state, one of [`DIRECTORY_STATES`]. Without a directory index, `online`
+    /// must hold for every directory, and any other state for at least one.
     Directory(&'static str, Nodes, Option<usize>),
     UsedBelow(Nodes, Disks, u64),
     /// This many records of the topic were acknowledged since the step began.
@@ -45,7 +47,7 @@ pub(crate) enum Condition {
     Command(CommandLine),
     /// The latest client fault has affected this many requests.
     Injected(u32),
-    /// This many records of the input for the topic are acknowledged.
+    /// This many of the test input records for the topic have been acknowledged.
     Written(String, u32),
     /// The applications have processed what was in this input topic when the step began.
     Processed(String),
@@ -79,7 +81,7 @@ impl Condition {
         }
     }
 
-    /// The nodes that it selects.
+    /// The nodes that the condition applies to.
     pub(crate) const fn nodes(&self) -> Option<&Nodes> {
         match self {
             Self::LeadsNothing(nodes, _)

@@ -27,7 +27,7 @@ const VERSION: u32 = 2;
 pub(crate) struct Plan {
     pub(crate) name: String,
     pub(crate) description: String,
-    /// The timeout of each step, in place of the run's.
+    /// The timeout of each step. Overrides the run's timeout.
     pub(crate) timeout: Option<Duration>,
     /// Whether all faults are undone before the final checks.
     pub(crate) heal: bool,
@@ -80,7 +80,7 @@ pub(crate) struct Producer {
     pub(crate) check: bool,
     /// The longest allowed wait for an acknowledgement.
     pub(crate) max_latency: Option<Duration>,
-    /// Whether it also deletes keys.
+    /// Whether the producer also sends tombstones.
     pub(crate) tombstones: bool,
 }
 
@@ -105,7 +105,7 @@ pub(crate) struct Application {
     pub(crate) name: String,
     pub(crate) command: CommandLine,
     pub(crate) environment: Settings,
-    /// Whether it starts with the other workloads.
+    /// Whether the application starts automatically, with the producers and consumers.
     pub(crate) autostart: bool,
     /// Whether the scenario waits for its exit, instead of sending SIGTERM.
     pub(crate) wait_for_exit: bool,
@@ -203,7 +203,7 @@ impl Plan {
         }
     }
 
-    /// The cluster, prepared for the faults among the steps.
+    /// The cluster layout, with support enabled for the faults that the steps inject.
     pub(crate) fn layout(&self) -> Layout {
         let ClusterShape { nodes, directories, directory_bytes, metadata_bytes, .. } = self.cluster;
         Layout {

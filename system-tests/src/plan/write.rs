@@ -227,13 +227,13 @@ fn number(number: impl TryInto<i64>) -> Value {
     number.try_into().unwrap_or(i64::MAX).into()
 }
 
-/// With a unit where that is exact.
+/// Formats a size, using a unit if the size is an exact multiple of it.
 fn size(bytes: u64) -> Value {
     let text = Size(bytes).to_string();
     if text.parse::<Size>().is_ok_and(|size| size.0 == bytes) { text.into() } else { number(bytes) }
 }
 
-/// In whole milliseconds.
+/// Formats a duration, truncated to milliseconds.
 fn duration(duration: Duration) -> String {
     let text = format!("{}.{:03}", duration.as_secs(), duration.subsec_millis());
     format!("{}s", text.trim_end_matches('0').trim_end_matches('.'))

@@ -14,7 +14,7 @@ const OUTPUT_BYTES: u64 = 16 << 10;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Applications {
-    /// A series for each expectation.
+    /// One time series for each checked pair of input and output topics.
     pub(super) traffic: Vec<Traffic>,
     /// The last lines that each application printed, by its name.
     pub(super) output: BTreeMap<String, String>,
@@ -40,7 +40,7 @@ pub(crate) struct TrafficSample {
     /// The committed records of the input topic so far.
     pub(crate) inputs: u64,
     pub(crate) outputs: u64,
-    /// The inputs that have no output.
+    /// The number of input records that have no output record yet.
     pub(crate) pending: u64,
     /// The consumer lag, if the group is known.
     pub(crate) lag: Option<u64>,

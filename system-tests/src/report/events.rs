@@ -1,4 +1,4 @@
-//! Outages and faults, as `events.json` holds them. Times are on the axis of the scenario's record.
+//! The outages and faults stored in `events.json`. Times are in seconds since the scenario began.
 
 use serde::{Deserialize, Serialize};
 
@@ -92,7 +92,7 @@ pub(crate) struct RunEvents(Vec<ScenarioEvents>);
 pub(super) struct ScenarioEvents {
     name: String,
     target: String,
-    /// Tells apart two runs of one scenario on one target.
+    /// The scenario's duration, used to distinguish repeated runs of the same scenario and target.
     duration_s: f64,
     pub(super) events: Vec<Event>,
     #[serde(default, skip_serializing_if = "Applications::is_empty")]
@@ -112,7 +112,7 @@ impl RunEvents {
 
     /// The events of a scenario, or `None` if they were not recorded.
     pub(super) fn of(&self, scenario: &ScenarioRecord) -> Option<&ScenarioEvents> {
-        // Parsing JSON can change the last bit of a number.
+        // Compare durations with a tolerance, because a JSON round trip can change a float's last bit.
         self.0.iter().find(|found| {
             found.name == scenario.name
                 && found.target == scenario.target
@@ -125,7 +125,7 @@ impl RunEvents {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct EventsFile {
     pub(super) version: u32,
-    /// As in [`RunRecord`], since a directory can hold the file of an earlier run.
+    /// The run's start time, as in [`RunRecord`]. Used to detect a stale file from an earlier run.
     pub(super) started_at_ms: u64,
     pub(super) scenarios: RunEvents,
 }

@@ -11,7 +11,7 @@ use super::timeline::timeline;
 
 const STYLE: &str = include_str!("report.css");
 const TITLE: &str = "Plimsoll system tests";
-/// The characters in a line of a failure on a wide screen.
+/// The width, in characters, at which failure messages are wrapped.
 const FAILURE_COLUMNS: usize = 125;
 /// The start of the year 10000, which RFC 3339 cannot express.
 const TIME_LIMIT_MS: u64 = 253_402_300_800_000;

@@ -77,7 +77,8 @@ impl ScenarioRecord {
     /// The step whose failure ended the scenario, and its number from 1.
     pub(super) fn failed_step(&self) -> Option<(usize, &Step)> {
         let reason = self.verdict.failure()?;
-        // A step that was allowed to fail has its error in its name, so the reason does not contain that.
+        // The last failed step ended the scenario only if `reason` contains its name. A tolerated failure never
+        // matches, because its recorded name includes its error.
         let (index, step) = self.steps.iter().enumerate().rfind(|(_, step)| !step.held)?;
         reason.contains(&step.name).then_some((index + 1, step))
     }

@@ -43,10 +43,10 @@ pub(crate) enum Activity {
     Failed(String),
 }
 
-/// The loads that run.
+/// The running producer workloads.
 #[derive(Debug, Default)]
 struct Running {
-    /// Counts the acknowledged records of each.
+    /// One counter of acknowledged records per running workload.
     counters: Vec<Arc<AtomicU64>>,
     /// The acknowledged records of the loads that have ended.
     finished: u64,
@@ -77,11 +77,11 @@ pub(crate) struct Latest {
     pub(crate) disks: BTreeMap<String, (u64, u64, String)>,
 }
 
-/// The width of a load's samples.
+/// The time span of one throughput sample.
 const BUCKET: Duration = Duration::from_millis(500);
 
 impl Recorder {
-    /// Begins a record.
+    /// Starts recording a scenario.
     #[must_use]
     pub fn new(clock: Clock, view: View, record: ScenarioRecord) -> Self {
         Self {
@@ -96,7 +96,7 @@ impl Recorder {
         }
     }
 
-    /// The clock of all that is recorded.
+    /// The clock used for all recorded times.
     #[must_use]
     pub const fn clock(&self) -> Clock {
         self.clock
@@ -351,7 +351,7 @@ impl Recorder {
         self.record().loads.push(series);
     }
 
-    /// Ends the record.
+    /// Finishes recording and returns the scenario's result.
     #[must_use]
     pub fn finish(&self, verdict: TestOutcome) -> ScenarioRecord {
         let mut record = std::mem::take(&mut *self.record());

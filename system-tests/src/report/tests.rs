@@ -1,4 +1,4 @@
-//! Tests of the page, from records made here and from the files of releases.
+//! Tests of the HTML report, using synthetic results and files written by earlier releases.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,5 +1,5 @@
-//! The throughput of running producers, from their counters. A scenario that fails never collects its
-//! producers' history, and this is then all that the report knows of them.
+//! Samples the throughput of running producers from their counters. The report falls back on these samples when a
+//! scenario fails before collecting the producers' history.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -35,7 +35,7 @@ impl Throughput {
         self.counted_at_s = now_s;
     }
 
-    /// The samples, without latencies, unless a series made from the producers' history covers them.
+    /// Returns the samples as a series without latencies, or `None` if a series in `recorded` already covers them.
     pub(super) fn unless_in(&self, recorded: &[LoadSeries]) -> Option<LoadSeries> {
         let from_s = self.series.samples.first()?.0;
         let overlaps = |other: &LoadSeries| {

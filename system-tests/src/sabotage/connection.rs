@@ -13,17 +13,17 @@ use super::{Bug, fetch, state};
 
 /// The handling of the broker's next response.
 pub(super) enum Expected {
-    /// It is forwarded unchanged.
+    /// Forward the response unchanged.
     Unchanged,
     /// It is the response to a Produce request of this version.
     Produced(i16),
     /// It is the response to a Metadata request of this version.
     Metadata(i16),
-    /// The client gets this in its place.
+    /// Replace the response with this frame.
     Replaced(Vec<u8>),
-    /// It is rewritten by this function, or forwarded unchanged if that returns `None`.
+    /// Rewrite the response with this function, or forward it unchanged if the function returns `None`.
     Altered(Alteration),
-    /// It is dropped, because the proxy added the request.
+    /// Drop the response, because the request came from the proxy and not the client.
     Dropped,
 }
 

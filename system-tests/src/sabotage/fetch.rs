@@ -49,7 +49,7 @@ fn withhold(record: &Record<'_>) -> Vec<u8> {
     keep_if(record.offset != 7, record)
 }
 
-/// Leaves the coordinators' records alone.
+/// Flips a bit in the value of a test record. Other records, such as those of internal topics, are unchanged.
 fn change_value(record: &Record<'_>) -> Vec<u8> {
     let mut bytes = record.bytes.to_vec();
     // The number of headers follows the value.
@@ -61,7 +61,7 @@ fn change_value(record: &Record<'_>) -> Vec<u8> {
     bytes
 }
 
-/// Keeps each batch's offsets, as compaction does.
+/// Applies `edit` to every record. Each batch keeps its offset range, as in compaction.
 fn rewrite(records: &mut Option<Bytes>, edit: Edit) {
     let Some(original) = records else { return };
     let rewritten = batches(original).map(|batch| {

@@ -16,7 +16,8 @@ use super::frames::{decode, decode_response, encode_request, encode_response, se
 
 /// The bug affects one in this many requests.
 const EVERY: u64 = 20;
-/// Far below zero, so that none of a batch's records seems to have an offset.
+/// The base offset in a fake acknowledgement. It stays negative (unknown) after the client adds a record's offset
+/// delta.
 const NO_OFFSET: i64 = i64::MIN / 2;
 /// The position of a batch's producer id, producer epoch and base sequence.
 const PRODUCER: std::ops::Range<usize> = 43..57;

@@ -7,7 +7,7 @@ use kafka_protocol::messages::{
 use super::connection::Expected;
 use super::frames::{altered, decode, encode_request};
 
-/// An OffsetCommit request for half of each offset.
+/// Rewrites an OffsetCommit request, halving each offset.
 pub(super) fn rewound(frame: &[u8], version: i16) -> Option<Vec<u8>> {
     let (header, mut request) = decode::<OffsetCommitRequest>(frame, version)?;
     for partition in request.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {

@@ -16,7 +16,7 @@ use crate::view::View;
 use crate::wait::{self, Probe};
 use crate::workload::{Clock, Group, Load, LoadOptions, Producers, Written};
 
-/// The brokers, the directory and the record of one scenario.
+/// The cluster spec, working directory and result recorder of one scenario.
 #[derive(Debug)]
 pub struct TestContext {
     pub(super) cast: ClusterSpec,
@@ -219,7 +219,7 @@ impl TestContext {
         })
     }
 
-    /// The clock of the record.
+    /// The clock used for the times in the scenario's report.
     #[must_use]
     pub fn clock(&self) -> Clock {
         self.recorder.clock()

@@ -37,7 +37,8 @@ impl TestContext {
         groups: Vec<Group>,
         is_healthy: bool,
     ) -> anyhow::Result<History> {
-        // Lost records also keep a group from catching up, and are the more useful finding.
+        // Check for lost records first: data loss would also keep a group from catching up, and is the more useful
+        // error.
         let (mut history, rules) = self.read_back(cluster, written, Vec::new())?;
         if groups.is_empty() || rules.removals.lost_until.is_some() {
             return Ok(history);

@@ -8,7 +8,7 @@ use crate::operator::{NewTopic, PartitionView};
 use crate::wait::Probe;
 use crate::workload::{Load, Producers};
 
-/// The topic with one replica on each node, which takes the last free space.
+/// A topic with one replica on each node, used to fill the remaining free space.
 pub(crate) const PADDING: &str = "padding";
 
 impl TestContext {
@@ -48,7 +48,7 @@ impl TestContext {
         // With min.insync.replicas=2 the producers stop before the last node is full.
         saturated(&format!("{} fills the disks", load.topic), nodes.len().saturating_sub(1).max(1))?;
         let padding = Load::new(PADDING, i32::try_from(nodes.len())?);
-        // Otherwise the records for the full nodes could fill the client's buffer.
+        // Use a short delivery timeout, or records for the full nodes could fill the producer's buffer.
         let padding = padding.client("enable.idempotence", "false").client("message.timeout.ms", "1000");
         let padding = self.load(cluster, &padding)?;
         saturated("every log directory is saturated", nodes.len())?;

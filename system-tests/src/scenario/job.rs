@@ -32,7 +32,7 @@ pub(crate) trait Observer: Sync {
     /// The view for the steps of a job that begins.
     fn begin(&self, name: &str, spec: &ClusterSpec) -> View;
 
-    /// Called once the job's view has had its last line.
+    /// Called when a job ends, after its last output to `view`.
     fn end(&self, view: &View, scenario: &ScenarioRecord);
 }
 
@@ -56,8 +56,8 @@ pub(super) struct JobRunner<'a> {
 }
 
 impl JobRunner<'_> {
-    /// Returns whether the scenario passed or was skipped. It stays on this thread, which owns its processes
-    /// and network namespace.
+    /// Runs the scenario on the calling thread, which owns its processes and network namespace. Returns true if it
+    /// passed or was skipped.
     pub(super) fn run(
         &self,
         position: usize,
@@ -106,7 +106,7 @@ impl JobRunner<'_> {
         }
         eprintln!("FAILED: the scenario is blocked, so the run ends here (seed {})", self.seed);
 
-        // No other job may be in the middle of writing the report.
+        // Hold the lock, so that the process does not exit while another job is writing the report.
         let _results = self.results.lock();
         std::process::exit(1)
     }

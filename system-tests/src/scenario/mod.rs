@@ -142,8 +142,7 @@ pub(crate) const ON_FILESYSTEMS: &[Scenario] = &[
     scenarios::another_program_fills::SCENARIO,
 ];
 
-/// The default scenarios that take longest. Side by side they start first, so that the run does not end with one
-/// of them alone.
+/// The slowest default scenarios. A parallel run starts them first, to minimize its total time.
 const SLOWEST: [&str; 2] =
     [scenarios::tiering_outgrows_disk::DIRECTORY.name, scenarios::tiering_survives_kills::DIRECTORY.name];
 

@@ -14,7 +14,7 @@ use crate::operator::{Operator, PartitionView, ReplicaReader};
 use crate::wait::{self, Probe};
 use crate::workload::write_to_each;
 
-/// More than any built-in scenario writes.
+/// The space added to each disk before the recovery checks: more than any built-in scenario writes.
 const EXTRA_BYTES: u64 = 1024 * MIB;
 
 /// A partition whose replicas are all in sync.
@@ -84,7 +84,8 @@ impl TestContext {
         for partition in partitions.iter().filter(|it| it.view.replicas.len() > 1 && it.high_watermark > 0) {
             let mut found = self.compare(readers, partition, &removals)?;
             if removals.is_compacted && !found.is_empty() {
-                // A read that takes longer than `delete.retention.ms` may get a value and miss its tombstone.
+                // Keep only the differences that a second comparison confirms: a read slower than
+                // `delete.retention.ms` may see a value and miss its tombstone.
                 let again = self.compare(readers, partition, &removals)?;
                 found.retain(|finding| again.contains(finding));
             }
@@ -136,7 +137,7 @@ impl Readers<'_> {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => entry.insert(self.operator.replica_reader(node)?),
         };
-        // After an error, a late response could be taken for that of the next request.
+        // Close the connection on error, or a late response could be mistaken for the next request's response.
         read(reader).inspect_err(|_| drop(self.open.remove(&node)))
     }
 }

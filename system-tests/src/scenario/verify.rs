@@ -35,7 +35,7 @@ impl TestContext {
         self.read_back(cluster, written, read).map(|(history, _)| history)
     }
 
-    /// Like [`Self::verify`], and returns the rules that the history has met.
+    /// Like [`Self::verify`], but also returns the rules that the history was checked against.
     pub(super) fn read_back(
         &self,
         cluster: &Cluster,
@@ -90,8 +90,8 @@ impl TestContext {
         Ok(())
     }
 
-    /// A reader that takes longer than `delete.retention.ms` may get a value and miss its tombstone. The key has
-    /// returned only if the value is still there afterwards.
+    /// Confirms that deleted keys have really reappeared, by checking that their values are still present. A read
+    /// slower than `delete.retention.ms` may see a value and miss its tombstone.
     fn confirm_returned_keys(
         &self,
         cluster: &Cluster,

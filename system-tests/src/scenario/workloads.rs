@@ -9,7 +9,8 @@ use crate::workload::{Group, GroupType, Load, LoadOptions, Producers};
 const SHARE_CONFIGS: &[(&str, &str)] = &[
     ("share.auto.offset.reset", "earliest"),
     ("share.isolation.level", "read_committed"),
-    // A response that a fault cuts off counts as a delivery. These are the bounds of a default broker.
+    // A response lost to a fault counts as a delivery attempt, so use the highest delivery limit and the shortest
+    // lock duration that a broker allows by default.
     ("share.delivery.count.limit", "10"),
     ("share.record.lock.duration.ms", "15000"),
 ];
@@ -51,7 +52,8 @@ impl TestContext {
         Group::start_as(group_type, &cluster.bootstrap(), id, topic, members, self.clock())
     }
 
-    /// A leader that has not learned of the configuration would start the group at the end of its partition.
+    /// Configures a share group and waits for the config to reach the brokers. A leader without the config would
+    /// start the group at the latest offset.
     fn configure_share_group(&self, cluster: &Cluster, id: &str) -> anyhow::Result<()> {
         let operator = cluster.operator();
         self.until(&format!("configure share group {id}"), || {

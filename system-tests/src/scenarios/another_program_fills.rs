@@ -35,7 +35,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.give_up(flood);
     commit(context, &cluster, 2)?;
 
-    // From here on the program takes the broker's reserve too, so offset commits would fail.
+    // From here on, the filler also takes the space freed by deleting the ballast file, so offset commits would
+    // fail.
     fill(context, &cluster)?;
     delete(context, &cluster, first)?;
     fill(context, &cluster)?;

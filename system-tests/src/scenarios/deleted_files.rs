@@ -16,7 +16,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 };
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    // The loads go on while the files are restored, which takes long on a busy machine.
+    // Use large disks: the producers keep writing while the files are restored, which is slow on a busy machine.
     let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(1024 * MIB))?;
     context.create(&cluster, &NewTopic::on_three_nodes("orders"))?;
     context.create(&cluster, &NewTopic::new("notes", vec![vec![1]; 2]))?;

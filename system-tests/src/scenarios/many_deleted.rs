@@ -23,7 +23,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.create(&cluster, &NewTopic::new("many", vec![vec![1]; partitions]))?;
     context.partitions("all partitions have leaders", &cluster, "many", PartitionView::is_whole)?;
     let load = Load { record_bytes: 1000, records_per_second: Some(2000), ..Load::new("many", PARTITIONS) };
-    // Each request has the records of one partition, so one at a time would take minutes.
+    // Pipeline the requests: librdkafka sends one Produce request per partition, so sending them serially would
+    // take minutes.
     let load = load.client("max.in.flight.requests.per.connection", "5").client("linger.ms", "0");
     let many = context.load(&cluster, &load)?;
     context.progress("each partition has records", &many, 5000)?;

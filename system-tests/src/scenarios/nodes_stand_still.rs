@@ -34,7 +34,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
             cluster.node(id)?.signal(Signal::CONT);
             Ok(())
         })?;
-        // The resumed node still reports the full ISR from before its pause.
+        // Query another node, because the resumed node still reports the full ISR from before its pause.
         let other = cluster.node(id % 3 + 1)?;
         let operator = Operator::new(vec![(other.id, other.address)]);
         context.until("every replica is in sync", || {

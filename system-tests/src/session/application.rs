@@ -18,12 +18,12 @@ use crate::wait::{self, Probe};
 
 const BOOTSTRAP_VARIABLE: &str = "BOOTSTRAP_SERVERS";
 const BOOTSTRAP_PLACEHOLDER: &str = "{bootstrap}";
-/// Holds the path of the running executable.
+/// The environment variable that gives applications the path of the `system-tests` executable.
 const RUNNER_VARIABLE: &str = "SYSTEM_TESTS";
 const OUTPUT_TAIL_LINES: usize = 12;
 /// The exit code of a shell or JVM after SIGTERM.
 const TERMINATED: i32 = 143;
-/// The time that a program's children get to exit after it has.
+/// How long to wait for child processes after their parent has exited.
 const CHILDREN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Starts a scenario's programs with their environment and log files.
@@ -160,7 +160,7 @@ impl Program {
 
     fn signal(&self, signal: Signal) {
         if let Some(group) = self.group {
-            // The group may have emptied meanwhile.
+            // Ignore the error: every process in the group may have exited already.
             let _ = kill_process_group(group, signal);
         }
     }
@@ -177,7 +177,7 @@ impl Program {
 impl Drop for Program {
     fn drop(&mut self) {
         self.signal(Signal::KILL);
-        // This fails only if it was already waited for.
+        // This fails only if the child was already reaped.
         let _ = self.child.wait();
     }
 }

@@ -1,4 +1,4 @@
-//! The inputs and expectations of a session, and the end of its applications.
+//! Feeds input to the applications under test, checks their output, and stops them at the end of a session.
 
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ impl Session<'_> {
         self.feeders.get(topic).context("it has no input")
     }
 
-    /// The auditors of the expectations with this input topic.
+    /// The auditors that check application output against the input topic `topic`.
     pub(super) fn auditors_of(&self, topic: &str) -> impl Iterator<Item = &Auditor> {
         self.auditors.iter().filter(move |auditor| auditor.expectation.input == topic)
     }
@@ -54,7 +54,7 @@ impl Session<'_> {
         let plan = self.plan;
         self.finish_inputs()?;
 
-        // A batch job may be what writes the input.
+        // Wait first for applications that exit by themselves: such a batch job may be producing the input.
         let (early, late): (Vec<_>, Vec<_>) = plan
             .applications
             .iter()
@@ -110,7 +110,8 @@ impl Session<'_> {
         })
     }
 
-    /// False without any `[[application]]`, since the application then runs outside the runner.
+    /// Whether all applications have exited. False if the scenario has no `[[application]]`, since the application
+    /// then runs externally.
     fn have_applications_exited(&mut self) -> anyhow::Result<bool> {
         for program in self.applications.values_mut() {
             if program.status()?.is_none() {

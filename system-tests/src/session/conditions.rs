@@ -22,7 +22,7 @@ struct Baseline {
     nodes: Vec<i32>,
     acknowledged: u64,
     last_offsets: BTreeMap<i32, i64>,
-    /// The input that must be processed, for each expectation of the topic.
+    /// The input topic offsets that the applications must reach, one entry per output check.
     goals: Vec<Offsets>,
 }
 
@@ -205,7 +205,8 @@ impl Session<'_> {
             && !cluster.isolated().contains(&id)
     }
 
-    /// Asks every available broker, since one that was away may still report old metadata.
+    /// Checks the partitions on every available broker, since a broker that was down or isolated may report stale
+    /// metadata.
     fn partitions(
         &self,
         topic: Option<&str>,

@@ -49,7 +49,7 @@ pub(crate) struct Session<'a> {
     auditors: Vec<Auditor>,
     /// The nodes whose exit the current step waits for.
     expected_exits: Vec<i32>,
-    /// The time from which `at` counts.
+    /// When the workloads started. A step's `at` time is relative to this.
     origin: Instant,
 }
 
@@ -91,7 +91,7 @@ impl<'a> Session<'a> {
         Ok(session)
     }
 
-    /// A broker only warns of a property that it does not know, such as a misspelt one.
+    /// Prints the brokers' warnings about unknown properties, so that a misspelt key is noticed.
     fn show_property_warnings(&self) {
         let log = self.injector.cluster.nodes().first().map(Node::log).unwrap_or_default();
         let warnings = log.lines().filter_map(|line| Some(line.split_once("WARN")?.1.trim()));
@@ -153,7 +153,7 @@ impl<'a> Session<'a> {
             Start::After(delay) => delay,
         };
         match &step.task {
-            // Checking the processes now would take the expected exit for a failure.
+            // Skip the liveness check while sleeping: it would report the expected exit as a failure.
             Task::Wait(Condition::Exited(_)) | Task::Expect(Condition::Exited(_), _) => {
                 self.sleep(delay, |_| Ok(()))
             }
@@ -239,7 +239,7 @@ impl<'a> Session<'a> {
         Ok(self.check_histories().map_err(failed)?)
     }
 
-    /// Calls `check` at least once.
+    /// Sleeps while calling `check` periodically, and at least once.
     fn sleep(
         &mut self,
         duration: Duration,

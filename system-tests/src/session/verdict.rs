@@ -11,7 +11,8 @@ use crate::plan::{Condition, Plan, Producer, Task};
 use crate::scenario::OFFSETS_TOPIC;
 use crate::workload::Written;
 
-/// The records that each producer must get acknowledged after healing, unless that takes it more than a second.
+/// The number of records that must be acknowledged per producer after the faults end. Capped at one second's worth
+/// for slow producers.
 const RESUMED_RECORDS: u32 = 100;
 
 impl Session<'_> {
@@ -44,7 +45,8 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Reports what each client fault did. They end even with `heal = false`, because the checks use clients too.
+    /// Removes the client faults and reports their hit counts. This happens even with `heal = false`, because the
+    /// final checks use clients too.
     fn end_client_faults(&mut self) -> anyhow::Result<()> {
         self.injector.apply(&Action::RepairClients(None))?;
         let recorder = self.context.recorder();
@@ -59,14 +61,15 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Fails if a checked producer has stopped at the limit of its history.
+    /// Fails if a producer stopped early because its history of sent records reached the size limit.
     pub(super) fn check_histories(&self) -> anyhow::Result<()> {
         let checked = self.plan.producers.iter().filter(|producer| producer.check);
         let mut running = checked.filter_map(|producer| self.producers.get(&producer.load.topic));
         Ok(running.try_for_each(|producers| producers.check_limit())?)
     }
 
-    /// Tells the checker what follows from the plan's faults. It knows of the admin requests already.
+    /// Tells the history checker which effects of the plan's faults to tolerate. Admin requests are recorded
+    /// separately.
     fn declare_plan(&self) {
         let cluster = &self.injector.cluster;
         cluster.operator().journal().declare(Change::DeclareClockSkew(clock_skew(self.plan)));
@@ -109,7 +112,7 @@ impl Session<'_> {
         let consumers = plan.consumers.iter().filter(|consumer| consumer.topic == *topic);
         let groups = consumers.filter_map(|consumer| self.groups.remove(&consumer.group)).collect();
         let verdict = context.verify_delivery(self.injector.cluster, written, groups, plan.heal);
-        // A node that has exited is the cause of whatever else went wrong.
+        // Report an unexpected exit first, since it is the likely cause of any other failure.
         self.check_processes().and(verdict)?;
         let Some(limit) = producer.max_latency else { return Ok(()) };
         context.step(&format!("{topic} is acknowledged within {}", humantime::format_duration(limit)), || {

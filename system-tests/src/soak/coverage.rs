@@ -29,7 +29,7 @@ impl Coverage {
     }
 }
 
-/// The pairs that seeds can draw.
+/// The feature pairs that the generator can produce.
 static POSSIBLE: LazyLock<Coverage> = LazyLock::new(|| {
     let mut possible = Coverage::default();
     (0..SAMPLED_SEEDS).for_each(|seed| possible.add(&Draw::new(seed, EVENTS).features()));

@@ -1,5 +1,5 @@
-//! Draws a cluster, a subset of the faults, and events of those kinds. [`super::schedule`] makes any sequence of
-//! the events tolerable.
+//! Randomly generates a cluster, a subset of the fault kinds, and events of those kinds. [`super::schedule`] turns
+//! the events into steps that the cluster must survive.
 
 use std::collections::BTreeSet;
 
@@ -12,10 +12,11 @@ use super::events::Choices;
 use super::setup::Setup;
 use crate::action::Action;
 
-/// The number of events of a seed, unless a run asks for another.
+/// The default number of events generated per seed.
 pub(crate) const EVENTS: usize = 8;
 
-/// With few kinds of faults in a run, each occurs several times and overlaps with the others.
+/// The number of fault kinds per run. Kept small so that each kind occurs several times and overlaps with the
+/// others.
 const FAULT_KINDS: std::ops::RangeInclusive<usize> = 3..=6;
 
 /// Actions that belong together, and that shrinking therefore keeps or drops together.
@@ -33,7 +34,7 @@ pub(crate) struct Draw {
 }
 
 impl Draw {
-    /// Fewer `events` give the beginning of the same sequence.
+    /// Generates the cluster and events for `seed`. A smaller `events` count yields a prefix of the same sequence.
     pub(crate) fn new(seed: u64, events: usize) -> Self {
         let mut random = StdRng::seed_from_u64(seed);
         let setup = Setup::draw(&mut random);

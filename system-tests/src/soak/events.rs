@@ -1,4 +1,4 @@
-//! The events of each kind of fault that a cluster can take without losing a checked record.
+//! Generates the candidate events for each fault kind, limited to events that cannot lose a verified record.
 
 use quotafs::fault::{Aftermath, Corruption, Effect, ErrorNumber, Operation, Rule};
 use rand::RngExt as _;
@@ -14,7 +14,7 @@ use crate::action::{
 };
 use crate::step::FLOOD;
 
-/// As after a mistaken time zone.
+/// The size of a clock jump: two hours, like a wrong time zone setting.
 const CLOCK_STEP_S: i64 = 2 * 3600;
 const BROKER_SETTINGS: [(&str, &str); 6] = [
     ("movements.held", "balancing"),
@@ -32,13 +32,13 @@ type Candidates = Vec<Vec<Action>>;
 pub(super) struct Choices<'a> {
     setup: &'a Setup,
     node: i32,
-    /// The only node of a seed that gets silent damage. That can stay unnoticed for any time, so two nodes could
-    /// otherwise have it in the same record.
+    /// The only node that gets silent corruption in this run. Corruption can go undetected indefinitely, so with
+    /// two such nodes the same record could be corrupt on both.
     damaged_node: i32,
     directory: usize,
     /// The disks of an I/O fault.
     faulty_disks: Disks,
-    /// A checked topic.
+    /// One of the topics whose records are verified.
     topic: &'static str,
     replicas: Vec<i32>,
     clock_ahead_s: i64,
@@ -62,7 +62,8 @@ impl<'a> Choices<'a> {
         }
     }
 
-    /// Whether there are any candidates depends only on the cluster.
+    /// The candidate events for `feature`. Whether the result is empty depends only on the cluster setup, not on
+    /// the random choices.
     pub(super) fn of(&self, feature: Feature) -> Candidates {
         let groups =
             [Self::space, Self::outages, Self::losses, Self::environment, Self::operator, Self::admin];
@@ -132,7 +133,7 @@ impl<'a> Choices<'a> {
         let lose = |action, disks| Action::Disk(action, self.losing_node().into(), disks);
         let damage = |action, disks| Action::Disk(action, self.damaged_node.into(), disks);
         each(match feature {
-            // With one replica, the scheduler has every record synced.
+            // Safe even with one replica, because the plan then flushes every record.
             Feature::PowerLoss => vec![Action::Node(NodeAction::PowerLoss, self.losing_node().into())],
             Feature::WipedDisk if is_replicated => {
                 let all = if self.setup.keeps_quorum() { Disks::All } else { Disks::Logs };
@@ -171,7 +172,7 @@ impl<'a> Choices<'a> {
                 each(vec![self.on_node(ChangeAddress), Action::Node(ChangeAddress, Nodes::All)])
             }
             Feature::RestoredCopy if self.setup.replicas > 1 => {
-                // A voter must not forget its votes.
+                // Do not roll back the metadata disk of a KRaft voter, which must not forget its votes.
                 let disks = if shape.separate_controller { Disks::All } else { Disks::Logs };
                 let actions = [DiskAction::Copy, DiskAction::RestoreCopy];
                 vec![actions.map(|action| Action::Disk(action, self.losing_node().into(), disks)).into()]
@@ -187,7 +188,7 @@ impl<'a> Choices<'a> {
         }
     }
 
-    /// Each event is a problem and the operator's response to it.
+    /// The candidate events that consist of a fault followed by an operator's remedy.
     fn operator(&self, feature: Feature) -> Candidates {
         let responses = |problems: Vec<Action>, response| {
             problems.into_iter().map(|problem| vec![problem, self.on_node(response)]).collect()
@@ -200,7 +201,7 @@ impl<'a> Choices<'a> {
             Feature::ConfirmRemoval => {
                 responses(self.dispensable_segments(SegmentAction::Delete), NodeAction::ConfirmRemoval)
             }
-            // With more replicas the damage is repaired.
+            // Only with one replica: otherwise the broker repairs the corrupt segment from another replica.
             Feature::DropDamaged if self.setup.replicas == 1 => {
                 responses(self.dispensable_segments(SegmentAction::Corrupt), NodeAction::DropDamaged)
             }
@@ -222,7 +223,8 @@ impl<'a> Choices<'a> {
                 on(self.topic, Reassign(self.replicas.clone())),
                 on(self.topic, Reassign(self.replicas.clone())),
                 on(FLOOD, Reassign(self.replicas.clone())),
-                // The checked topics keep the number of their replicas.
+                // Evacuate only the unverified `FLOOD` topic, because verified topics must keep their replication
+                // factor.
                 on(FLOOD, Evacuate(self.node.into())),
             ]),
             Feature::DirectoryMove if shape.directories > 1 => {
@@ -249,13 +251,15 @@ impl<'a> Choices<'a> {
         }
     }
 
-    /// An action on a segment that is not checked, or on one that the store has too.
+    /// Applies `action` only to segments that are safe to lose: those of an unverified topic, or with a copy in
+    /// remote storage.
     fn dispensable_segments(&self, action: SegmentAction) -> Vec<Action> {
         let offloaded = self.setup.shape.remote_storage.then(|| segment(action, self.node, MIRRORED, true));
         [segment(action, self.node, FLOOD, false)].into_iter().chain(offloaded).collect()
     }
 
-    /// With two replicas, a loss on one and unnoticed damage on the other would leave no copy.
+    /// The node that may lose data. With two replicas it must be the node that gets silent corruption, or no
+    /// intact copy might remain.
     const fn losing_node(&self) -> i32 {
         if self.setup.replicas == 2 { self.damaged_node } else { self.node }
     }

@@ -1,4 +1,4 @@
-//! The names of what a seed can draw.
+//! The cluster features and fault kinds that a soak run chooses from.
 
 use std::fmt;
 
@@ -66,7 +66,7 @@ impl Feature {
         Self::value_variants().iter().copied()
     }
 
-    /// Whether it is injected by steps, so that a seed can run without it.
+    /// Whether this feature is a fault, which can be left out of a run without changing the cluster.
     pub(crate) fn is_fault(self) -> bool {
         self >= Self::ForeignFile
     }

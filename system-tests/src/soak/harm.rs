@@ -9,7 +9,7 @@ pub(super) enum Harm {
     None,
     /// The node is down, cut off or has a faulty disk.
     Outage,
-    /// It also loses or damages data.
+    /// The node loses data or has its data corrupted.
     Loss,
 }
 
@@ -32,7 +32,7 @@ pub(super) fn harm(action: &Action) -> Harm {
     }
 }
 
-/// Whether it damages a file and leaves the node as it is.
+/// Whether the action corrupts a file without otherwise affecting the node.
 pub(super) const fn is_corruption(action: &Action) -> bool {
     matches!(
         action,
@@ -52,7 +52,7 @@ pub(super) fn undo(action: &Action) -> Vec<Action> {
         Action::Node(NodeAction::Pause, _) => vec![node(NodeAction::Resume)],
         Action::Node(NodeAction::Isolate | NodeAction::CloseControllerPort, _) => vec![Action::Rejoin],
         Action::Disk(DiskAction::Slow(_), _, disks) => vec![repair(disks)],
-        // A node exits if the controller cannot be told of a hanging disk in time.
+        // Also start the node: it exits if it cannot report the hung disk to the controller in time.
         Action::Disk(DiskAction::Hang, _, disks) => vec![repair(disks), node(NodeAction::Start)],
         Action::Disk(DiskAction::DeleteFiles, ..) | Action::Topic(..) => vec![node(NodeAction::Heal)],
         Action::Disk(DiskAction::Break | DiskAction::Fault(_) | DiskAction::LoseWrites, _, disks) => {

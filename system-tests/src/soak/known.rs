@@ -15,7 +15,7 @@ pub(crate) struct KnownFailure {
     pub(crate) name: String,
     /// A seed that reproduces it.
     pub(crate) seed: Option<u64>,
-    /// The features that cause it together.
+    /// The combination of features that triggers the failure.
     pub(crate) features: Vec<Feature>,
 }
 
@@ -56,18 +56,18 @@ impl KnownFailure {
     }
 }
 
-/// Restricts what is run. It only skips seeds and leaves out events, so a seed keeps its cluster.
+/// A filter on seeds and fault events. It never changes the cluster that a seed generates.
 #[derive(Debug, Default)]
 pub(crate) struct Selection {
     pub(crate) with: Vec<Feature>,
     pub(crate) without: Vec<Feature>,
-    /// The faults to keep, or none for all.
+    /// The fault kinds to keep. If empty, all are kept.
     pub(crate) only: Vec<Feature>,
     pub(crate) known: Vec<KnownFailure>,
 }
 
 impl Selection {
-    /// The draw of a seed, unless it is to be skipped.
+    /// Generates the cluster and events for `seed`, or returns `None` if the filter rejects the seed.
     pub(crate) fn draw(&self, seed: u64, events: usize) -> Option<Draw> {
         let mut draw = Draw::new(seed, events);
         draw.retain(|fault| {

@@ -1,4 +1,5 @@
-//! Turns a draw into a plan that its cluster must survive, and adds availability checks during the faults.
+//! Turns randomly generated events into a plan that the cluster must survive, with availability checks during the
+//! faults.
 //!
 //! At most one node is impaired at a time. A node loses data only if no other has been impaired since all
 //! replicas were last in sync, and no other is impaired until they are in sync again. Any number of disks may
@@ -17,15 +18,16 @@ use crate::action::{Action, DiskAction, Disks, NodeAction, Nodes, StoreAction, T
 use crate::plan::{Condition, Plan, PlanStep, Start, Task};
 use crate::step::FLOOD;
 
-/// The pause before each action. No condition shows when a fault has had its full effect.
+/// The pause before each action. It is fixed because there is no way to observe that a fault has taken full
+/// effect.
 const DWELL: Duration = Duration::from_secs(1);
 /// The time for logs to roll, or for a broker to notice that a directory is full.
 const SETTLE: Duration = Duration::from_secs(3);
-/// Every other outage outlasts the broker session, so that the cluster fails over.
+/// The duration of every second outage. It exceeds the broker session timeout, to force a failover.
 const LONG_OUTAGE: Duration = Duration::from_secs(7);
 /// The time for which to retry a request that may be refused.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(3);
-/// Their names hash to all three partitions of the offsets topic.
+/// Group IDs that together hash to all three partitions of `__consumer_offsets`.
 const PROBE_GROUPS: [&str; 3] = ["probe-0", "probe-1", "probe-2"];
 const DAY_MS: u32 = 86_400_000;
 
@@ -82,7 +84,8 @@ impl Scheduler<'_> {
             self.prepare_for_advice();
         }
         for action in &event.actions {
-            // Shrinking a full disk would take the reserve that the advice relies on.
+            // When testing the broker's advice for freeing space, do not shrink an already full disk: following
+            // the advice needs the space released by the ballast file.
             if event.feature != Feature::Advice || !self.state.space.is_full(action, self.setup.shape) {
                 self.add(action);
             }
@@ -105,7 +108,7 @@ impl Scheduler<'_> {
     }
 
     fn add_harmless(&mut self, action: &Action) {
-        // A controller on a new disk needs space until it has allocated its files.
+        // Recover first: a controller whose disk was replaced needs free space to preallocate its files.
         if matches!(action, Action::Disk(_, _, Disks::Metadata)) && self.state.has_loss {
             self.recover();
         }
@@ -133,7 +136,7 @@ impl Scheduler<'_> {
 
     fn needs_every_node(&self, action: &Action) -> bool {
         match action {
-            // These use a disk, which may be the faulty one.
+            // These actions do I/O on a disk, which may be the disk that currently has a fault.
             Action::Disk(kind, ..) => matches!(kind, DiskAction::Fill | DiskAction::Free | DiskAction::Copy),
             Action::Node(kind, _) => !matches!(kind, NodeAction::SetClock(_)),
             _ => !self.takes_requests_in_outage(),
@@ -186,7 +189,8 @@ impl Scheduler<'_> {
         }
     }
 
-    /// As in Kafka, a replica that lags by more than `delete.retention.ms` misses tombstones and markers.
+    /// Raises `delete.retention.ms` to a day. As in Kafka, a replica that lags by more than that setting misses
+    /// tombstones and transaction markers.
     fn keep_tombstones(&mut self) {
         if self.setup.has(Feature::Compaction) && self.setup.replicas > 1 && !self.state.keeps_tombstones {
             self.state.keeps_tombstones = true;
@@ -210,13 +214,14 @@ impl Scheduler<'_> {
         });
     }
 
-    /// Whether it needs a particular replica, broker, file or space, which the faults may have taken away.
+    /// Whether the action may fail because it needs a replica, broker, file or disk space that a fault has made
+    /// unavailable.
     fn may_fail(&self, action: &Action) -> bool {
         use TopicAction::{Configure, Delete, Evacuate, Reassign, Recreate};
         let is_degraded = self.state.outage.is_some() || self.state.space.is_any_full();
         match action {
             Action::Topic(Delete, _) => false,
-            // On a degraded cluster, an earlier step may have failed to create it again.
+            // The topic may not exist: on a degraded cluster, an earlier step may have failed to recreate it.
             Action::Topic(Configure(_), topic) => {
                 topic == FLOOD && (is_degraded || self.state.was_flood_deleted)
             }
@@ -234,7 +239,8 @@ impl Scheduler<'_> {
         let is_long = self.outages.is_multiple_of(2);
         self.outages += 1;
         self.steps.push(Task::Sleep(if is_long { LONG_OUTAGE } else { DWELL }).into());
-        // A broker keeps leading the logs that it can still write, also if its followers cannot read them.
+        // Skip the availability check for these disk faults: a broker remains leader while it can write, even if
+        // its followers' fetches fail.
         let is_on_disk = matches!(cause, Action::Disk(DiskAction::Fault(_) | DiskAction::LoseWrites, ..));
         if is_long && !is_on_disk {
             self.check_availability();
@@ -243,7 +249,7 @@ impl Scheduler<'_> {
         self.wait(Condition::Running(Nodes::All));
     }
 
-    /// Checks what a cluster must still do without one node.
+    /// Adds steps that check that the cluster stays available while one node is impaired.
     fn check_availability(&mut self) {
         if !self.takes_requests_in_outage() {
             return;
@@ -268,7 +274,7 @@ impl Scheduler<'_> {
 
     /// Brings every replica and voter back in sync.
     fn restore_replicas(&mut self) {
-        // The reserve must last for as long as the disks are full.
+        // Check that offset commits still succeed on the full disks, using the space released by the ballast file.
         if self.state.space.is_any_full() && self.state.space.has_reserve() && self.state.impaired.is_empty()
         {
             self.wait_for_commits(IDLE);
@@ -284,7 +290,7 @@ impl Scheduler<'_> {
                 self.wait(Condition::NoOffsets { group: group.into(), topic: FLOOD.into() });
             }
         }
-        // Its only in-sync replica may be the one that was lost.
+        // Recreate the `FLOOD` topic, which may have lost its only in-sync replica.
         self.steps.push(Action::Topic(TopicAction::Recreate, FLOOD.into()).into());
         self.wait(Condition::InSync(None));
     }

@@ -1,4 +1,4 @@
-//! Draws the cluster of a seed and its workloads.
+//! Generates a random cluster configuration and workloads from a seed.
 
 use std::collections::BTreeSet;
 
@@ -12,17 +12,17 @@ use crate::plan::{ClusterShape, Consumer, Plan, Producer};
 use crate::step::{FLOOD, flooding};
 use crate::workload::{GroupType, Load};
 
-/// Has idempotent producers and the groups.
+/// The topic for idempotent producers and consumer groups.
 pub(super) const ORDERS: &str = "orders";
-/// Has transactions.
+/// The topic for transactional producers.
 const LEDGER: &str = "ledger";
-/// Is compacted, and has tombstones.
+/// A compacted topic with tombstones.
 pub(super) const ACCOUNTS: &str = "accounts";
-/// Is tiered, and deletes its local segments at once.
+/// A tiered topic whose local segments are deleted as soon as they are uploaded.
 const ARCHIVE: &str = "archive";
-/// Is tiered, and keeps its local segments.
+/// A tiered topic that keeps its local segments.
 pub(super) const MIRRORED: &str = "mirrored";
-/// Has no records, only committed offsets.
+/// An empty topic, used only for offset commits.
 pub(super) const IDLE: &str = "idle";
 
 /// The `delete.retention.ms` of [`ACCOUNTS`] while every replica keeps up.
@@ -30,10 +30,12 @@ pub(super) const TOMBSTONE_RETENTION_MS: u32 = 3_000;
 
 /// Segments roll often, so that compaction, offloading and retention have work within seconds.
 const SEGMENT_MS: u32 = 2_500;
-/// Longer than any outage or clock step, after which the client would be fenced for good.
+/// The transaction timeout. It exceeds any outage or clock jump, because a timeout would fence the producer
+/// permanently.
 const TRANSACTION_TIMEOUT_MS: &str = "86400000";
 
-/// Background work happens many times in a run, but seldom enough for five nodes on a small machine.
+/// Broker properties. Background tasks run many times per run, but rarely enough for five nodes to fit on a small
+/// machine.
 const BROKER: [(&str, &str); 12] = [
     ("broker.heartbeat.interval.ms", "1000"),
     ("controlled.shutdown.wait.ms", "3000"),
@@ -163,7 +165,7 @@ impl Setup {
         let mut topic = self.topic(name, partitions, first_node);
         let load =
             Load { records_per_second: Some(20), record_bytes: 1 << 10, ..Load::new(name, partitions) };
-        // The cost of a run follows the number of requests, not that of records.
+        // Use a long linger: a run's cost depends on the number of requests, not of records.
         let mut producer = Producer::new(load.client("linger.ms", "500"));
         if self.has(Feature::Transactions) && [LEDGER, ACCOUNTS].contains(&name) {
             producer.load.transaction_records = Some(20);
@@ -184,13 +186,13 @@ impl Setup {
         }
     }
 
-    /// A topic whose partitions prefer the nodes in turn, from the one with the index `first_node`.
+    /// A topic whose preferred leaders are assigned round-robin, starting at node index `first_node`.
     fn topic(&self, name: &str, partitions: i32, first_node: usize) -> NewTopic {
         let ids = (1..=i32::from(self.shape.nodes)).cycle().skip(first_node);
         let replicas = |index| ids.clone().skip(index).take(self.replicas.into()).collect();
         NewTopic::new(name, (0..).zip(0..partitions).map(|(index, _)| replicas(index)).collect())
             .config("segment.ms", SEGMENT_MS)
-            // The producers' clocks are right while a broker's is not.
+            // Accept timestamps that appear to be in the future when a broker's clock has been set back.
             .config("message.timestamp.after.max.ms", 86_400_000)
     }
 }

@@ -21,8 +21,8 @@ impl Space {
         use DiskAction::{Fill, LimitFiles, Shrink, Squeeze};
         let Action::Disk(kind @ (Fill | Shrink | Squeeze | LimitFiles(_)), ..) = action else { return false };
         let filled = filesystems(action, shape);
-        // `fill` and `squeeze` take time, in which the broker can release its ballast. So does a second
-        // `shrink` of a shared filesystem.
+        // `fill` and `squeeze` are gradual, so they may also consume the space that the broker frees by deleting
+        // its ballast file. So may a second `shrink` of a shared filesystem.
         let is_repeated = shape.shared_filesystem && matches!(action, Action::Disk(Shrink, _, Disks::Logs));
         self.is_reserve_taken |=
             matches!(kind, Fill | Squeeze) || is_repeated || !self.full.is_disjoint(&filled);
@@ -40,12 +40,14 @@ impl Space {
         !self.full.is_disjoint(&filesystems(action, shape))
     }
 
-    /// Whether offset commits must still succeed.
+    /// Whether the space released by the ballast file is still available, in which case offset commits must
+    /// succeed.
     pub(super) const fn has_reserve(&self) -> bool {
         !self.is_reserve_taken
     }
 
-    /// Whether every option of the advice must work. Compaction and offloading create files.
+    /// Whether every way of freeing space that the broker suggests must work. Compaction and offloading need to
+    /// create files.
     pub(super) const fn can_be_reclaimed(&self) -> bool {
         self.has_reserve() && !self.lacks_inodes
     }

@@ -9,7 +9,7 @@ use crate::operator::NewTopic;
 use crate::plan::{ClusterShape, Consumer, Plan, PlanStep, Producer, Start, Task};
 use crate::workload::{GroupType, Load};
 
-/// The pause after each step. No condition shows when a fault has had its full effect.
+/// The pause after each step. It is fixed because there is no way to observe that a fault has taken full effect.
 const STEP_PAUSE: Duration = Duration::from_secs(2);
 /// The time for which to retry a request that the cluster may refuse, for example while the only in-sync
 /// replica is down.

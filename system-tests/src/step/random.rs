@@ -73,7 +73,7 @@ impl Iterator for Steps {
             NodeState::Broken(directory) if choice < 16 => {
                 (Step::Mend(Place { directory, ..place }), NodeState::Repaired)
             }
-            // Any access to the disk would block.
+            // Choose an admin request, because a step that accesses the hung disk would block.
             NodeState::Hanging(_) => (Step::Relieve, *state),
             NodeState::Repaired => (Step::Kill(*node), NodeState::Down),
             state => (fill_or_free(place, choice, self.directory_bytes), state),

@@ -1,4 +1,4 @@
-//! Plimsoll, from beside the running executable or built by cargo in the same profile.
+//! Finds the `plimsoll` binary next to the running executable, or builds it with cargo in the same profile.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

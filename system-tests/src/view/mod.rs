@@ -60,7 +60,7 @@ impl View {
         }
     }
 
-    /// The latest lines that an overview has held back.
+    /// Takes the scenario's buffered output lines, which a run of many scenarios prints only on failure.
     pub(crate) fn take_held_lines(&self) -> Vec<String> {
         if let Kind::Row(row) = &*self.0 { row.take_lines() } else { Vec::new() }
     }

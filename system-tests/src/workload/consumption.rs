@@ -8,7 +8,7 @@ use super::packed::{Packed, to_column, to_time};
 use super::record::Stamp;
 use super::sent_log::RECORDS_MAX;
 
-/// The most reads that are kept. This leaves room for records that a group reads again.
+/// The maximum number of stored reads. It is twice the limit on sent records, to allow for redelivery.
 pub(crate) const READS_MAX: usize = 2 * RECORDS_MAX;
 
 /// A member's offset commit.
@@ -40,7 +40,8 @@ pub(crate) struct Consumption {
     /// The ranges of offsets that were read: the last offset, by partition and first offset.
     ranges: BTreeMap<(i32, i64), i64>,
     last_offsets: BTreeMap<i32, i64>,
-    /// The time of each assignment that has had no record yet, by member and partition.
+    /// When each partition was assigned, by member and partition. An entry is removed when its first record
+    /// arrives.
     assigned: BTreeMap<(u32, i32), Duration>,
 }
 

@@ -169,7 +169,7 @@ fn client(group_type: GroupType, bootstrap: &str) -> ClientConfig {
         GroupType::Classic => config.set("session.timeout.ms", "10000").set("heartbeat.interval.ms", "500"),
         GroupType::Consumer => config.set("group.protocol", "consumer"),
         GroupType::Streams => config.set("enable.auto.commit", "false"),
-        // The client refuses these for a share group.
+        // librdkafka rejects these properties for a share consumer.
         GroupType::Share => config
             .remove("auto.offset.reset")
             .remove("isolation.level")

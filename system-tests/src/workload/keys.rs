@@ -10,9 +10,9 @@ const KEYS: u64 = 100;
 
 /// With tombstones, a producer cycles through this many key slots in each partition.
 const SLOTS: u64 = 20;
-/// For each of the first slots: the rounds after which it moves to a new key, and whether it deletes the old
-/// one. The lifetimes differ, so that a tombstone is sometimes in the same segment as its key's values and
-/// sometimes in a much later one.
+/// The key lifetimes of the first six key slots: the number of writes before the slot switches to a new key, and
+/// whether the last write is a tombstone. Lifetimes vary so that tombstones land both in the same segment as their
+/// key's values and in much later segments.
 const LIFETIMES: [(u64, bool); 6] = [(2, true), (4, true), (16, true), (64, true), (8, false), (32, false)];
 
 /// A record's key, in a load without tombstones. No two producers share one.

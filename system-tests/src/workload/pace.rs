@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-/// The most lost time that a producer makes up for, so that a long stall does not cause a large burst.
+/// The maximum delay that a producer catches up on, so that a long stall does not cause a large burst.
 const CATCH_UP: Duration = Duration::from_millis(250);
 
-/// Each record is due one interval after the last one was due, not after it was sent: the client cannot wait
-/// for less than a millisecond, and every wait ends late.
+/// A fixed-rate send schedule. Intervals are measured between due times, not actual send times, because the
+/// client's waits last at least a millisecond and always overshoot.
 pub(super) struct Pace {
     interval: Duration,
     due: Option<Duration>,
@@ -17,7 +17,7 @@ impl Pace {
         Self { interval: Duration::from_secs(1) / records_per_second.max(1), due: None }
     }
 
-    /// When the record after the one that was sent at `now` is due.
+    /// Returns when the next record is due, given that a record was sent at `now`.
     pub(super) fn next(&mut self, now: Duration) -> Duration {
         let last = self.due.unwrap_or(now).max(now.saturating_sub(CATCH_UP));
         *self.due.insert(last + self.interval)

@@ -49,7 +49,7 @@ impl<const COLUMNS: usize> Packed<COLUMNS> {
     }
 }
 
-/// A time as a column, in microseconds.
+/// Converts a time to a column value, in microseconds.
 pub(super) fn to_column(time: Duration) -> i64 {
     i64::try_from(time.as_micros()).unwrap_or(i64::MAX)
 }

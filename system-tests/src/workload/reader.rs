@@ -145,7 +145,8 @@ fn read(
             }
             // The client continues by itself after any other error.
             Some(Err(_)) => {}
-            // The client reports an end only once, and `is_exhausted` may have failed then.
+            // Recheck the partitions that hit EOF early: librdkafka reports EOF only once, and the `is_exhausted`
+            // request may have failed at that time.
             None => contents.unfinished.retain(|partition| {
                 !stopped_early.get(partition).is_some_and(|position| is_exhausted(*partition, *position))
             }),

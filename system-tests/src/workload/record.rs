@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use crc_fast::CrcAlgorithm::Crc32Iscsi;
 use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
 
-/// The header in which a tombstone, which has no value, carries its stamp.
+/// The record header that carries a tombstone's `Stamp` (its ID and transaction), since a tombstone has no value.
 pub(super) const STAMP_HEADER: &str = "stamp";
 
 /// Producer, sequence, transaction and checksum.
@@ -103,8 +103,8 @@ impl Stamp {
 }
 
 fn checksum(bytes: &[u8]) -> u32 {
-    // `crc_fast::checksum` is inlined into this crate, and so is unoptimized in a debug build. A digest is
-    // not.
+    // Use `Digest` for speed: `crc_fast::checksum` would be inlined into this crate, and so be unoptimized in
+    // debug builds.
     let mut digest = crc_fast::Digest::new(Crc32Iscsi);
     digest.update(bytes);
     // The crate returns every CRC as a `u64`, so this conversion cannot fail.

@@ -6,9 +6,9 @@ use super::history::{Outcome, Sent};
 use super::packed::{Packed, to_column, to_time};
 use super::record::Stamp;
 
-/// The most records of a checked load. The final check needs about 300 bytes of memory for each.
+/// The maximum number of records in a verified workload. Verification needs about 300 bytes of memory per record.
 pub(crate) const RECORDS_MAX: usize = 5_000_000;
-/// The most records in the sample of an unchecked load.
+/// The maximum number of records sampled from a workload that is not verified.
 const SAMPLE_MAX: usize = 200_000;
 
 /// In the outcome column, an acknowledgement without an offset. Higher values are offsets, and lower ones
@@ -26,11 +26,11 @@ pub(crate) struct HistoryFull(pub(crate) String);
 #[derive(Default)]
 pub(super) struct SentLog {
     rows: Packed<7>,
-    /// The distinct errors, of which the client has a fixed number.
+    /// The distinct error messages. The list is bounded, because librdkafka has a fixed set of errors.
     errors: Vec<String>,
     last_offsets: BTreeMap<i32, i64>,
     limit: usize,
-    /// Whether every other row is dropped at the limit.
+    /// Whether to downsample at the size limit, by dropping every second record.
     is_sampled: bool,
     /// One in every `stride` records is kept.
     stride: usize,

@@ -18,8 +18,8 @@ const FLUSH_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The timeout of [`send_offsets`], and the `socket.timeout.ms` of its producer.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Longer than the call's timeout plus that of its last request, so that a slow broker shows as the client's
-/// own error.
+/// When to abandon a blocked `send_offsets` call. It exceeds the call's timeout plus one request timeout, so that
+/// librdkafka reports a slow broker first.
 const SEND_OFFSETS_DEADLINE: Duration = Duration::from_secs(15);
 
 /// Adds consumed offsets to the open transaction. After an error, the producer must be replaced.
@@ -69,7 +69,8 @@ pub(super) fn retry_step(
     }
 }
 
-/// When `init_transactions` times out, it reports the broker's last error in place of the timeout.
+/// Whether the operation can be resumed after `error`. A timed-out `init_transactions` reports the broker's last
+/// error instead of a timeout.
 fn is_resumable(error: &KafkaError) -> bool {
     error.rdkafka_error_code() == Some(RDKafkaErrorCode::OperationTimedOut)
         || matches!(error, KafkaError::Transaction(error) if error.is_retriable())

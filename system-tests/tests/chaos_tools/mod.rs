@@ -32,7 +32,7 @@ fn wait_for_text(wanted: &str, read: impl Fn() -> anyhow::Result<String>) -> any
     })?)
 }
 
-/// The scenarios that use a broker's own command and that change its authorizer.
+/// Runs the scenarios that use the broker's CLI or change its authorizer, on a secured cluster.
 #[test]
 fn scenarios_pass_with_sasl_ssl_and_acls() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;

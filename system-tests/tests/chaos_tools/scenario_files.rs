@@ -150,7 +150,7 @@ fn an_applications_children_end_with_the_scenario() -> anyhow::Result<()> {
         file.display()
     );
     assert_eq!(on_one_node(&text)?.0, Some(0));
-    // A zombie has no executable.
+    // Check `/proc/PID/exe`, which a zombie lacks, so that an unreaped process counts as exited.
     assert!(!Path::new(&format!("/proc/{}/exe", fs::read_to_string(file)?.trim())).exists());
     Ok(())
 }

@@ -17,7 +17,7 @@ use super::damage::Damage;
 use super::files::{Files, file_name, walk};
 use super::writer::{self, Deliveries, Partition, Records};
 
-/// The topic with one partition for each cell.
+/// The topic with one partition per matrix cell (a combination of file kind and damage).
 pub(crate) const CELLS: &str = "cells";
 pub(crate) const COMPACTED: &str = "compacted";
 /// A topic created after the oldest file copies were taken. Its log start offset is above 0.
@@ -27,7 +27,8 @@ const SEGMENT_MS: i64 = 600_000;
 
 pub(crate) struct Fixture {
     pub(crate) cluster: Cluster,
-    /// The committed records. A transaction stays open behind them, so later writes never become visible.
+    /// The committed records. An open transaction after them pins the last stable offset, so later writes never
+    /// become visible.
     pub(crate) expected: Records,
     /// The timestamp of the latest batch.
     pub(crate) timestamp: i64,

@@ -22,7 +22,8 @@ use fixture::{CELLS, Fixture};
 use results::{Cell, conclude, report};
 
 const TIMEOUT: Duration = Duration::from_secs(45);
-/// The number of parallel clusters for the cells that each need a restart. They mostly wait.
+/// The number of parallel clusters for the test cases that each need a restart. These cases spend most of their
+/// time waiting.
 const CLUSTERS: usize = 3;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -63,7 +64,8 @@ fn stopped_fixture(nodes: u8, partitions: usize) -> anyhow::Result<Fixture> {
     Ok(fixture)
 }
 
-/// Each cell has its own partition, and all share one restart.
+/// Tests damage to partition files. Each combination of file and damage gets its own partition, so one restart
+/// covers all.
 fn partition_files(nodes: u8) -> anyhow::Result<()> {
     let kinds = |fixture: &Fixture, index| partition_kinds(&fixture.directory(&(CELLS.into(), index)));
     let cells = Cell::selected(&kinds(&stopped_fixture(nodes, 1)?, 0));
@@ -99,7 +101,7 @@ fn partition_files(nodes: u8) -> anyhow::Result<()> {
     conclude(failures)
 }
 
-/// Each cell has its own restart.
+/// Tests damage to files outside partitions, with one restart per combination of file and damage.
 fn node_files(nodes: u8) -> anyhow::Result<()> {
     let cells = Cell::selected(&node_kinds(stopped_fixture(nodes, 1)?.node()));
     std::thread::scope(|scope| {

@@ -1,4 +1,4 @@
-//! Reads partitions with librdkafka and compares them with the model.
+//! Reads partitions with librdkafka and compares them with the expected records.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -14,11 +14,11 @@ use super::writer::{Partition, Record};
 use super::{Outcome, TIMEOUT};
 
 const POLL: Duration = Duration::from_millis(20);
-/// A fetch error counts as the outcome once nothing has arrived for this long. Shorter ones occur during
+/// A fetch error is treated as permanent once nothing has arrived for this long. Transient errors occur during
 /// start-up.
 const ERROR_DURATION: Duration = Duration::from_secs(3);
 
-/// The partitions without full service.
+/// The partitions that are not served completely and correctly, with the outcome of each.
 pub(crate) type Problems = BTreeMap<Partition, Outcome>;
 
 /// Reads the partitions of one topic. librdkafka's end-of-partition events do not name the topic.
@@ -55,7 +55,8 @@ impl<'a> Reader<'a> {
     }
 
     fn seek(&mut self, sixths: usize) -> anyhow::Result<()> {
-        // In the first segment, the transaction markers have later timestamps than the records behind them.
+        // Do not seek by timestamp in the first segment, where transaction markers have later timestamps than the
+        // records that follow them.
         let by_time = sixths > 1;
         let mut positions = TopicPartitionList::new();
         for (partition @ (topic, index), records) in &self.fixture.expected {

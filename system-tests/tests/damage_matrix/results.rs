@@ -8,7 +8,7 @@ use super::damage::Damage;
 use super::files::Kinds;
 use super::fixture::Fixture;
 
-/// A comma-separated list of substrings of the cells to run.
+/// The environment variable that selects test cases, as a comma-separated list of substrings of their names.
 const FILTER: &str = "DAMAGE_CELLS";
 
 pub(crate) struct Cell {
@@ -35,7 +35,8 @@ impl Cell {
         format!("{}:{}", self.kind, self.damage.name())
     }
 
-    /// Whether the file can be rebuilt from the segments, in which case only full service passes.
+    /// Whether the file can be rebuilt from the segments, in which case the broker must serve every record despite
+    /// the damage.
     pub(crate) fn is_derived(&self) -> bool {
         ["index", ".snapshot", "leader-epoch-checkpoint"].iter().any(|suffix| self.kind.ends_with(suffix))
     }

@@ -1,4 +1,5 @@
-//! Each test gives a journal, and asks about a record at offset 10 that was sent at second 10.
+//! Each test lists admin requests, and checks whether they allow the removal of a record at offset 10 that was
+//! sent at second 10.
 
 use super::*;
 

@@ -19,7 +19,8 @@ pub(super) struct Coordinators {
     leader: SocketAddr,
     follower: SocketAddr,
     probe_topic_id: Value,
-    /// The share coordinator writes nothing for a state epoch that it already has.
+    /// The last share state epoch sent. Incremented for each write, because the share coordinator ignores a
+    /// repeated epoch.
     state_epoch: i32,
 }
 
@@ -47,8 +48,8 @@ impl Coordinators {
         Ok(coordinators)
     }
 
-    /// Commits a write through each coordinator on broker `id`. All of them are then loaded, their earlier
-    /// writes are committed too, and the other broker has truncated what they lack.
+    /// Commits a write through each coordinator on broker `id`. This ensures that the coordinators are loaded,
+    /// their earlier writes are committed, and the other broker has truncated any divergent records.
     pub(super) fn commit_writes(&mut self, id: i32) -> anyhow::Result<()> {
         let mut client = Client::connect(if id == LEADER { self.leader } else { self.follower })?;
 

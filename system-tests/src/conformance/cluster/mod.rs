@@ -99,8 +99,8 @@ impl TestCluster {
         self.coordinators.commit_writes(LEADER)
     }
 
-    /// A paused follower becomes the leader before it runs again, so the writes since the pause are
-    /// truncated.
+    /// Moves the coordinators to the follower and back. A paused follower is elected before it resumes, so the
+    /// writes since the pause are truncated.
     fn fail_over(&mut self, client: &mut Client) -> anyhow::Result<()> {
         coordinators::elect(client, [FOLLOWER, LEADER])?;
         self.continue_follower()?;
@@ -110,7 +110,7 @@ impl TestCluster {
         self.coordinators.commit_writes(LEADER)
     }
 
-    /// The follower stops first, so that it leads nothing.
+    /// Stops both brokers, the follower first so that leadership does not move to it.
     fn stop(&mut self) -> anyhow::Result<()> {
         self.state = State::Stopped;
         for id in [FOLLOWER, LEADER] {

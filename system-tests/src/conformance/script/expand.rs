@@ -20,7 +20,7 @@ pub(super) type Bindings = BTreeMap<String, String>;
 
 pub(super) struct Expander<'a> {
     pub(super) library: &'a Library,
-    /// Picks one of each set of alternatives. Without it, every combination is taken.
+    /// If set, picks one random value from each `(a|b)` group. Otherwise every combination is expanded.
     pub(super) random: Option<&'a mut Xoshiro256PlusPlus>,
 }
 

@@ -17,7 +17,7 @@ const DRAWS: usize = 20;
 const MUTATION_RATE: f64 = 0.12;
 
 impl Library {
-    /// The sequence of a seed. Consecutive seeds take the generators in turn.
+    /// Generates the request sequence for `seed`. Consecutive seeds use the `generator` blocks round-robin.
     pub(crate) fn generate(&self, seed: u64) -> anyhow::Result<Sequence> {
         let generators: Vec<_> = self.all(BlockKind::Generator).collect();
         let generator = (seed as usize).checked_rem(generators.len()).and_then(|index| generators.get(index));

@@ -71,7 +71,7 @@ fn boundaries(field: &Field, current: &Value) -> Vec<Value> {
 fn element_boundaries(field: &Field) -> Vec<Value> {
     let list = match field.kind {
         Kind::Bool => json!([true, false]),
-        // A small producer id belongs to another sequence.
+        // Avoid small producer IDs, which the broker may have assigned to a concurrent test sequence.
         Kind::Int(_) if field.name.starts_with("ProducerId") => json!([-1, i64::MAX]),
         Kind::Int(width) => {
             let max = i64::MAX >> (64 - 8 * width);

@@ -4,7 +4,7 @@
 pub(crate) enum Operation {
     /// Suspends the follower, so that the coordinators' writes stay uncommitted.
     Pause,
-    /// Continues the follower, and waits until those writes are committed.
+    /// Resumes the follower, and waits until the coordinators' pending writes are committed.
     Resume,
     /// Moves the coordinators to the follower and back. Their uncommitted writes are lost.
     Failover,

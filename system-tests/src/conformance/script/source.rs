@@ -6,9 +6,9 @@ use anyhow::{Context as _, bail};
 pub(super) enum BlockKind {
     Case,
     Generator,
-    /// Steps with parameters, used as a step.
+    /// A macro: a parameterized list of steps that is invoked like a single step.
     Define,
-    /// Text, used as `%name`.
+    /// A text constant, referenced as `%name`.
     Let,
 }
 

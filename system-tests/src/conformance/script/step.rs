@@ -41,7 +41,7 @@ pub(crate) enum Action {
     Send(Request),
     /// Waits for the outstanding response on a connection.
     Await(String),
-    /// Takes the outstanding response on a connection if the broker is not holding it back.
+    /// Reads the outstanding response on the named connection, unless the request is still pending in the broker.
     Poll(String),
     Operate(Operation),
 }
@@ -50,7 +50,7 @@ pub(crate) enum Action {
 pub(crate) struct Step {
     /// The file and line.
     pub(crate) origin: String,
-    /// The alternatives of the line that this step took.
+    /// The values chosen for this step from the `(a|b)` groups in its source line.
     pub(crate) choices: Vec<String>,
     pub(crate) action: Action,
 }
@@ -164,7 +164,7 @@ fn parse_versions(api: &Api, range: &str) -> anyhow::Result<Vec<i16>> {
     Ok(versions.collect())
 }
 
-/// A line that parses back to the step.
+/// Formats the step in case file syntax.
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let request = match &self.action {

@@ -15,7 +15,8 @@ use crate::wait;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A connection with a topic of its own, whose configuration marks how far metadata has propagated.
+/// A connection for the tool's own requests. To wait for metadata propagation, it changes a config of a private
+/// marker topic and polls until the broker reports the new value.
 pub(crate) struct Client {
     address: SocketAddr,
     connection: Connection,
@@ -24,7 +25,7 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Connects without creating the topic, for requests that do not wait for metadata.
+    /// Connects without creating the marker topic, so the client cannot wait for metadata propagation.
     pub(crate) fn connect(address: SocketAddr) -> anyhow::Result<Self> {
         let marker_topic = format!("{}marker", Variables::new().prefix);
         Ok(Self { address, connection: Connection::open(address)?, marker_topic, marker: 1 })
@@ -85,8 +86,9 @@ impl Client {
         Ok(())
     }
 
-    /// Waits until the broker has acted on all metadata changes so far. A broker shows a change before it has
-    /// finished acting on it, so only a second marker proves that the work before the first is done.
+    /// Waits until the broker has applied all metadata changes so far, by changing a topic config and polling for
+    /// the new value. This is done twice, because a broker exposes new metadata before it has finished applying
+    /// it.
     pub(crate) fn await_metadata(&mut self) -> anyhow::Result<()> {
         for _ in 0..2 {
             self.marker += 1;

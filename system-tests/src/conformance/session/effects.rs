@@ -42,7 +42,8 @@ pub(super) fn is_transient(response: &Value) -> bool {
         .any(|error| matches!(*error, "CoordinatorLoadInProgress" | "ConcurrentTransactions"))
 }
 
-/// Sets the variables of a successful request. Null, -1 and a missing path leave a variable as it is.
+/// Stores values from a successful response in the request's capture variables. Null, -1 or a missing field leaves
+/// a variable unchanged.
 pub(super) fn capture(variables: &mut Variables, request: &Request, response: &Value) {
     if !response.is_object() || errors(response).iter().any(|error| *error != "MemberIdRequired") {
         return;

@@ -25,11 +25,11 @@ use connection::{Connection, RESPONSE_TIMEOUT, Received};
 use normalize::Normalizer;
 pub(super) use variables::{PREDEFINED, Variables};
 
-/// The outcome of a request that the broker is holding back.
+/// The outcome recorded for a request that the broker has not responded to yet.
 const PENDING: &str = "pending";
 /// The field that holds the last response to a request whose condition was never met.
 pub(super) const UNMET: &str = "Unmet";
-/// The time after which a request on a named connection counts as held back, unless a response is expected.
+/// How long to wait before recording an asynchronous request as pending, unless a response is expected.
 const PENDING_AFTER: Duration = Duration::from_millis(150);
 /// Replaces [`PENDING_AFTER`] on a cluster when the expected outcome is unknown, because Kafka's JVM is cold
 /// after a restart.
@@ -121,7 +121,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// A request on a named connection counts as held back after `timeout`.
+    /// Runs one step. A request on a named connection is recorded as pending if no response arrives within
+    /// `timeout`.
     fn step(&mut self, step: &'a Step, timeout: Duration) -> anyhow::Result<Value> {
         let (request, response) = match &step.action {
             Action::Send(request @ Request { connection: None, .. }) => (request, self.call(request)?),
@@ -170,7 +171,7 @@ impl<'a> Session<'a> {
                 self.connections.remove(&connection_name(request));
             }
 
-            // Stopped brokers apply the effects when they start.
+            // Do not wait for the request to take effect while the brokers are stopped: they apply it on restart.
             if !self.cluster.as_ref().is_some_and(|cluster| cluster.is_stopped()) {
                 effects::wait(self.client, request, &fields)?;
             }

@@ -23,7 +23,7 @@ const OPAQUE: [&str; 8] = [
 ];
 /// Lists whose order has a meaning.
 const ORDERED: [&str; 4] = ["Records", "Headers", "Synonyms", "AcquiredRecords"];
-/// Producer IDs from this value up are literals in cases. Brokers assign smaller ones.
+/// Producer IDs at or above this value are hard-coded in test cases. Brokers assign smaller IDs.
 const LITERAL_PRODUCER_IDS: i64 = 1_000_000_000;
 const DAY_MS: u64 = 86_400_000;
 /// The shortest repetition of a character that is written as `x^count`.
@@ -81,11 +81,12 @@ impl Normalizer<'_> {
         normalized.collect()
     }
 
-    /// Whether a list element belongs to another sequence.
+    /// Whether a list element, such as a topic or group, was created by another test sequence on the same broker.
     fn is_foreign(&self, element: &Value) -> bool {
         let mut texts = element.as_object().into_iter().flat_map(Map::values).filter_map(Value::as_str);
         if element.is_object() && matches!(self.request.api.name, "ListGroups" | "ListTransactions") {
-            // These also list ids without a prefix, such as the empty one.
+            // These APIs also return IDs with no test sequence's prefix, such as the empty ID. Keep only IDs with
+            // our prefix.
             return !texts.any(|text| text.starts_with(&self.variables.prefix));
         }
         texts.any(|text| self.variables.is_foreign(text))

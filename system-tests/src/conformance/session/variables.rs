@@ -45,7 +45,7 @@ impl Variables {
 
     /// Sets a variable to a value that the broker chose.
     pub(super) fn capture(&mut self, name: &str, value: Value, path: &str) {
-        // Only IDs get names, so that an epoch of 0 is not confused with producer ID 0.
+        // Map only IDs back to variable names, so that an epoch of 0 is not mistaken for producer ID 0.
         if path.ends_with("Id") && !path.ends_with("GenerationId") && !path.ends_with("SessionId") {
             let earlier = self.names.values().filter(|known| identifier(known) == name).count();
             self.names.entry(notation::text(&value)).or_insert(format!("{name}{}", "'".repeat(earlier)));
@@ -53,7 +53,8 @@ impl Variables {
         self.set(name, value);
     }
 
-    /// The variable that captured an id, with a `'` for each earlier id that it had.
+    /// The name of the variable that captured `id`. A reassigned variable gets a `'` suffix per earlier ID: `x`,
+    /// `x'`, `x''`.
     pub(super) fn name_of(&self, id: &Value) -> Option<String> {
         self.names.get(&notation::text(id)).map(|name| format!("${name}"))
     }

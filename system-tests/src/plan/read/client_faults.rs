@@ -9,14 +9,14 @@ use crate::plan::{Condition, Plan, Task};
 
 const COUNT_MAX: u32 = 1_000_000_000;
 
-/// `None` if `name` is another kind of action.
+/// Parses a client fault step. Returns `None` if `name` is not a client fault.
 pub(super) fn fault(name: &str, table: &Fields<'_>, plan: &Plan) -> Result<Option<ClientFault>> {
     let effect = match name {
         "delay-responses" => Effect::Delay(table.required("latency")?.duration()?),
         "reset-connections" => Effect::Reset,
         "lose-responses" => Effect::LoseResponse,
         "fail-requests" => {
-            // An error code has a meaning only for certain APIs.
+            // Require `api`, because an error code is meaningful only for specific APIs.
             table.required("api")?;
             Effect::Fail(error_code(table.required("error")?)?)
         }

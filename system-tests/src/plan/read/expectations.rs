@@ -41,7 +41,8 @@ fn template(field: Field<'_>) -> Result<&str> {
     template_problem(text).map_or(Ok(text), |problem| Err(field.invalid(problem)))
 }
 
-/// A single word in braces is taken for a placeholder. Other braces, as in JSON, are text.
+/// Validates the placeholders of a record template. A single word in braces is a placeholder; other braces, as in
+/// JSON, are literal.
 fn template_problem(text: &str) -> Option<String> {
     let enclosed = text.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
     let mut words = enclosed.filter(|word| {
@@ -84,7 +85,7 @@ fn selector(field: Field<'_>) -> Result<Selector> {
     selector.ok_or_else(|| field.expected(r#""key", "value", "header:NAME" or "json:FIELD""#))
 }
 
-/// Tries the selector on two records with the same `{key}`.
+/// Checks that `selector` extracts distinct IDs from two input records that have the same `{key}`.
 fn check_unique(field: Field<'_>, selector: &Selector, input: &Input) -> Result<()> {
     let topic = &input.topic;
     let id = |number| {

@@ -14,7 +14,7 @@ use crate::action::Settings;
 
 const DURATION_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// An error at a byte of the file.
+/// A validation error, with its byte offset in the file.
 #[derive(Debug)]
 pub(super) struct Invalid {
     pub(super) offset: usize,
@@ -23,7 +23,7 @@ pub(super) struct Invalid {
 
 pub(super) type Result<T> = std::result::Result<T, Invalid>;
 
-/// A table that remembers which keys were asked for, so that it can refuse the others.
+/// A TOML table that tracks which keys were read, so that unknown keys can be rejected.
 pub(super) struct Fields<'a> {
     table: &'a DeTable<'a>,
     offset: usize,
@@ -191,8 +191,8 @@ impl<'a> Field<'a> {
         Ok(Fields::new(table, self.value.span().start, title))
     }
 
-    /// Properties. TOML reads `a.b = 1` as nested tables, which become `a.b` again. `check` says what is wrong
-    /// with a key and its value.
+    /// Reads Kafka properties, flattening the nested tables that TOML makes of `a.b = 1`. `check` returns an error
+    /// message for an invalid key or value.
     pub(super) fn settings(self, check: impl Fn(&str, &str) -> Option<String>) -> Result<Settings> {
         let mut settings = Settings::new();
         let mut tables =

@@ -141,7 +141,7 @@ fn plan(file: &Fields<'_>, path: &Path, step: StepReader) -> Result<Plan> {
     let [topics, producers, consumers, applications, inputs, expectations, steps] =
         ["topic", "producer", "consumer", "application", "input", "expectation", "step"]
             .map(|key| file.optional(key, Field::tables).map(Option::unwrap_or_default));
-    // A misspelt table would otherwise be reported as a missing topic.
+    // Reject unknown keys first, or a misspelt table name would be reported as a missing topic.
     file.finish()?;
     if let Some(cluster) = cluster {
         plan.cluster = shape(&cluster.table()?)?;
@@ -177,7 +177,7 @@ fn plan(file: &Fields<'_>, path: &Path, step: StepReader) -> Result<Plan> {
     Ok(plan)
 }
 
-/// Reads tables one by one, each against the plan so far.
+/// Parses TOML tables in order, validating each against the plan built so far.
 fn add<T>(
     plan: &mut Plan,
     tables: Vec<Fields<'_>>,
@@ -228,7 +228,7 @@ fn name(field: Field<'_>) -> Result<&str> {
     }
 }
 
-/// One of the names that the file defines for a kind of thing.
+/// Reads a reference to a topic or other `kind` of item, and checks that it is among the defined `names`.
 fn defined<'a>(field: Field<'_>, kind: &str, names: impl Iterator<Item = &'a String>) -> Result<String> {
     let name = field.text()?;
     let names = names.map(String::as_str).collect::<Vec<_>>();

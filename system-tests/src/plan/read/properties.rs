@@ -25,7 +25,7 @@ fn problem(section: &str, key: &str, value: &str) -> Option<String> {
     (!is_valid).then(|| format!("expected {}, found {value:?}", values.describe()))
 }
 
-/// The keys of a section, each with its cell in the column "Values".
+/// The keys in a section of the configuration reference, each with the text of its "Values" column.
 fn rows(section: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
     let lines = REFERENCE.lines().skip_while(move |line| line.strip_prefix("## ") != Some(section)).skip(1);
     lines.take_while(|line| !line.starts_with("## ")).filter_map(|line| {
@@ -42,7 +42,8 @@ enum Values {
 }
 
 impl Values {
-    /// Returns `None` for free text, and for a single allowed value, since Apache Kafka allows others.
+    /// Parses a "Values" cell of the configuration reference. Returns `None` (no validation) for free text, and
+    /// for a single allowed value, since Apache Kafka allows others.
     fn parse(cell: &'static str) -> Option<Self> {
         let choices = |list: &'static str| list.split(", ").map(|word| word.trim_matches('`')).collect();
         Some(match cell.split(' ').collect::<Vec<_>>().as_slice() {

@@ -55,7 +55,8 @@ pub(super) fn step(table: &Fields<'_>, plan: &Plan) -> Result<PlanStep> {
     })
 }
 
-/// A step that may fail can be meant to show that the cluster refuses a value.
+/// Parses a step and validates its config values. Steps with `may_fail` are exempt, since they may set an invalid
+/// value on purpose.
 pub(super) fn step_with_valid_properties(table: &Fields<'_>, plan: &Plan) -> Result<PlanStep> {
     let step = step(table, plan)?;
     let problem = match &step.task {
@@ -331,7 +332,7 @@ impl Reader<'_, '_> {
         defined(self.table.required("application")?, "[[application]]", names)
     }
 
-    /// A group whose topic has a producer, without which it has nothing to catch up with.
+    /// Reads a group name. The group's topic must have a producer, or there would be nothing to catch up with.
     fn group(&self) -> Result<String> {
         let field = self.table.required("group")?;
         let group = defined(
@@ -352,7 +353,8 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// A group without a consumer. The coordinator of a group with members refuses commits from non-members.
+    /// Reads the name of a group that must have no consumers, because a non-empty group rejects commits from
+    /// non-members.
     fn unused_group(&self) -> Result<String> {
         let field = self.table.required("group")?;
         let group = super::name(field)?;

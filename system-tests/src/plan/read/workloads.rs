@@ -11,9 +11,9 @@ use crate::plan::{Application, CommandLine, Consumer, Plan, Producer};
 use crate::workload::{GroupType, Load};
 
 pub(super) const PARTITIONS_MAX: i32 = 10_000;
-/// Each client has several threads.
+/// The maximum number of clients in a workload, limited because each client runs several threads.
 const CLIENTS_MAX: u32 = 64;
-/// A record has room for its id and checksum.
+/// The allowed record sizes. The minimum fits the record's ID and checksum.
 const RECORD_BYTES: std::ops::RangeInclusive<u64> = 20..=512 << 10;
 
 pub(super) fn topic(table: &Fields<'_>, plan: &Plan) -> Result<NewTopic> {

@@ -62,7 +62,7 @@ impl Timeline<'_> {
     }
 }
 
-/// Records per second, as a level between each two samples.
+/// The points of a step plot of records per second between consecutive samples.
 fn rates(samples: &[TrafficSample], total: fn(&TrafficSample) -> u64) -> Vec<Point> {
     let levels = samples.iter().zip(samples.iter().skip(1)).flat_map(|(from, to)| {
         let rate =

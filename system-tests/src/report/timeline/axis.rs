@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-/// The most intervals between ticks. Their labels must fit on a phone.
+/// The maximum number of tick intervals, chosen so that the labels fit on a phone screen.
 const INTERVALS_MAX: u32 = 8;
 /// A tick beyond this percentage of the axis has no room for its label.
 const LABEL_PERCENT_MAX: f64 = 92.0;

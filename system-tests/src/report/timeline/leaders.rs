@@ -10,17 +10,17 @@ use crate::report::events::{Event, Subject};
 use crate::report::record::split_partition;
 
 const NODE_CLASSES: [&str; 5] = ["node1", "node2", "node3", "node4", "node5"];
-/// Further rows are folded away.
+/// The number of rows shown by default. The rest are collapsed.
 const ROWS_SHOWN: usize = 16;
-/// The most topics, and the most ranges of one topic's partitions, that a label lists. Its tooltip has all.
+/// The limits on topics, and on partition ranges per topic, in a row label. The tooltip lists everything.
 const TOPICS_LISTED: usize = 2;
 const RANGES_LISTED: usize = 4;
 
-/// Partitions with one history.
+/// A row of partitions that have the same leader history.
 struct Row<'a> {
     changes: &'a [(f64, i32)],
     absences: Vec<&'a Event>,
-    /// Indexes by topic.
+    /// Partition indexes, by topic.
     partitions: BTreeMap<&'a str, Vec<u32>>,
 }
 

@@ -108,7 +108,7 @@ fn samples(load: &LoadSeries) -> Vec<Sample> {
     samples.collect()
 }
 
-/// Each sample as a level over the time that it covers.
+/// The points of a step plot: each sample is a horizontal line over its time span.
 fn levels(samples: &[Sample], height: impl Fn(&Sample) -> f64) -> Vec<Point> {
     samples
         .iter()

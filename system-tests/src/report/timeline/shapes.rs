@@ -6,7 +6,7 @@ use maud::{Markup, html};
 
 use super::axis::Axis;
 
-/// A curve keeps at most two points in each of this many columns.
+/// The horizontal resolution of a plot. Curves are downsampled to at most two points per column.
 const COLUMNS: f64 = 500.0;
 
 /// A time, and a height from 0 to 1.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::leaders::is_internal;
 use crate::report::record::{ScenarioRecord, split_partition};
 
-/// The most topics that are drawn first.
+/// The maximum number of failed topics shown at the top of the timeline.
 const FAILED_TOPICS_MAX: usize = 3;
 
 /// The topics that the failure names, or else the scenario's only topic.

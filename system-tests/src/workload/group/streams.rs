@@ -176,7 +176,8 @@ impl StreamsMember {
         exchange(self.coordinator.insert(stream), name, version, request)
     }
 
-    /// Asks the next broker each time, since any may be down or out of date.
+    /// Connects to the group coordinator. Each call asks a different broker, since any broker may be down or have
+    /// stale metadata.
     fn find_coordinator(&mut self) -> anyhow::Result<TcpStream> {
         self.brokers.rotate_left(1);
         let mut broker = connect(*self.brokers.first().context("there is no broker")?)?;

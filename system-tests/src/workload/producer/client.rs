@@ -57,7 +57,7 @@ impl Load {
             // refused, librdkafka bumps its epoch and resends the unacknowledged batches of all partitions.
             // That duplicates those that were written.
             config.set("max.in.flight.requests.per.connection", "1");
-            // Otherwise a load with a rate sends one request for each record.
+            // Without a longer linger, a rate-limited producer sends one request per record.
             config.set("linger.ms", "50");
         }
 

@@ -87,8 +87,8 @@ impl Worker {
             let fate = self.end_transaction(transaction % 4 == 3);
             fates.insert((self.number, transaction), fate);
 
-            // The coordinator fences a producer whose transaction has timed out. An application starts a new
-            // one.
+            // The coordinator fences a producer whose transaction has timed out. Create a new producer, as an
+            // application would.
             let has_timed_out = fate == Fate::Unknown && begun.elapsed() >= self.load.transaction_timeout();
             if !self.shared.stopped() && (has_timed_out || self.has_aborted_too_early(transaction)) {
                 let Ok(client) = self.load.connect(self.number, &self.bootstrap, &self.shared) else { break };
