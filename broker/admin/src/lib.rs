@@ -1,6 +1,6 @@
 //! An admin client for Kafka's public APIs, and the commands that use it.
 
-// Unlike the standard macros, these ignore a closed pipe, so a command finishes its work and keeps its exit code.
+// The print macros of `anstream` ignore a closed pipe, so a command finishes its work and keeps its exit code.
 #[macro_use(eprint, eprintln, print, println)]
 extern crate anstream;
 

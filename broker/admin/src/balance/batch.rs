@@ -9,11 +9,11 @@ use super::plan::Plan;
 use super::survey::Measured;
 use crate::client::Reassignment;
 
-/// The throttles of a topic's moves must fit into one config value.
+/// The most moves in one batch, so that a topic's list of throttled replicas fits into one config value.
 const MOVES_MAX: usize = 500;
 
-/// The time that one broker's part of a batch takes at the throttle, unless a single replica takes longer. A killed
-/// command leaves only one batch in flight.
+/// The target duration of a batch at the throttled rate. A single large replica may exceed it. Short batches limit
+/// the work that a killed command leaves in flight.
 const BATCH_SECONDS: u64 = 30;
 
 /// The move of one partition.
@@ -55,11 +55,12 @@ pub(super) fn moves(plan: &Plan) -> Vec<Move> {
     moves.collect()
 }
 
-/// Puts each move into the first batch in which its targets have time for it, so that all targets work at once.
+/// Splits the moves into batches. Each move joins the earliest batch in which its target brokers are within their
+/// byte budget, so that all targets copy in parallel.
 pub(super) fn batches(moves: Vec<Move>, bytes_per_second: u64) -> Vec<Vec<Move>> {
     let max_bytes = bytes_per_second.saturating_mul(BATCH_SECONDS);
     let mut batches = Vec::<Vec<Move>>::new();
-    // Each target's last batch, and its bytes in it.
+    // For each target broker, the index of its last batch and the bytes that it receives in that batch.
     let mut targets = BTreeMap::<BrokerId, (usize, u64)>::new();
     let mut first_open = 0;
     for planned in moves {
@@ -86,10 +87,10 @@ pub(super) fn batches(moves: Vec<Move>, bytes_per_second: u64) -> Vec<Vec<Move>>
     batches
 }
 
-/// The room of each target, from which moves take what they have yet to copy.
+/// Tracks the free space of target directories. Each move reserves the bytes that it has yet to copy.
 pub(super) struct Rooms<'a> {
     measured: &'a BTreeMap<BrokerId, Vec<Measured>>,
-    /// By broker and filesystem size: directories of the same size may be on one filesystem.
+    /// The reserved bytes, by broker and filesystem size, since directories of equal size may share a filesystem.
     taken: BTreeMap<(BrokerId, Option<u64>), u64>,
 }
 

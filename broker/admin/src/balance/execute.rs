@@ -23,7 +23,8 @@ impl Session<'_> {
                 if !self.is_held().await? {
                     let moves = self.admit(&planned, &mut failures).await?;
                     let throttles = Throttles::prepare(self.admin, &moves).await?;
-                    // The rates of another command's batch would be taken for the operator's, and stay.
+                    // Refuse to overlap with another command: its throttle rates would be mistaken for the
+                    // operator's and never be removed.
                     ensure!(Throttles::find(self.admin).await?.is_empty(), "other moves are throttled");
                     admitted = Some((throttles, moves));
                 }
@@ -101,8 +102,8 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Waits until every broker's metadata has the end of the moves. Until then it lists both the old and the new
-    /// replicas, and a plan from that would raise the replication factor.
+    /// Waits until every broker's metadata shows the moves as complete. Stale metadata lists both the old and the
+    /// new replicas, so a plan based on it would raise the replication factor.
     pub(super) async fn until_brokers_know(&self, moves: Vec<Move>) {
         let names = Vec::from_iter(moves.iter().map(|it| it.name.topic.to_string()).collect::<BTreeSet<_>>());
         if names.is_empty() {

@@ -22,9 +22,9 @@ pub(super) struct Layout {
 pub(super) struct Directory {
     pub(super) broker: BrokerId,
     pub(super) path: String,
-    /// The size of its filesystem, in proportion to which it is filled.
+    /// The size of the directory's filesystem. The planner fills directories in proportion to this size.
     pub(super) total_bytes: u64,
-    /// The size of the replicas that it can take before its low watermark.
+    /// The bytes that the directory can take before it reaches its low disk watermark.
     pub(super) room_bytes: u64,
     pub(super) is_offline: bool,
     /// Whether it is cordoned, or placement on its broker is paused.
@@ -52,7 +52,7 @@ pub(super) struct Partition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Replica {
     pub(super) broker: BrokerId,
-    /// Unknown if its broker or its directory is down.
+    /// The replica's log directory; `None` if the broker or the directory is down.
     pub(super) directory: Option<DirectoryIndex>,
 }
 
@@ -85,14 +85,15 @@ impl Layout {
         usage
     }
 
-    /// The difference between the fullest and the emptiest open directory, as a fraction of their mean.
+    /// The gap in utilization between the fullest and the emptiest directory, as a fraction of the mean. Only
+    /// directories that accept new replicas count.
     pub(super) fn spread(&self, usage: &[Usage]) -> f64 {
         let open = self.directories.iter().zip(usage).filter(|(directory, _)| directory.is_open());
         spread(open.map(|(directory, usage)| (usage.bytes as f64, directory.total_bytes as f64)))
     }
 }
 
-/// The range of the ratios of amount to capacity, as a fraction of their mean.
+/// The highest minus the lowest utilization of `(amount, capacity)` pairs, as a fraction of the mean.
 pub(super) fn spread(amounts: impl Iterator<Item = (f64, f64)> + Clone) -> f64 {
     let ratios = amounts.clone().map(|(amount, capacity)| amount / capacity);
     let range = ratios.clone().fold(0.0, f64::max) - ratios.fold(f64::MAX, f64::min);

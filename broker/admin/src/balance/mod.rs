@@ -1,7 +1,7 @@
 //! `plimsoll rebalance` and `plimsoll broker drain`: plan replica moves, and carry them out.
 //!
-//! The commands keep no state of their own. One that is run again waits for the moves in flight, removes their
-//! throttles, and plans from what it finds.
+//! The commands are stateless. A rerun waits for the moves in flight, removes their throttles, and plans from the
+//! cluster's current layout.
 
 mod batch;
 mod execute;

@@ -11,7 +11,7 @@ use super::batch::Move;
 use super::plan::Plan;
 use crate::terminal::{Table, bytes, count, duration, list};
 
-/// The most moves that the text lists.
+/// The maximum number of moves in the text output.
 const LISTED_MAX: usize = 20;
 
 #[derive(Debug, Serialize)]
@@ -21,9 +21,10 @@ pub(super) struct Report {
     /// The replicas that cannot be drained.
     obstacles: Vec<Obstacle>,
     copied_bytes: u64,
-    /// The time that the busiest broker needs at the throttle.
+    /// The time that the busiest broker needs for its copies at the throttled rate.
     min_seconds: u64,
-    /// The difference between the fullest and the emptiest open directory, as a fraction of their mean.
+    /// The gap in utilization between the fullest and the emptiest directory, as a fraction of the mean. Only
+    /// directories that accept new replicas count.
     spread: Change<f64>,
     pub(super) elections: usize,
     /// Whether the goal is reached, as far as it can be.
@@ -104,7 +105,7 @@ impl Report {
         }
     }
 
-    /// Adds the plan that has followed this one.
+    /// Merges the report of the command's next plan into this report.
     pub(super) fn extend(&mut self, next: Self) {
         for directory in &mut self.directories {
             let is_same = |it: &&Directory| it.broker == directory.broker && it.path == directory.path;

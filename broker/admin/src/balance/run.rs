@@ -1,4 +1,4 @@
-//! The steps of both commands: finish earlier moves, plan, confirm, move, and plan again.
+//! The steps of `rebalance` and `broker drain`: finish earlier moves, plan, confirm, move, and plan again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -16,7 +16,7 @@ use super::{Pace, Watermarks, leaders};
 use crate::client::{self, Admin, ConfigChange, Resource};
 use crate::terminal::{Failures, Output, count, list, printable};
 
-/// The number of plans that one command carries out. Later ones cover what has changed or failed during the first.
+/// The most plans that one command executes. Replanning picks up failed moves and changes in the cluster.
 const PLANS_MAX: usize = 3;
 
 const CORDONED: &str = "cordoned.log.dirs";
@@ -122,7 +122,7 @@ impl Session<'_> {
         unreachable!("the last round returns")
     }
 
-    /// Returns whether there were any.
+    /// Waits for the moves that were already in flight, and returns whether there were any.
     async fn finish_earlier_moves(&self, layout: &Layout) -> anyhow::Result<bool> {
         let throttles = Throttles::find(self.admin).await?;
         if !throttles.is_empty() {
@@ -144,7 +144,8 @@ impl Session<'_> {
         Ok(moving > 0)
     }
 
-    /// Brokers apply the end of a move one after the other, and one of them may be restarting.
+    /// Reads the layout, retrying until no partition is moving. Brokers see a move complete at different times,
+    /// and a broker may be restarting.
     async fn survey_when_settled(&self) -> anyhow::Result<Layout> {
         let mut layout = Layout::default();
         let look = async || {
@@ -156,7 +157,8 @@ impl Session<'_> {
         Ok(layout)
     }
 
-    /// Keeps new replicas off what is drained. A broker that is down gets none, and cannot be configured.
+    /// Cordons the directories being drained. Brokers that are down are skipped: they cannot be configured, and
+    /// get no new replicas.
     async fn cordon(&self, goal: &Goal, layout: &Layout) -> anyhow::Result<()> {
         let Goal::Drain { brokers, directory, .. } = goal else { return Ok(()) };
         for broker in brokers {

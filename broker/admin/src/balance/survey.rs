@@ -21,7 +21,7 @@ pub(super) struct Measured {
 }
 
 impl Session<'_> {
-    /// The pauses of `plimsoll hold`. Apache Kafka has none.
+    /// Reads which automatic movements `plimsoll hold` has paused. An Apache Kafka cluster has no such pauses.
     pub(super) async fn holds(&self) -> anyhow::Result<Holds> {
         let configs = client::only(self.admin.configs([Resource::Cluster], &[Holds::KEY]).await)?;
         let value = configs.get(Holds::KEY).and_then(|config| config.value.as_deref());
@@ -94,7 +94,7 @@ impl Session<'_> {
     }
 }
 
-/// What the log directories have of one partition.
+/// The information that DescribeLogDirs reports about one partition's replicas.
 #[derive(Default)]
 struct Stored {
     bytes: u64,

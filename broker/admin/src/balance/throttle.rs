@@ -1,7 +1,8 @@
 //! Sets and removes the replication throttles of a batch (KIP-73).
 //!
-//! Replicas are listed before the rates are set, and until they are removed. So a listed replica shows that a killed
-//! command may have left rates, and a rate without one is the operator's.
+//! The topics' lists of throttled replicas are set before the brokers' rates, and cleared after them. A non-empty
+//! list therefore means that a killed command may have left rates behind. Rates without a list belong to the
+//! operator.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +27,7 @@ type Changes = BTreeMap<Resource, BTreeMap<String, ConfigChange>>;
 /// The throttles of a batch.
 #[derive(Debug, Default)]
 pub(super) struct Throttles {
-    /// The changes that list its replicas.
+    /// The config changes that add the batch's replicas to the lists of throttled replicas.
     listing: Changes,
     /// The changes that remove the throttles again.
     brokers: Changes,
@@ -119,7 +120,8 @@ impl Throttles {
         Ok(())
     }
 
-    /// The changes of the brokers that are running, and of the others. Only a broker itself can change its configs.
+    /// Splits the config changes into those for running brokers and the rest. A broker's configs can only be
+    /// changed while it runs.
     async fn split_by_running(&self, admin: &Admin) -> anyhow::Result<(Changes, Changes)> {
         let running: BTreeSet<_> = admin.cluster().await?.running().map(Resource::Broker).collect();
         Ok(self.brokers.clone().into_iter().partition(|(broker, _)| running.contains(broker)))
@@ -130,7 +132,7 @@ fn restore(before: Option<&String>) -> ConfigChange {
     before.cloned().map_or(ConfigChange::Unset, ConfigChange::Set)
 }
 
-/// The values that each resource sets itself. A topic that was deleted meanwhile is left out.
+/// Reads the configs set directly on each resource, without inherited values. Skips deleted topics.
 async fn own_values(
     admin: &Admin,
     resources: impl IntoIterator<Item = Resource>,

@@ -15,10 +15,10 @@ use super::throttle::without_deleted;
 use crate::client::{Reassignment, Replica};
 use crate::terminal::{Failures, Progress, bytes, count, duration, list};
 
-/// The least time between two looks at the cluster. In a large one it is four times what a look takes.
+/// The minimum polling interval. In a large cluster, the interval is four times the duration of a poll.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-/// The number of times that a copy into a directory is requested.
+/// The most attempts to move a replica into its target log directory.
 const ATTEMPTS_MAX: usize = 3;
 
 /// The moves that have not ended.
@@ -30,7 +30,7 @@ pub(super) struct Remaining {
     down: BTreeSet<BrokerId>,
 }
 
-/// What a broker has of each partition, and in which directory.
+/// The replicas of each partition on each broker, with the paths of their log directories.
 type Copies<'a> = HashMap<(BrokerId, &'a TopicPartition), Vec<(&'a str, &'a Replica)>>;
 
 fn copies(measured: &BTreeMap<BrokerId, Vec<Measured>>) -> Copies<'_> {
@@ -45,15 +45,15 @@ fn copies(measured: &BTreeMap<BrokerId, Vec<Measured>>) -> Copies<'_> {
     copies
 }
 
-/// The moves of a batch that are in flight, each with the number of requests for its directories.
+/// A batch's moves in flight, each with the number of times that its target directories were requested.
 pub(super) struct InFlight<'a> {
     pub(super) moves: Vec<(Move, usize)>,
     pub(super) failures: &'a mut Failures,
 }
 
 impl Session<'_> {
-    /// Calls `look` until no move remains. Its errors are tolerated for as long as a stall is, so that the wait
-    /// outlasts the restart of a broker or a controller. `later` is the work that follows.
+    /// Polls `look` until no move remains. Errors are tolerated until the stall timeout, so that the wait survives
+    /// a broker or controller restart. `later` is the work of later batches, for the progress display.
     pub(super) async fn wait(
         &self,
         later: &Remaining,
@@ -148,7 +148,7 @@ impl Session<'_> {
                 let current = found(broker).iter().find(|(_, replica)| !replica.is_future);
                 let copy = found(broker).iter().find(|(directory, _)| directory == path);
                 let is_in_place = copy.is_some_and(|(_, replica)| !replica.is_future);
-                // Without a replica, its topic was deleted or an operator has cancelled the move.
+                // A missing replica means that the topic was deleted or an operator cancelled the move.
                 if !is_reassigning && (is_in_place || current.is_none()) {
                     continue;
                 }
@@ -190,7 +190,7 @@ impl Session<'_> {
             failures.keep("cancelling", without_deleted(self.admin.reassign(&steps.cancellations).await));
         }
         for (broker, directories) in &steps.directories {
-            // A refused request is repeated at the next look.
+            // A refused request is retried at the next poll.
             for (name, result) in self.admin.move_to_directories(*broker, directories).await {
                 if let Err(error) = result {
                     eprintln!("Broker {broker} does not move {name} between its directories: {error}");
@@ -200,7 +200,7 @@ impl Session<'_> {
     }
 }
 
-/// The requests that follow from one look.
+/// The requests to send after one poll of the moves.
 #[derive(Default)]
 struct Steps {
     cancellations: BTreeMap<TopicPartition, Option<Vec<BrokerId>>>,
@@ -212,7 +212,7 @@ impl Steps {
         if is_reassigning {
             self.cancellations.insert(planned.name.clone(), None);
         }
-        // A request for a replica's current directory cancels its copy.
+        // Moving a replica to its current directory cancels its pending move between directories.
         for (broker, _) in &planned.copies {
             let mut found = copies.get(&(*broker, &planned.name)).into_iter().flatten();
             if let Some((path, _)) = found.find(|(_, replica)| !replica.is_future) {

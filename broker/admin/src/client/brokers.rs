@@ -54,7 +54,7 @@ impl Admin {
         self.with_peer(Route::Any, async |peer| self.describe_cluster(peer).await).await
     }
 
-    /// Also remembers the brokers' addresses.
+    /// Sends DescribeCluster, and caches the brokers' addresses.
     pub(crate) async fn describe_cluster(&self, peer: &Peer) -> Result<Cluster, Error> {
         let lists_fenced = peer.version::<DescribeClusterRequest>()? >= FENCED_VERSION;
         let request = DescribeClusterRequest::default().with_include_fenced_brokers(lists_fenced);

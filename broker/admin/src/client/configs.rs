@@ -32,7 +32,7 @@ pub enum Resource {
 }
 
 impl Resource {
-    /// The type and the name in requests.
+    /// The resource type and resource name, as config requests encode them.
     fn key(&self) -> (i8, String) {
         match self {
             Self::Topic(name) => (2, name.clone()),
@@ -78,7 +78,7 @@ pub enum ConfigSource {
     Cluster,
     /// In the `server.properties` of the broker that responded.
     File,
-    /// Nowhere.
+    /// Not set anywhere, so the built-in default applies.
     Default,
 }
 

@@ -12,7 +12,7 @@ use wire::ids::BrokerId;
 
 use super::{Admin, Error};
 
-/// The delay before the next address is tried beside one that has not responded.
+/// How long to wait for a connection before trying the next address in parallel.
 const NEXT_ADDRESS_DELAY: Duration = Duration::from_secs(1);
 
 /// A connection to one broker. Its requests time out, and are not retried.
@@ -83,13 +83,13 @@ impl Admin {
         let address = known().ok_or(Error::BrokerDown(broker))?;
         let connected = self.peer_at(&address).await;
         if connected.is_err() {
-            // The broker may return at another address.
+            // Forget the cached address, since the broker may restart with a different one.
             self.state.lock().addresses.remove(&broker);
         }
         connected
     }
 
-    /// The connection to the first candidate that responds, which then stays the first.
+    /// Connects to the first candidate address that responds. Later calls try that address first.
     pub(super) async fn any_peer(&self) -> Result<Peer, Error> {
         let candidates = self.state.lock().candidates.clone();
         let mut waiting = candidates.iter();
@@ -129,8 +129,8 @@ impl Admin {
         Ok(peer)
     }
 
-    /// Makes the broker the last candidate. After a timeout its connection is dropped too, because responses come
-    /// in order and later requests would wait behind the late one.
+    /// Moves a failed broker to the end of the addresses to try. After a timeout, also drops its connection,
+    /// because later requests would queue behind the overdue response.
     pub(super) fn avoid(&self, peer: &Peer, error: &Error) {
         let mut state = self.state.lock();
         state.candidates.sort_by_key(|address| *address == peer.address);

@@ -14,7 +14,7 @@ pub struct Moves {
     pub reassignments: BTreeMap<TopicPartition, Reassignment>,
     /// The replicas that are being copied, sorted by partition.
     pub copies: Vec<NewReplica>,
-    /// The brokers whose directories are unknown, with the reason.
+    /// The brokers whose log directories could not be described, each with the error.
     pub gaps: Vec<(BrokerId, Error)>,
     /// The brokers that are not running. Their moves between directories are unknown, and resume when they start.
     pub down: Vec<BrokerId>,

@@ -10,7 +10,7 @@ use wire::ids::BrokerId;
 
 use crate::terminal::printable;
 
-/// A failed request, or the failure for one of its subjects.
+/// The failure of a whole request, or of one item in it, such as a topic or a partition.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -22,7 +22,7 @@ pub enum Error {
         /// What failed.
         cause: Arc<ConnectError>,
     },
-    /// No address could be connected to. It has the error of each.
+    /// Connecting failed for every address. Holds the error for each address.
     #[error("no broker responds: {}", join(.0))]
     Unreachable(Vec<Error>),
     /// The request brought no response.
@@ -55,15 +55,15 @@ pub enum Error {
     /// The partition is offline.
     #[error("the partition has no leader")]
     NoLeader,
-    /// The user may not see all that the result depends on.
+    /// The user is not authorized to see everything that the result depends on.
     #[error("some may be hidden, because no ACL allows Describe on the cluster")]
     Hidden,
-    /// Only replicas that a reassignment adds are in sync.
+    /// A reassignment cannot be cancelled safely, because only the replicas being added are in sync.
     #[error(
         "none of its old replicas is in sync, so cancelling the move would lose records; bring one back first"
     )]
     NoOldReplicaInSync,
-    /// The response does not mention the subject.
+    /// The response has no entry for the requested item.
     #[error("the broker's response omits it")]
     Omitted,
 }
@@ -104,7 +104,7 @@ impl Error {
             Self::Unreachable(errors) => errors.iter().any(Self::is_retriable),
             Self::Call { cause, .. } => matches!(**cause, CallError::Closed),
             Self::Timeout { .. } | Self::BrokerDown(_) | Self::NoLeader => true,
-            // The protocol calls these retriable, but they are a verdict on an operator's request.
+            // Kafka classifies these errors as retriable, but for an admin command they are a final result.
             Self::Refused {
                 code:
                     Code::UnknownTopicOrPartition
@@ -122,7 +122,7 @@ impl Error {
         }
     }
 
-    /// Whether the broker closed the connection in the way of a listener with another security protocol.
+    /// Whether the way the broker closed the connection suggests a `security.protocol` mismatch.
     #[must_use]
     pub fn suggests_another_protocol(&self) -> bool {
         match self {
@@ -161,7 +161,7 @@ fn name(code: ResponseError) -> String {
     name
 }
 
-/// Many responses have no message.
+/// A fallback explanation of an error code, for responses without an error message.
 const fn explanation(code: ResponseError) -> Option<&'static str> {
     use ResponseError as Code;
     Some(match code {

@@ -56,7 +56,7 @@ impl Group {
 /// The groups or transactions that the coordinators listed.
 pub(crate) struct Listing<T> {
     pub(crate) found: Vec<T>,
-    /// The reasons why some may be missing, each with its subject.
+    /// The errors that may have left the listing incomplete, each with the name of what failed.
     pub(crate) gaps: Vec<(String, Error)>,
 }
 
@@ -110,7 +110,7 @@ impl Admin {
         Ok(listing)
     }
 
-    /// What is in a partition without a leader is listed by no broker.
+    /// Reports the leaderless partitions of a coordinator topic. No broker lists their groups or transactions.
     async fn missing_coordinators(&self, topic: &str, cluster: &Cluster) -> Vec<(String, Error)> {
         let is_running = |leader: BrokerId| cluster.running().any(|broker| broker == leader);
         match self.topic(topic).await {

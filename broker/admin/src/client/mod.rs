@@ -44,7 +44,7 @@ pub(crate) use members::Member;
 pub(crate) use offsets::{Isolation, Lookup};
 pub(crate) use transactions::{OpenTransaction, Transaction};
 
-/// The result for each subject of a request. Every subject that was requested has one.
+/// One result for each item (topic, partition, group, ...) of a request. No requested item is missing.
 pub type Results<K, T> = BTreeMap<K, Result<T, Error>>;
 
 /// Opens authenticated connections.
@@ -94,14 +94,14 @@ impl Admin {
         self.options.timeout() / 2
     }
 
-    /// The timeout for a request to carry, so that the broker's error arrives before the client gives up.
+    /// The value for a request's timeout field, short enough that the broker responds before the client times out.
     #[must_use]
     pub fn broker_timeout_ms(&self) -> i32 {
         i32::try_from((self.request_timeout() * 2 / 3).as_millis()).unwrap_or(i32::MAX)
     }
 }
 
-/// Takes the result of the only subject of a request.
+/// Extracts the result of a request for a single item.
 pub(crate) fn only<K, T>(results: Results<K, T>) -> Result<T, Error> {
     assert!(results.len() <= 1, "the request had one subject");
     results.into_values().next().unwrap_or(Err(Error::Omitted))

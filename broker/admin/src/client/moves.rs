@@ -24,12 +24,12 @@ pub struct Reassignment {
     pub replicas: Vec<BrokerId>,
     /// The replicas that are being copied.
     pub adding: Vec<BrokerId>,
-    /// The replicas that go when the others are in sync.
+    /// The replicas to remove once the new replicas are in sync.
     pub removing: Vec<BrokerId>,
 }
 
 impl Reassignment {
-    /// The replicas after it has completed.
+    /// The replicas after the reassignment has completed.
     #[must_use]
     pub fn target(&self) -> Vec<BrokerId> {
         self.replicas.iter().copied().filter(|broker| !self.removing.contains(broker)).collect()

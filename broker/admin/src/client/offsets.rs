@@ -1,4 +1,4 @@
-//! Where partitions begin and end, and where times are in them.
+//! Looks up the start and end offsets of partitions, and offsets by timestamp.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -38,7 +38,7 @@ impl Admin {
             Lookup::Start => (-2, Isolation::ReadUncommitted),
             Lookup::LocalStart => (-4, Isolation::ReadUncommitted),
             Lookup::End(isolation) => (-1, isolation),
-            // Negative timestamps have meanings of their own.
+            // Clamp to 0, because ListOffsets treats negative timestamps as sentinels such as earliest and latest.
             Lookup::Time(time_ms) => (time_ms.max(0), Isolation::ReadUncommitted),
         };
         let entry = |name: &TopicPartition| ListOffsetsPartition {

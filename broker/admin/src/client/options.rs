@@ -11,7 +11,7 @@ use crate::terminal::quote;
 pub const ADDRESS_VARIABLE: &str = "PLIMSOLL_BROKER";
 /// The environment variable that stands in for `--command-config`.
 pub const COMMAND_CONFIG_VARIABLE: &str = "PLIMSOLL_COMMAND_CONFIG";
-/// The address without `--broker` and its variable.
+/// The address to use if neither `--broker` nor `PLIMSOLL_BROKER` is set.
 pub const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
 
 const DEFAULT_PORT: u16 = 9092;
@@ -56,7 +56,7 @@ impl Options {
         self.timeout
     }
 
-    /// The options that a suggested command needs to connect in the same way, quoted for a shell.
+    /// These options as shell-quoted arguments, for follow-up commands that are suggested to the user.
     #[must_use]
     pub fn arguments(&self) -> String {
         let broker = format!("--broker {}", quote(&self.broker.join(",")));

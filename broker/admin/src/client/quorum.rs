@@ -53,7 +53,7 @@ impl Admin {
                 response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(Error::Omitted)?;
             check(log.error_code, log.error_message.as_deref())?;
 
-            // The leader's own entry has the time on its clock.
+            // Use the leader's clock: its own entry has its current time as the last fetch timestamp.
             let now_ms =
                 log.current_voters.iter().map(|voter| voter.last_fetch_timestamp).max().unwrap_or_default();
             let member = |state: &ReplicaState| QuorumMember {

@@ -1,4 +1,4 @@
-//! Sends each subject of a request to the broker that serves it, and retries those that fail for a passing reason.
+//! Routes each item of a request (topic, partition, group, ...) to its broker, and retries transient failures.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,10 +14,10 @@ use super::{Admin, Error, Peer, Results, check, only, text};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
-/// The most subjects in one request. Kafka's controller refuses operations of more than 10,000 records.
+/// The most items in one request. Kafka's controller refuses operations of more than 10,000 records.
 const SUBJECTS_MAX: usize = 2000;
-/// An offline partition or a fenced broker is waited for during this fraction of the timeout. Either usually stays
-/// so until an operator acts.
+/// Requests for an offline partition or a fenced broker are retried for only the timeout divided by this number,
+/// because recovery usually needs an operator.
 const OFFLINE_DIVISOR: u32 = 6;
 
 /// The key types of FindCoordinator.
@@ -42,7 +42,7 @@ pub enum Route {
 
 impl Route {
     fn retries(&self, error: &Error) -> bool {
-        // A new leader may not know the partition yet, and one with a full directory may be replaced.
+        // A new leader may not know the partition yet, and a leader with a full disk may soon be replaced.
         let is_leader_changing = matches!(
             error.code(),
             Some(ResponseError::UnknownTopicOrPartition | ResponseError::KafkaStorageError)
@@ -51,7 +51,7 @@ impl Route {
     }
 }
 
-/// The result of one attempt for one subject.
+/// The result of one attempt for one item of a request.
 struct Attempt<T> {
     result: Result<T, Error>,
     is_final: bool,

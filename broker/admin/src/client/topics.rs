@@ -59,7 +59,7 @@ impl Admin {
     pub async fn all_topics(&self) -> Result<Vec<Topic>, Error> {
         let described =
             self.with_peer(Route::Any, async |peer| self.describe_topics(peer, &[]).await).await?;
-        // A topic that is deleted between two pages has an error.
+        // Skip topics with an error: they were deleted between two pages of the response.
         Ok(described.into_values().flatten().collect())
     }
 
@@ -81,7 +81,8 @@ impl Admin {
 
     /// Describes the named topics, or all without a name, and remembers their leaders.
     ///
-    /// Metadata would not do: for a partition without a leader, Plimsoll names a broker that can explain why.
+    /// A Metadata request is unsuitable: for a leaderless partition, Plimsoll names a stand-in leader, which
+    /// reports the cause to clients.
     pub(crate) async fn describe_topics(
         &self,
         peer: &Peer,

@@ -150,7 +150,7 @@ impl Admin {
             producer_epoch: ProducerEpoch(open.producer_epoch),
             transaction_result: false,
             topics: vec![WritableTxnMarkerTopic { name: topic, partition_indexes: vec![partition] }],
-            // It is -1 until the producer's first marker.
+            // The reported coordinator epoch is -1 until the producer's first marker.
             coordinator_epoch: LeaderEpoch(open.coordinator_epoch.max(0)),
             transaction_version: 0,
         };

@@ -54,7 +54,7 @@ pub(super) fn setting(text: &str) -> anyhow::Result<(String, String)> {
     Ok((key.to_owned(), config_value(key, value)?))
 }
 
-/// Turns a duration into milliseconds and a size into bytes, where the key's name says that it is one.
+/// Converts a duration to milliseconds or a size to bytes, if the key's name indicates that unit.
 fn config_value(key: &str, value: &str) -> anyhow::Result<String> {
     if value.is_empty() || value.trim().parse::<i64>().is_ok() {
         return Ok(value.to_owned());
@@ -63,7 +63,7 @@ fn config_value(key: &str, value: &str) -> anyhow::Result<String> {
         return Ok(units::duration(value)?.as_millis().to_string());
     }
     if [".bytes", ".bytes.per.second", ".throttled.rate"].iter().any(|suffix| key.ends_with(suffix)) {
-        // One such key takes a floating-point number.
+        // Pass plain numbers through unchanged, because one size config takes a floating-point value.
         let is_number = value.parse::<f64>().is_ok();
         return Ok(if is_number { value.to_owned() } else { units::size(value)?.to_string() });
     }

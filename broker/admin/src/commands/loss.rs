@@ -13,7 +13,8 @@ use crate::terminal::{Failures, Table, count};
 /// The most partitions that the text lists. The JSON has all.
 const ROWS_MAX: usize = 20;
 
-/// Records are counted as offsets, which include transaction markers and compacted records.
+/// The records that a command would delete. Counts are offset differences, so they include transaction markers and
+/// records removed by compaction.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Loss {
     partitions: Vec<Deleted>,
@@ -67,7 +68,7 @@ impl Loss {
         self.partitions.is_empty()
     }
 
-    /// The number of records with its noun.
+    /// The record count as text, such as `2 records`.
     pub(super) fn records(&self) -> String {
         count(self.partitions.iter().map(|deleted| deleted.records).sum::<i64>(), "record")
     }

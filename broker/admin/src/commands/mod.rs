@@ -1,4 +1,4 @@
-//! The commands: one module for each noun, with an enum of its verbs.
+//! The CLI commands. Each command, such as `topic`, has a module with an enum of its subcommands.
 
 mod acl;
 mod arguments;
@@ -27,7 +27,7 @@ pub use user::UserCommand;
 use crate::client::Admin;
 use crate::terminal::Output;
 
-/// The verbs of one noun.
+/// The subcommands of one command, such as `list` and `create` of `plimsoll topic`.
 pub trait Verbs: clap::Subcommand {
     /// Runs the command.
     ///

@@ -1,4 +1,4 @@
-//! A place in a partition, as people name it.
+//! A position in a partition as given on the command line: start, end, an offset or a time.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -55,7 +55,7 @@ impl Position {
         Some(Self::Time(local_ms - zone_ms))
     }
 
-    /// The offset in each partition. One that was given as a number may be out of bounds.
+    /// Resolves the position to an offset in each partition. An explicit offset may be out of bounds.
     pub(super) async fn offsets(self, admin: &Admin, bounds: &Bounds) -> Results<TopicPartition, i64> {
         let each = |offset: &dyn Fn(&Range<i64>) -> i64| {
             bounds.iter().map(|(name, range)| (name.clone(), Ok(offset(range)))).collect()
@@ -95,7 +95,7 @@ pub(super) fn clamp(offset: i64, range: &Range<i64>) -> i64 {
     offset.clamp(range.start, range.end)
 }
 
-/// The partitions with these indexes, or all without any.
+/// The partitions with these indexes, or all partitions if `indexes` is empty.
 pub(super) fn select(topic: &Topic, indexes: &[i32]) -> anyhow::Result<Vec<TopicPartition>> {
     ensure!(!topic.partitions.is_empty(), "topic {} has no partitions", topic.name);
     if indexes.is_empty() {

@@ -1,4 +1,4 @@
-//! The groups that read each topic, and how far they have come.
+//! The groups that consume each topic, and their committed offsets.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -14,8 +14,8 @@ use crate::terminal::Failures;
 pub struct Readers(BTreeMap<TopicName, BTreeMap<String, BTreeMap<i32, i64>>>);
 
 impl Readers {
-    /// A group reads a topic if it has an offset in it, or a member with one of its partitions. Every reason why
-    /// a group may be missing goes into `unknown`.
+    /// Finds the groups that have a committed offset or an assigned partition in each topic. Anything that may
+    /// leave the result incomplete is added to `unknown`.
     pub async fn gather(admin: &Admin, unknown: &mut Failures) -> Self {
         let mut readers = Self::default();
         let Some(listing) = unknown.check("groups", admin.all_groups().await) else { return readers };
@@ -49,8 +49,8 @@ impl Readers {
         readers
     }
 
-    /// Drops the offsets beyond the ends of `bounds`, which must have been listed after them. Such an offset is from
-    /// before a truncation, and says nothing about the present records.
+    /// Discards committed offsets beyond the log end, which predate a truncation. `bounds` must have been fetched
+    /// after the committed offsets.
     pub(super) fn discard_past(&mut self, bounds: &Bounds) {
         for (name, range) in bounds {
             for offsets in self.0.get_mut(&name.topic).into_iter().flat_map(BTreeMap::values_mut) {

@@ -105,7 +105,7 @@ impl Add {
         let password = tokio::task::spawn_blocking(read_password).await??;
         let mechanisms =
             if self.mechanism.is_empty() { Mechanism::value_variants() } else { &self.mechanism };
-        // Brokers refuse a request that names a user twice.
+        // Send one request per mechanism, because brokers refuse a request that names a user twice.
         for mechanism in mechanisms {
             let salt: [u8; SALT_BYTES] = rand::random();
             let upsertion = ScramCredentialUpsertion::default()

@@ -67,7 +67,7 @@ pub fn is_interactive() -> bool {
 /// If standard input cannot be read.
 pub async fn ask(prompt: &str) -> anyhow::Result<Option<String>> {
     eprint!("{prompt}");
-    // The runtime waits for its blocking tasks when it ends, so an interrupted command would wait for a reply.
+    // Read on a plain thread: Tokio waits for blocking tasks at shutdown, so an interrupted command would hang.
     let (sender, receiver) = tokio::sync::oneshot::channel();
     std::thread::spawn(move || sender.send(stdin().lines().next().transpose()));
     let line = receiver.await?.context("reading the reply")?;

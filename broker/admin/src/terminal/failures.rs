@@ -6,7 +6,7 @@ use std::fmt::Display;
 use super::printable;
 use crate::client::Results;
 
-/// The most subjects that are named for one cause.
+/// The most failed items, such as topics, that are listed for one error message.
 const SUBJECTS_MAX: usize = 5;
 /// The most causes that are printed.
 const CAUSES_MAX: usize = 20;
@@ -15,7 +15,7 @@ const CAUSES_MAX: usize = 20;
 #[derive(Debug, Default)]
 #[must_use]
 pub struct Failures {
-    /// The subjects of each cause.
+    /// The names of the failed items, by error message.
     causes: BTreeMap<String, Vec<String>>,
 }
 

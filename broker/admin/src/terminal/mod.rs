@@ -1,4 +1,4 @@
-//! What commands print and ask.
+//! Terminal output and prompts.
 
 mod consent;
 mod failures;

@@ -11,7 +11,8 @@ const LINE_INTERVAL: Duration = Duration::from_secs(2);
 const REDRAW: &str = "\r\x1b[J\x1b[?7l";
 const WRAP: &str = "\x1b[?7h";
 
-/// On a terminal it redraws one line, which goes when this is dropped. Otherwise it prints changed lines now and then.
+/// A progress display. On a terminal it redraws one line, which is erased on drop. Otherwise it periodically
+/// prints the line if it has changed.
 #[derive(Debug, Default)]
 pub struct Progress {
     shown: Option<(String, Instant)>,

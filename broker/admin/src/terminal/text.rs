@@ -1,4 +1,4 @@
-//! Sizes, durations and other people's text, as they are printed.
+//! Formats sizes, durations and untrusted text for display.
 
 use std::borrow::Cow;
 use std::fmt::{Display, Write as _};

@@ -10,7 +10,7 @@ use super::{Draft, Obstacle, Slot};
 use crate::balance::layout::{Directory, DirectoryIndex, Replica};
 
 impl Draft<'_> {
-    /// Returns the partitions that keep a replica there.
+    /// Plans the drain, and returns the partitions with a replica that cannot be moved away.
     pub(super) fn drain(
         &mut self,
         brokers: &BTreeSet<BrokerId>,
@@ -29,13 +29,13 @@ impl Draft<'_> {
         let must_leave = |replica: Replica| match replica.directory {
             Some(index) => is_drained(&directories[index]),
             None if path.is_none() => brokers.contains(&replica.broker),
-            // An offline directory does not list its replicas.
+            // An offline directory does not list its replicas, so assume that it holds this replica.
             None => {
                 directories.iter().any(|it| it.broker == replica.broker && it.is_offline && is_drained(it))
             }
         };
         let mut leaving: Vec<_> = self.slots().filter(|slot| must_leave(self.replica(*slot))).collect();
-        // The largest are the hardest to place.
+        // Place the largest replicas first, because they are the hardest to fit.
         leaving.sort_by_key(|slot| Reverse(self.bytes(*slot)));
 
         let targets = self.open_directories();
@@ -55,7 +55,8 @@ impl Draft<'_> {
         obstacles
     }
 
-    /// A directory of the same broker if one has room, because that needs no network. Otherwise the emptiest.
+    /// Chooses a replica's target directory. Prefers the same broker, which avoids network traffic, and otherwise
+    /// takes the emptiest directory.
     fn best_target(
         &self,
         slot: Slot,

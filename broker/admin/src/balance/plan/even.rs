@@ -1,4 +1,4 @@
-//! Evens out the open directories, in proportion to their size. No replica moves twice.
+//! Balances the directories that accept new replicas, in proportion to their size. No replica moves twice.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -8,7 +8,7 @@ use crate::balance::layout::{DirectoryIndex, spread};
 /// A replica that has not moved, with its size.
 type Candidate = (u64, Slot);
 
-/// The candidates of each directory, and the progress of the search among them.
+/// The state of the search for replicas to move: each directory's candidates, and those already examined.
 struct Search {
     candidates: Vec<BTreeSet<Candidate>>,
     /// For a source and a target, the last candidate that was examined. The larger ones are not examined again,
@@ -18,7 +18,7 @@ struct Search {
 }
 
 impl Draft<'_> {
-    /// It aims at half the tolerance, so that the result stays within it while the partitions grow.
+    /// Balances disk usage to half of `tolerance`, which leaves a margin for partitions to grow.
     pub(super) fn even_out_bytes(&mut self, tolerance: f64) {
         if self.layout.spread(&self.usage) <= tolerance {
             return;
@@ -40,8 +40,8 @@ impl Draft<'_> {
         }
     }
 
-    /// Evens out the number of replicas, as far as those allow whose size makes no difference. Without that a new
-    /// broker would get none of the topics that are still empty.
+    /// Balances replica counts by moving replicas of negligible size. Otherwise a new broker would get no replicas
+    /// of topics that are still empty.
     pub(super) fn even_out_small_replicas(&mut self, tolerance: f64) {
         let mut order = self.open_directories();
         let counts =
@@ -81,7 +81,8 @@ impl Draft<'_> {
         Search { candidates, cursors: HashMap::new(), exhausted: HashSet::new() }
     }
 
-    /// Plans the move between the directories that are furthest apart in `order`, for which `choose` finds a replica.
+    /// Plans one move. It uses the pair of directories furthest apart in `order` for which `choose` finds a
+    /// replica.
     fn move_one(
         &mut self,
         search: &mut Search,
@@ -105,7 +106,8 @@ impl Draft<'_> {
         false
     }
 
-    /// The largest replica that takes neither directory past the mean. Otherwise the one that brings them closest.
+    /// Chooses the largest replica whose move takes neither directory past the mean utilization, or else the
+    /// replica that best equalizes the two directories.
     fn choose_by_bytes(
         &self,
         search: &mut Search,
@@ -121,7 +123,7 @@ impl Draft<'_> {
 
         let difference = self.fill(source) - self.fill(target);
         let equalizing = difference / (1.0 / self.capacity(source) + 1.0 / self.capacity(target));
-        // At twice that size the two would only swap their places. A move must gain more than that to be worth its copy.
+        // Moving twice `equalizing` would only reverse the imbalance, so skip replicas near or above that size.
         let useful = search.candidates[source].range(..((equalizing * 1.8) as u64, (0, 0)));
         let allowed = useful.filter(|(_, slot)| self.check(*slot, target, true).is_ok());
         allowed.min_by_key(|(bytes, _)| bytes.abs_diff(equalizing as u64)).copied()

@@ -18,7 +18,7 @@ impl Draft<'_> {
             return;
         }
 
-        // Each change lowers the sum of the squared counts, so this ends.
+        // The loop terminates because each change lowers the sum of the squared leader counts.
         let mut has_changed = true;
         while std::mem::take(&mut has_changed) {
             for partition in self.layout.partitions.iter_mut().filter(|it| it.is_in_sync && !it.is_moving) {

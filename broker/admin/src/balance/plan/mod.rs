@@ -1,4 +1,4 @@
-//! Plans moves, without I/O. The rule for racks is that of the moves under disk pressure.
+//! Plans replica moves, without I/O. Rack constraints are the same as for automatic moves under disk pressure.
 
 #![expect(clippy::indexing_slicing, reason = "positions come from the layout's own vectors")]
 
@@ -18,9 +18,10 @@ use super::layout::{DirectoryIndex, Layout, Replica, Usage, brokers};
 /// The state that a plan leads to.
 #[derive(Clone, Debug)]
 pub(super) enum Goal {
-    /// Open directories differ by at most the fraction `tolerance`, and brokers lead equally many partitions.
+    /// Balance the leader counts of brokers, and the utilization of directories to within the fraction
+    /// `tolerance`.
     Even { tolerance: f64, moves_replicas: bool },
-    /// The brokers, or only this directory of theirs, have no replica.
+    /// Move all replicas off `brokers`, or only off their `directory` if it is set.
     Drain { brokers: BTreeSet<BrokerId>, directory: Option<String>, keeps_racks: bool },
 }
 
@@ -85,7 +86,7 @@ impl Plan {
         Self { before: layout, after, obstacles }
     }
 
-    /// What keeps a plan without moves from copying a replica that would help, if anything does.
+    /// Explains why the plan has no moves, if the cause is a lack of disk space or out-of-sync replicas.
     pub(super) fn hindrance(&self, goal: &Goal) -> Option<&'static str> {
         let would_copy = |layout: &Layout| {
             Self::new(layout.clone(), goal).changes().any(|it| it.bytes > 0 && it.copies().count() > 0)
@@ -121,7 +122,7 @@ struct Draft<'a> {
     original: &'a Layout,
     layout: Layout,
     usage: Vec<Usage>,
-    /// Replicas up to this size are placed by their number, because their bytes make no difference.
+    /// Replicas up to this size take negligible space, so they are balanced by count instead of by bytes.
     small_bytes: u64,
 }
 
@@ -160,7 +161,8 @@ impl<'a> Draft<'a> {
         self.usage[directory].bytes as f64 / self.capacity(directory)
     }
 
-    /// Checks a move. Replicas that leave free their space too late to count.
+    /// Checks whether a replica may move to `target`. Space that other planned moves will free is not counted,
+    /// because it becomes available too late.
     fn check(&self, slot: Slot, target: DirectoryIndex, keeps_racks: bool) -> Result<(), Obstacle> {
         let directory = &self.layout.directories[target];
         let replica = self.replica(slot);

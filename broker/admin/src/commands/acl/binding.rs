@@ -8,7 +8,7 @@ use serde::ser::{Serialize, SerializeMap as _, Serializer};
 
 use crate::terminal::Table;
 
-/// The parts are the protocol's numbers, so that an ACL of a newer broker can be listed and removed too.
+/// An ACL binding. It keeps the raw protocol codes, so that ACLs with unknown codes can be listed and removed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Binding {
     pub(super) principal: String,

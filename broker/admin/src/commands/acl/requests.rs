@@ -61,7 +61,7 @@ pub(super) async fn create(admin: &Admin, acls: &BTreeSet<Binding>) -> Results<B
     admin.call_each(acls.iter().cloned(), |_| Route::Any, send).await
 }
 
-/// Each filter matches one ACL, so that none goes that was not shown.
+/// Deletes the ACLs with one exact filter each, so that only the ACLs shown to the user are deleted.
 pub(super) async fn delete(admin: &Admin, acls: &BTreeSet<Binding>) -> Results<Binding, ()> {
     let encode = |acl: &Binding| {
         DeleteAclsFilter::default()

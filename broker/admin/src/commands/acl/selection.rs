@@ -65,7 +65,7 @@ impl Selection {
         !self.principal.is_empty() || !self.resources().is_empty()
     }
 
-    /// Every combination of the options.
+    /// Builds one ACL for each combination of principal, host, resource and operation.
     pub(super) fn bindings(&self) -> anyhow::Result<BTreeSet<Binding>> {
         ensure!(!self.principal.is_empty(), "an ACL needs a --principal");
         ensure!(
@@ -99,7 +99,8 @@ impl Selection {
         Ok(acls)
     }
 
-    /// An option that is absent matches everything. With `is_applying`, prefixes and wildcards match what they cover.
+    /// Whether `acl` passes the filter. An absent option matches everything. With `is_applying`, prefixed and
+    /// wildcard ACLs also match the names that they cover.
     pub(super) fn matches(&self, acl: &Binding, is_applying: bool) -> bool {
         let is_prefix = acl.pattern_type == PatternType::Prefixed.code();
         let covers = |name: &str| if is_prefix { name.starts_with(&acl.name) } else { acl.name == WILDCARD };

@@ -32,11 +32,11 @@ impl Remove {
 
         let mut text = String::new();
         if self.consent.confirm(&format!("Remove broker {id}?")).await? {
-            // The question may have been open for long.
+            // Check again: the cluster may have changed during the confirmation prompt.
             self.check(admin).await?;
             let request = UnregisterBrokerRequest::default().with_broker_id(id.0.into());
             let removed = admin.call(Route::Any, request, |response| match response.error_code {
-                // An attempt whose response was lost has removed it.
+                // An earlier attempt unregistered the broker, but its response was lost.
                 code if code == ResponseError::BrokerIdNotRegistered.code() => Ok(()),
                 code => check(code, response.error_message.as_deref()),
             });

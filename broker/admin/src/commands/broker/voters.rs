@@ -64,7 +64,7 @@ impl AddVoter {
         });
         let added = added.await;
 
-        // An earlier run, or an attempt whose response was lost, may have added it.
+        // An earlier run, or an attempt whose response was lost, may have added the voter already.
         let is_duplicate =
             added.as_ref().is_err_and(|error| error.code() == Some(ResponseError::DuplicateVoter));
         if !is_duplicate
@@ -104,7 +104,7 @@ impl RemoveVoter {
                 .with_voter_id(id.0)
                 .with_voter_directory_id(voter.directory.0);
             let removed = admin.call(Route::Any, request, |response| match response.error_code {
-                // An attempt whose response was lost has removed it.
+                // An earlier attempt removed the voter, but its response was lost.
                 code if code == ResponseError::VoterNotFound.code() => Ok(()),
                 code => check(code, response.error_message.as_deref()),
             });

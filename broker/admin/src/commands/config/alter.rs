@@ -35,7 +35,7 @@ pub struct Unset {
     consent: Consent,
 }
 
-/// It has no values, which may be secrets.
+/// The command's output. It omits config values, which may be secrets.
 #[derive(Serialize)]
 struct Report {
     dry_run: bool,
@@ -98,8 +98,8 @@ async fn alter(
     output.result(&Report { dry_run: consent.is_dry_run(), keys, deletion }, text)
 }
 
-/// Checks the changes that depend on the present configs, and turns one of the cleanup policy into its whole value.
-/// Apache Kafka would apply that to its built-in default, `delete`, instead of the inherited policy.
+/// Validates the changes against the current configs. An append or subtract on the cleanup policy becomes a `Set`,
+/// because Apache Kafka would apply it to the built-in default, `delete`, instead of the inherited policy.
 async fn resolve(
     admin: &Admin,
     resource: &Resource,
@@ -129,7 +129,7 @@ async fn resolve(
 async fn until_applied(admin: &Admin, resource: &Resource, changes: &BTreeMap<String, ConfigChange>) {
     let keys: Vec<_> = changes.keys().map(String::as_str).collect();
     let has_applied = async |peer: &Peer| {
-        // Every broker but the one that a resource names refuses to describe it, which ends the wait for it.
+        // A broker refuses to describe another broker's configs. That error ends the wait for the refusing broker.
         let configs =
             only(describe_configs(peer, std::slice::from_ref(resource), &keys).await?.into_iter().collect())?;
         Ok(changes.iter().all(|(key, change)| is_applied(change, configs.get(key))))
@@ -142,7 +142,7 @@ async fn until_applied(admin: &Admin, resource: &Resource, changes: &BTreeMap<St
 fn is_applied(change: &ConfigChange, config: Option<&Config>) -> bool {
     let own = config.filter(|config| config.source == ConfigSource::Own);
     let items = |list: &str| -> Vec<String> { list.split(',').map(|item| item.trim().to_owned()).collect() };
-    // Brokers print numbers and lists in their own form.
+    // Compare parsed values, because brokers normalize numbers and lists.
     let is_same =
         |a: &str, b: &str| items(a) == items(b) || a.parse::<f64>().is_ok_and(|a| b.parse() == Ok(a));
     match (change, own.map(|config| config.value.as_deref())) {

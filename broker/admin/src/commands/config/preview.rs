@@ -18,7 +18,7 @@ use crate::terminal::{Failures, count};
 
 #[derive(Serialize)]
 pub(super) struct Preview {
-    /// The topics that keep less than before.
+    /// The topics whose retention the change reduces.
     topics: Vec<String>,
     warnings: BTreeSet<&'static str>,
     /// An estimate of the records that are past the new limits now.
@@ -26,7 +26,7 @@ pub(super) struct Preview {
 }
 
 impl Preview {
-    /// It is absent if the changes are known to delete nothing sooner.
+    /// Previews the records that the changes would delete; `None` if they are known not to reduce retention.
     pub(super) async fn of(
         admin: &Admin,
         resource: &Resource,
@@ -140,8 +140,8 @@ async fn expired(
     expired
 }
 
-/// The first offset within the last `limit_bytes` of a log, if its records are of one size. Only the size of the local
-/// ones is known, so without any of those all records count as lost.
+/// Estimates the first offset that a size limit of `limit_bytes` retains, assuming records of equal size. The size
+/// comes from the local records; if there are none, all records count as lost.
 fn first_kept(range: &Range<i64>, local_start: i64, local_bytes: u64, limit_bytes: i64) -> i64 {
     let local_records = (range.end - local_start).max(0);
     let kept_records = local_records as f64 * limit_bytes as f64 / local_bytes.max(1) as f64;

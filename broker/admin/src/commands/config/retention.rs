@@ -27,23 +27,23 @@ pub(super) fn topic_key(resource: &Resource, key: &str) -> Option<&'static str> 
     TOPIC_KEYS.into_iter().find(|known| *known == key)
 }
 
-/// The values of a topic's keys. One that is absent is unknown.
+/// The values of a topic's retention configs. A missing key means that its value is unknown.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Retention(BTreeMap<&'static str, String>);
 
-/// The ways in which a topic keeps less than before.
+/// How a config change reduces a topic's retention.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Tightening {
     /// The new `retention.ms`, if it is shorter.
     pub(super) time_ms: Option<i64>,
     /// The new `retention.bytes`, if it is smaller.
     pub(super) size_bytes: Option<i64>,
-    /// The effects whose records cannot be counted.
+    /// Warnings about possible data loss that cannot be expressed as a record count.
     pub(super) warnings: Vec<&'static str>,
 }
 
 impl Tightening {
-    /// The effect on two brokers together.
+    /// Combines the effects that a change has on two brokers.
     pub(super) fn merge(mut self, other: Self) -> Self {
         self.time_ms = self.time_ms.into_iter().chain(other.time_ms).min();
         self.size_bytes = self.size_bytes.into_iter().chain(other.size_bytes).min();
@@ -54,13 +54,13 @@ impl Tightening {
 
 impl Retention {
     pub(super) fn new(configs: &BTreeMap<String, Config>) -> Self {
-        // A broker that lacks a key does not do what it stands for.
+        // If the broker does not report a key, treat that feature as disabled.
         let value = |key| configs.get(key).and_then(|config| config.value.clone()).unwrap_or_default();
         Self(TOPIC_KEYS.into_iter().map(|key| (key, value(key))).collect())
     }
 
-    /// The values on a broker with the configs `broker`. A topic's `configs` show only those that it inherits from
-    /// the broker that has described it.
+    /// The topic's effective retention on the broker whose configs are `broker`. Inherited values in the topic's
+    /// `configs` are replaced, since they come from whichever broker described the topic.
     pub(super) fn on_broker(configs: &BTreeMap<String, Config>, broker: &BTreeMap<String, Config>) -> Self {
         let mut retention = Self::new(configs);
         for (key, value) in &mut retention.0 {
@@ -77,7 +77,8 @@ impl Retention {
         retention
     }
 
-    /// Applies a change that was made on `resource`, where the key had the config `changed`. `config` is the topic's.
+    /// Applies a change of `key` on `resource`. `changed` is the key's current entry on that resource, and
+    /// `config` is its current entry on the topic.
     pub(super) fn apply(
         &mut self,
         key: &'static str,
@@ -131,7 +132,7 @@ impl Retention {
         self.0.get(key).is_some_and(|list| list.split(',').any(|item| item.trim().eq_ignore_ascii_case(word)))
     }
 
-    /// A limit that is in force. A negative one means none.
+    /// The retention limit under `key`, if it is in force. A negative value means unlimited.
     fn limit(&self, key: &str) -> Option<i64> {
         self.0.get(key)?.trim().parse().ok().filter(|limit| *limit >= 0 && self.has(POLICY, "delete"))
     }
@@ -151,13 +152,13 @@ pub(super) fn changed_list(present: &str, change: &ConfigChange) -> Option<Strin
 
 fn inherited(key: &str, config: Option<&Config>) -> Option<String> {
     let Some((name, value)) = config?.inherited.as_ref() else {
-        // No broker key stands behind these, and their defaults delete nothing.
+        // These topic configs have no broker-level synonym, and their defaults delete nothing.
         return [PRESSURE_TIME, REMOTE, REMOTE_DELETE].contains(&key).then(String::new);
     };
     in_topic_unit(name, value)
 }
 
-/// The value of the broker key `name`, in the unit of the topic key that it stands behind.
+/// Converts the value of the broker config `name` to the unit of the corresponding topic config.
 fn in_topic_unit(name: &str, value: &str) -> Option<String> {
     let unit_ms = match name {
         HOURS => 3_600_000,

@@ -12,7 +12,7 @@ use crate::terminal::{Failures, Output, Table, list, or_dash};
 struct Row<'a> {
     #[serde(flatten)]
     group: &'a Group,
-    /// The sum over the partitions in which it has an offset. Absent if any part of it is unknown.
+    /// The total lag over the partitions with a committed offset; `None` if any partition's lag is unknown.
     lag: Option<i64>,
     topics: BTreeSet<&'a str>,
 }

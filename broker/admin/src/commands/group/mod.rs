@@ -43,7 +43,8 @@ fn subject(name: &str) -> String {
     format!("group {}", printable(name))
 }
 
-/// The coordinator would refuse too, but only after the question, and not in a dry run.
+/// Fails if the group has members. The coordinator checks this too, but only after the confirmation prompt, and
+/// never in a dry run.
 fn refuse_active(group: &Group) -> anyhow::Result<()> {
     ensure!(
         !group.has_members(),

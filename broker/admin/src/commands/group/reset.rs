@@ -100,7 +100,7 @@ impl Reset {
         }
     }
 
-    /// The new offsets, each within its log. If one cannot be found, none is set.
+    /// Computes the new offsets, each within its log's bounds. If any lookup fails, no offset is reset.
     async fn targets(
         &self,
         admin: &Admin,

@@ -62,7 +62,7 @@ impl Cancel {
     }
 }
 
-/// Partitions whose cancellation fails leave `chosen`.
+/// Cancels the moves, and removes the partitions whose cancellation fails from `chosen`.
 async fn cancel(
     admin: &Admin,
     moves: &Moves,

@@ -41,7 +41,7 @@ impl Verbs for PartitionCommand {
     }
 }
 
-/// Fails if one of them does not exist.
+/// Describes the named partitions. Fails if any of them does not exist.
 async fn find(admin: &Admin, names: &[TopicPartition]) -> anyhow::Result<Vec<Partition>> {
     let topics = admin.topics(names.iter().map(|name| name.topic.to_string())).await;
     let find = |name: &TopicPartition| {

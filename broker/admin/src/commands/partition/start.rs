@@ -38,7 +38,7 @@ pub struct Move {
     consent: Consent,
 }
 
-/// The brokers of one partition.
+/// The planned replica assignment of one partition.
 struct Step {
     name: TopicPartition,
     from: Vec<BrokerId>,
@@ -127,7 +127,7 @@ impl Move {
         Ok(steps)
     }
 
-    /// The requested directories, of the brokers that have more than one.
+    /// Validates the `--directory` arguments. The result omits brokers that have only one log directory.
     async fn directories(&self, admin: &Admin) -> anyhow::Result<BTreeMap<BrokerId, String>> {
         let mut directories = BTreeMap::new();
         for (broker, path) in &self.directory {
@@ -189,7 +189,8 @@ async fn start(
     }
 }
 
-/// Requests the directories. Partitions that are refused leave `partitions`; those without a replica are returned.
+/// Sends AlterReplicaLogDirs. Removes refused partitions from `partitions`, and returns the partitions whose
+/// replica does not exist yet.
 async fn place(
     admin: &Admin,
     partitions: &mut BTreeSet<TopicPartition>,
@@ -210,7 +211,8 @@ async fn place(
     absent
 }
 
-/// Returns the number of partitions that have arrived. Someone may cancel or retarget a move meanwhile.
+/// Waits for the moves to end, and returns how many reached their target. Another client may cancel or retarget a
+/// move meanwhile.
 async fn wait(
     admin: &Admin,
     steps: &[&Step],
@@ -278,7 +280,7 @@ async fn until_ended(
     }
 }
 
-/// The partitions that are not where they were to go.
+/// The partitions whose replicas are not on the requested brokers or in the requested directories.
 async fn astray(
     admin: &Admin,
     steps: &[&Step],

@@ -22,7 +22,7 @@ use crate::commands::arguments;
 use crate::commands::position::{self, Bounds, Position};
 use crate::terminal::{Failures, Output, printable};
 
-/// The last version of Fetch that names topics.
+/// The last Fetch version that identifies topics by name instead of by id.
 const FETCH_VERSION: i16 = 12;
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
 const RESPONSE_BYTES_MAX: i32 = 16 << 20;
@@ -66,7 +66,8 @@ impl Consume {
         let mut advanced_at = Instant::now();
         let mut is_idle = false;
 
-        // A follower would never end, and so never report what it leaves out.
+        // With `--follow`, stop at the first failure. Failures are reported at exit, which would otherwise never
+        // come.
         while !wanted.is_empty() && (failures.is_empty() || !self.follow) {
             let before = wanted.clone();
             for (name, fetched) in self.fetch(admin, &before, is_idle).await {
@@ -133,7 +134,7 @@ impl Consume {
             let topics = by_topic(partitions, entry).map(|(name, partitions)| {
                 FetchTopic::default().with_topic(topic_name(name)).with_partitions(partitions)
             });
-            // Waiting at one broker would hold up the others while they have records.
+            // Long-poll only when idle: waiting at one broker would delay the records of the others.
             let request = FetchRequest::default()
                 .with_max_wait_ms(if is_idle { IDLE_WAIT_MS.min(admin.broker_timeout_ms()) } else { 0 })
                 .with_min_bytes(1)
@@ -155,7 +156,7 @@ impl Consume {
     }
 }
 
-/// Continues at the log's start if retention has overtaken `offset`. Any other error stays one.
+/// Skips to the log start offset if retention has deleted `offset`. Any other error is returned.
 async fn skip_deleted(
     admin: &Admin,
     name: &TopicPartition,
@@ -227,7 +228,7 @@ impl<'a> Printer<'a> {
         self.out.write_all(b"\n")
     }
 
-    /// A pipe gets the bytes as they are. A terminal would act on some of them.
+    /// Writes a field unchanged to a pipe, and with control characters escaped to a terminal.
     fn write_field(&mut self, bytes: &[u8]) -> io::Result<()> {
         if !self.is_terminal {
             return self.out.write_all(bytes);
@@ -237,7 +238,7 @@ impl<'a> Printer<'a> {
         })
     }
 
-    /// A reader such as `head` may close the pipe when it has enough.
+    /// Finishes the output. A closed pipe is not an error, since a reader such as `head` may exit early.
     fn finish(mut self) -> anyhow::Result<()> {
         match self.error.take().or_else(|| self.out.flush().err()) {
             Some(error) if error.kind() != ErrorKind::BrokenPipe => Err(error).context("writing the records"),

@@ -81,7 +81,7 @@ impl Delete {
         failures.finish()
     }
 
-    /// One wrong name stops the whole command, before anything is deleted.
+    /// Looks up all topics first, so that a wrong name fails the command before anything is deleted.
     async fn find(&self, admin: &Admin) -> anyhow::Result<Vec<Topic>> {
         let mut topics = Vec::new();
         for (name, described) in admin.topics(self.topics.clone()).await {
@@ -107,7 +107,7 @@ async fn delete(admin: &Admin, topics: &[Topic]) -> Results<String, ()> {
             .with_topics(states.collect())
             .with_timeout_ms(admin.broker_timeout_ms());
         let results = peer.call(request).await?.responses.into_iter().map(|result| {
-            // An attempt whose response was lost may have deleted it.
+            // An earlier attempt whose response was lost may have deleted the topic.
             let is_gone = is_retry && result.error_code == ResponseError::UnknownTopicId.code();
             let checked =
                 if is_gone { Ok(()) } else { check(result.error_code, result.error_message.as_deref()) };

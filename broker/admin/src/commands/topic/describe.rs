@@ -23,7 +23,7 @@ struct Report {
     topic: String,
     id: String,
     is_internal: bool,
-    /// Those that are set on the topic itself.
+    /// The topic's config overrides.
     configs: BTreeMap<String, Option<String>>,
     partitions: Vec<Row>,
 }

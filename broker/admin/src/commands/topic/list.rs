@@ -25,9 +25,9 @@ struct Row {
     is_internal: bool,
     partitions: usize,
     replication_factor: usize,
-    /// One replica of each partition.
+    /// The topic's size, counting one replica of each partition.
     size_bytes: Option<u64>,
-    /// All replicas.
+    /// The topic's size, counting all replicas.
     disk_bytes: Option<u64>,
 }
 
@@ -42,7 +42,7 @@ impl List {
             topic: topic.name.to_string(),
             is_internal: topic.is_internal,
             partitions: topic.partitions.len(),
-            // A partition has more replicas while it moves.
+            // Take the minimum, because a partition has extra replicas during a reassignment.
             replication_factor: topic.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or_default(),
             size_bytes: sizes.topic(topic).map(|size| size.replica_bytes),
             disk_bytes: sizes.topic(topic).map(|size| size.total_bytes),

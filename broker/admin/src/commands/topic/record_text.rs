@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use wire::batch::{Header, Record};
 use wire::ids::{Offset, TopicPartition};
 
-/// A field that is not UTF-8 is in its `_base64` twin instead. A null field is in neither.
+/// A record as JSON. Data that is not UTF-8 goes into the matching `_base64` field. Null data sets neither field.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct JsonRecord {

@@ -100,7 +100,8 @@ impl Trim {
         output.text(&report.loss);
         let mut text = String::new();
         if self.consent.confirm(&format!("Delete {} of {}?", report.loss.records(), self.topic)).await? {
-            // DeleteRecords names the topic, which may have been replaced while the question was open.
+            // DeleteRecords identifies the topic by name, so check that it was not recreated during the
+            // confirmation prompt.
             ensure!(
                 super::find(admin, &self.topic).await?.id == topic.id,
                 "nothing was deleted: topic {} was deleted and created again",
@@ -116,7 +117,8 @@ impl Trim {
         failures.finish()
     }
 
-    /// The broker would refuse too, but without a reason and not in a dry run.
+    /// Checks that the cleanup policy allows DeleteRecords. The broker's own check gives no reason, and does not
+    /// happen in a dry run.
     async fn check_policy(&self, admin: &Admin) -> anyhow::Result<()> {
         let configs = only(admin.configs([Resource::Topic(self.topic.clone())], &[POLICY]).await);
         let policy = configs.ok().and_then(|mut configs| configs.remove(POLICY)?.value).unwrap_or_default();

@@ -31,7 +31,7 @@ pub struct Abort {
 }
 
 enum Subject {
-    /// Its coordinator aborts it in all partitions.
+    /// A transaction that its coordinator knows, and can abort in all partitions.
     Known(Transaction),
     Hanging(OpenTransaction),
 }
@@ -110,7 +110,8 @@ impl Subject {
         }
     }
 
-    /// The question may have been open for long, and the producer's next transaction must not be hit.
+    /// Aborts the transaction if it is still open. The producer may have begun a new transaction during the
+    /// confirmation prompt, which must not be aborted.
     async fn abort(&self, admin: &Admin) -> anyhow::Result<()> {
         const ENDED: &str = "nothing was changed: the transaction has ended meanwhile";
         match self {

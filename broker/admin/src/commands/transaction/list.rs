@@ -27,13 +27,14 @@ pub struct List {
 struct Row {
     transactional_id: Option<String>,
     producer_id: i64,
-    /// The coordinator's state, `Hanging`, or `Unknown` if a coordinator may know it without listing it.
+    /// The state that the coordinator reports. A transaction that no coordinator lists is `Hanging`, or `Unknown`
+    /// if the listing may be incomplete.
     state: String,
-    /// The time since it began or, if no coordinator knows it, since its last record.
+    /// The time since the transaction began or, if no coordinator knows it, since its last record.
     age_ms: Option<u64>,
     timeout_ms: Option<i32>,
     partitions: Vec<String>,
-    /// For one that no coordinator knows, its first offset in its partition.
+    /// The transaction's first offset in its partition. Set only if no coordinator knows the transaction.
     start_offset: Option<i64>,
 }
 
@@ -117,7 +118,7 @@ impl Row {
     }
 }
 
-/// The other machine's clock may be ahead.
+/// The time since `time_ms`, or 0 if clock skew puts that timestamp in the future.
 fn age_ms(time_ms: i64) -> u64 {
     u64::try_from(now_ms().saturating_sub(time_ms)).unwrap_or_default()
 }

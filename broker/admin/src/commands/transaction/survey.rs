@@ -9,9 +9,10 @@ pub(super) struct Survey {
     pub(super) known: Vec<Transaction>,
     /// Whether every coordinator has listed its transactions.
     is_complete: bool,
-    /// Whether ACLs may have kept some from this user.
+    /// Whether ACLs may have hidden transactions from this user.
     may_be_filtered: bool,
-    /// Those that were open both before and after the coordinators responded. So a coordinator had to know each.
+    /// The transactions that were open in a partition both before and after the coordinators were queried. A
+    /// complete listing includes each of them, unless it is hanging.
     pub(super) open: Vec<OpenTransaction>,
 }
 

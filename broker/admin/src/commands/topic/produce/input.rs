@@ -12,11 +12,11 @@ use wire::batch::{Header, Record};
 use crate::commands::now_ms;
 use crate::commands::topic::record_text::JsonRecord;
 
-/// Brokers take no larger request by default.
+/// The maximum record size, which equals the brokers' default request size limit.
 const RECORD_BYTES_MAX: u64 = 100 << 20;
-/// The records that are read ahead.
+/// The maximum number of records to read ahead.
 const QUEUE_MAX: usize = 4096;
-/// The bytes that are read ahead, apart from one larger record.
+/// The maximum number of bytes to read ahead. A single record may exceed it.
 const QUEUE_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -19,9 +19,9 @@ use input::Input;
 use producer::Producer;
 
 const LIMIT_KEY: &str = "max.message.bytes";
-/// The most bytes in one round of batches, unless one record is larger.
+/// The most bytes sent together, over all partitions. A single record may exceed it.
 const ROUND_BYTES_MAX: usize = 512 << 10;
-/// An upper bound of the bytes that frame a record, and that frame a header.
+/// An upper bound on the encoding overhead of one record or one header.
 const FRAMING_BYTES: usize = 32;
 
 #[derive(Debug, Args)]
@@ -50,7 +50,7 @@ impl Produce {
         let mut produced = 0;
         let mut next = queue.recv().await;
         while failures.is_empty() && next.is_some() {
-            // A round takes the records that are at hand, so a slow input is not held back.
+            // Batch only the records that are already queued, so that slow input is sent without delay.
             while let Some(item) =
                 next.take_if(|item| item.as_ref().map_or(true, |it| rounds.has_room(&it.record)))
             {
@@ -72,7 +72,8 @@ impl Produce {
         failures.finish()
     }
 
-    /// A user who may only write cannot read the topic's limit, which is then taken to be the default.
+    /// The most bytes to send together. Assumes the default `max.message.bytes` if the user may not describe the
+    /// topic's configs.
     async fn round_bytes(&self, admin: &Admin) -> usize {
         let configs = only(admin.configs([Resource::Topic(self.topic.clone())], &[LIMIT_KEY]).await);
         let limit = configs.ok().and_then(|mut configs| configs.remove(LIMIT_KEY)?.value?.parse().ok());
@@ -84,7 +85,7 @@ impl Produce {
 struct Rounds {
     /// The partitions that records may go to.
     partitions: Vec<TopicPartition>,
-    /// The one among them for this round's records without a key.
+    /// The index in `partitions` of the partition that currently gets the records without a key.
     keyless: usize,
     bytes_max: usize,
     bytes: usize,

@@ -11,7 +11,7 @@ use wire::ids::{Offset, ProducerEpoch, ProducerId, TopicPartition};
 
 use crate::client::{Admin, Error, Peer, Results, Route, by_topic, check, topic_name};
 
-/// The last version of Produce that names topics.
+/// The last Produce version that identifies topics by name instead of by id.
 const PRODUCE_VERSION: i16 = 12;
 const ALL_REPLICAS: i16 = -1;
 
