@@ -1,4 +1,4 @@
-//! The jobs among many groups, or many members of one group.
+//! Benchmarks with many groups, or with many members in one group.
 
 use futures::future::join_all;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
@@ -16,7 +16,7 @@ use crate::Growth::{Constant, Linear};
 use crate::metadata::create_topics;
 use crate::node::{Node, name, repeat, until};
 
-/// The group that has the members.
+/// The number of the group that all benchmark members join.
 const GROUP: usize = 1;
 const TIMEOUT_MS: i32 = 300_000;
 

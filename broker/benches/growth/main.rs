@@ -1,4 +1,4 @@
-//! A node's CPU time for each job at a size N and at 10 N, which shows work that scans what it does not touch.
+//! Measures a node's CPU time per operation at sizes N and 10 N, to expose operations that scan unrelated state.
 //!
 //! Arguments select dimensions by name. `PLIMSOLL` names another binary to measure.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a benchmark fails by panicking")]

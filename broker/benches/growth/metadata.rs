@@ -1,4 +1,4 @@
-//! The jobs among many topics or ACLs.
+//! Benchmarks with many topics or ACLs.
 
 use std::ops::Range;
 
@@ -55,7 +55,7 @@ pub(crate) async fn acls(node: &mut Node, size: usize) -> Costs {
     ]
 }
 
-/// Their segments roll after a second of record time.
+/// Creates topics whose segments roll after one second, measured by record timestamps.
 pub(crate) async fn create_topics(node: &Node, numbers: Range<usize>, partitions: usize) {
     let config =
         CreatableTopicConfig::default().with_name("segment.ms".into()).with_value(Some("1000".into()));

@@ -40,7 +40,7 @@ impl Process {
         Self(command.stdout(Stdio::null()).spawn().unwrap())
     }
 
-    /// `/proc` has this only in units of 10 ms.
+    /// Reads the process's CPU clock. `/proc` would give a resolution of only 10 ms.
     fn cpu_time(&self) -> Duration {
         let mut clock = 0;
         let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
@@ -92,7 +92,7 @@ impl Node {
         self.cpu_time_when_idle().await - before
     }
 
-    /// The CPU time of one of [`REPEATS`] runs, each of which gets its number.
+    /// The mean CPU time over [`REPEATS`] runs of `job`, which is passed the run's index.
     pub(crate) async fn cost_of_one(&self, job: impl AsyncFnMut(usize)) -> Duration {
         self.cost(repeat(REPEATS, job)).await / REPEATS as u32
     }
@@ -139,7 +139,7 @@ pub(crate) fn name<T: From<StrBytes>>(number: usize) -> T {
     StrBytes::from_string(format!("name-{number}")).into()
 }
 
-/// Each member of a classic group needs a connection.
+/// Raises the open file limit, because each member of a classic group needs a connection.
 pub(crate) fn raise_file_limit() {
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap();

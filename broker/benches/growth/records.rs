@@ -1,4 +1,4 @@
-//! The jobs among many segments, producers or transactional ids.
+//! Benchmarks with many segments, producers or transactional ids.
 
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -11,7 +11,7 @@ use crate::Growth::{Constant, Linear};
 use crate::metadata::create_topics;
 use crate::node::{Node, name, repeat, until};
 
-/// The last version of Produce and Fetch that names topics.
+/// The last Produce and Fetch version that identifies topics by name instead of by id.
 const VERSION: i16 = 12;
 
 fn now_ms() -> i64 {
