@@ -110,8 +110,8 @@ pub trait CoordinatorShard: Send + 'static {
     /// pruning.
     fn has_errands(&self) -> bool;
 
-    /// Whether space can be freed once the entry with this action is in the log. A full disk accepts such
-    /// entries for longer than others.
+    /// Whether committing the entry with this action lets the broker free disk space. A nearly full disk still
+    /// accepts such entries after it has begun to reject others.
     fn frees_space(_then: &Self::Then) -> bool
     where
         Self: Sized,

@@ -63,7 +63,7 @@ fn the_next_coordinator_finds_the_corrected_start_time() {
 
 #[test]
 fn offsets_expire_by_the_corrected_clock() {
-    // The first machine has booted a month ahead, and the second a month behind.
+    // Boot once with the clock a month ahead, and once with it a month behind.
     for boot_error_ms in [MONTH, -MONTH] {
         let topics = FixedTopics::new(&[("t", 1)]);
         let now = START + boot_error_ms;

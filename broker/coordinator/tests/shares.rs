@@ -155,7 +155,7 @@ impl World {
         let upto = Offset(found.last().expect("the log goes on").1 + 1);
         let found: Vec<_> = found.iter().map(|(first, last)| (Offset(*first), Offset(*last))).collect();
         let size = AcquireSize { records_max, is_limit_strict, portion: 4 };
-        // It does not acknowledge records whose locks have expired.
+        // The member does not acknowledge records whose locks have expired.
         self.held[member].retain(|(_, until)| *until > self.now);
         let acquired = self.deliveries.acquire(&name(member), (from, upto), &found, size, self.now);
         let count: i64 = acquired.iter().map(|got| got.last.0 - got.first.0 + 1).sum();

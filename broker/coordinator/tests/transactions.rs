@@ -88,7 +88,7 @@ fn partition(at: usize) -> TopicPartition {
 
 impl World {
     fn new() -> Self {
-        // The first two are instances of one application.
+        // The first two clients share a transactional id, like two instances of one application.
         let client = |at: usize| Client {
             id: format!("id-{}", at / 2).into(),
             new_epochs: at / 2 == 0,

@@ -142,8 +142,8 @@ impl Groups {
         }
     }
 
-    /// Calls `read` with the group's offsets as they will be after its writes in flight. `reply` says whether
-    /// those were committed, and a fetch of stable offsets must wait for it.
+    /// Calls `read` with the group's offsets, including writes in flight. `reply` gets the outcome of those
+    /// writes; a fetch of stable offsets must wait for it.
     pub fn read_latest_offsets<T>(
         &mut self,
         group_id: &StrBytes,
@@ -215,7 +215,8 @@ impl Groups {
         self.entries.push(Entry { content: Content::Marker { producer, marker, is_of_next_epoch }, then });
     }
 
-    /// Drops the groups in which a producer has no offsets from its index.
+    /// Updates the producer's entry in `transactions`, keeping only the groups in which it still has pending
+    /// offsets.
     pub(super) fn prune_transaction(&mut self, producer: ProducerId) {
         let Some(indexed) = self.transactions.get_mut(&producer) else { return };
         indexed.retain(|id| self.groups.get(id).is_some_and(|group| group.offsets.has_transaction(producer)));

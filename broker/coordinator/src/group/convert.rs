@@ -143,7 +143,7 @@ impl ConsumerGroup {
                 session_timeout_ms: classic_metadata.session_timeout_ms,
                 expires_at: context.now + Millis::from(classic_metadata.session_timeout_ms),
                 protocols: classic_metadata.protocols,
-                // The member keeps consuming these until it rejoins.
+                // The member keeps consuming its assigned partitions until it rejoins.
                 assignment: member.classic_assignment(context.topics),
                 phase: Phase::Idle,
                 is_new: false,

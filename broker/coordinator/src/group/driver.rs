@@ -17,13 +17,13 @@ pub(super) struct Group {
     pub(super) kind: Kind,
     pub(super) offsets: Offsets,
     pub(super) runtime: Runtime,
-    /// Whether clients can list and describe it: it has had a commit or a JoinGroup.
+    /// Whether clients can list and describe the group, which is so after a commit or a JoinGroup.
     pub(super) is_visible: bool,
     /// Whether the write in flight deletes the group and its offsets.
     is_deleting: bool,
-    /// DeleteGroups requests that wait for the write in flight, which could bring members back by failing.
+    /// DeleteGroups requests that wait for the write in flight. If it fails, the rollback may restore members.
     pub(super) deletions: Vec<ResultReply>,
-    /// OffsetDelete requests that wait for the same reason.
+    /// OffsetDelete requests that wait for the write in flight. If it fails, the rollback may restore members.
     pub(super) offset_deletions: Vec<OffsetDeletion>,
 }
 
@@ -31,17 +31,19 @@ pub(super) struct Group {
 pub(super) struct OffsetDeletion {
     pub(super) partitions: Vec<TopicPartition>,
     pub(super) reply: ResultReply,
-    /// Whether a write has ended since the request. The next one has every change that came before it.
+    /// Whether a write has completed since the request arrived. If so, the next write covers all remaining changes
+    /// that preceded the request.
     pub(super) has_waited: bool,
 }
 
 impl Group {
-    /// Whether a request finds no group, because its deletion is in flight and nothing has used its id since.
+    /// Whether the group counts as missing: its deletion is in flight, and it has not been recreated since.
     pub(super) fn is_deleted(&self) -> bool {
         self.is_deleting && self.kind.is_unused() && self.offsets.will_be_empty()
     }
 
-    /// Whether a commit of this partition would overtake a deletion in the log, and be deleted by it.
+    /// Whether a deletion of this partition's offset is queued. A new commit would be written first, and then be
+    /// deleted.
     pub(super) fn awaits_deletion_of(&self, partition: &TopicPartition) -> bool {
         !self.deletions.is_empty()
             || self.offset_deletions.iter().any(|it| it.partitions.binary_search(partition).is_ok())
@@ -205,8 +207,8 @@ impl Groups {
         let partitions = group.offsets.all_partitions();
         let mut records = tombstones(group_id, &partitions);
         if matches!(group.runtime.committed(), Stored::Nothing) {
-            // Kafka's loader creates a classic group for offsets without a group, so that needs a tombstone
-            // too.
+            // On replay, Kafka creates a classic group for offsets that have no group, so write a tombstone for
+            // that group too.
             records.extend(classic::tombstones(group_id).into_iter().map(Record::from));
         }
         group.offsets.begin_write(OffsetWrite::Delete(partitions));

@@ -77,7 +77,7 @@ impl Kind {
         }
     }
 
-    /// Whether it has had no member, and expects none.
+    /// Whether the group has never had a member, and has no pending member.
     pub(crate) fn is_unused(&self) -> bool {
         match self {
             Self::Classic(group) => {

@@ -11,13 +11,14 @@ use kafka_protocol::protocol::StrBytes;
 /// A value for each member id. A clone shares its memory with the original, so it takes constant time.
 pub(crate) type ByMember<V> = OrdMap<StrBytes, Arc<V>>;
 
-/// What a type of group looks up without visiting its members.
+/// A secondary index over a group's members, which avoids scanning them.
 pub(crate) trait Index<M>: Default {
-    /// Follows a member's change. A member that is absent is given as the default, which has no entries.
+    /// Updates the index for a changed member. `before` is the default value for a new member, and `after` for a
+    /// removed one.
     fn update(&mut self, member_id: &StrBytes, before: &M, after: &M);
 }
 
-/// Members can only be changed through methods that also update the index.
+/// A group's members and their index. Every method that changes a member also updates the index.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct IndexedMembers<M, I> {
     by_id: ByMember<M>,
@@ -87,7 +88,7 @@ impl<M: Clone + Default + Eq, I: Index<M>> IndexedMembers<M, I> {
         differences(&self.by_id, &next.by_id)
     }
 
-    /// The index as built from nothing, for assertions.
+    /// Rebuilds the index from scratch, for assertions.
     pub(crate) fn rebuilt_index(&self) -> I {
         let mut index = I::default();
         self.iter().for_each(|(member_id, member)| index.update(member_id, &M::default(), member));
@@ -150,7 +151,7 @@ pub(crate) struct Difference<'a, V> {
     pub(crate) after: Option<&'a V>,
 }
 
-/// Skips the memory that the maps share, so it takes time only for what has changed.
+/// The entries that differ between two maps. Shared tree nodes are skipped, so the cost depends on the changes.
 ///
 /// The first value and the neighbours of a changed one are still compared. `Eq` lets [`Arc`] do that by
 /// address, which matters because one member can own all partitions.

@@ -1,4 +1,4 @@
-//! Consumer groups: those of one partition of `__consumer_offsets`.
+//! The group coordinator for one partition of `__consumer_offsets`.
 //!
 //! [`Groups`] is a state machine without I/O. It decides each request on a state that includes the writes in
 //! flight, and responds once they are committed.
@@ -69,7 +69,7 @@ enum Step {
     State { group_id: StrBytes },
     /// The oldest pending write of the group's offsets has ended.
     Offsets { group_id: StrBytes, producer: Option<ProducerId>, reply: Option<ResultReply> },
-    /// A transaction's marker is written. It is the oldest pending write of the offsets of these groups.
+    /// A transaction marker was written. This completes the oldest pending offset write of each of these groups.
     Marker { producer: ProducerId, group_ids: Vec<StrBytes>, reply: ResultReply },
 }
 

@@ -37,7 +37,7 @@ pub(crate) struct TopicOffset {
 }
 
 impl TopicOffset {
-    /// Whether it is for the topic that has the name now.
+    /// Whether the offset belongs to the current topic of that name, and not to a deleted one.
     fn is_current(&self, partition: &TopicPartition, topics: &dyn Topics) -> bool {
         self.topic_id.0.is_nil()
             || topics.by_name(partition.topic.as_str()).is_some_and(|it| it.id == self.topic_id)
@@ -63,7 +63,7 @@ pub(crate) enum OffsetWrite {
 #[derive(Debug)]
 struct PendingWrite {
     write: OffsetWrite,
-    /// The fetches that have seen this write and those before it.
+    /// The OffsetFetch requests that read this uncommitted write, and wait for its outcome.
     readers: Vec<ResultReply>,
 }
 
@@ -119,7 +119,7 @@ impl Offsets {
             .collect()
     }
 
-    /// Whether the log has an offset, also one in an open transaction.
+    /// Whether any offset is persisted, including offsets of open transactions.
     pub(crate) fn has_committed(&self) -> bool {
         !self.committed.is_empty() || self.has_open()
     }

@@ -123,7 +123,7 @@ impl Groups {
 
     /// Finishes loading and starts the session timers.
     pub(super) fn begin(&mut self, now: Millis) {
-        // Left in the log, such a record would bring a deleted group back in Kafka's coordinator.
+        // Write tombstones for the obsolete records. In Kafka's coordinator they would resurrect a deleted group.
         for group_id in std::mem::take(&mut self.obsolete) {
             let key = ConsumerGroupMetadataKey { group_id };
             let tombstone = ObsoleteGroupRecord::ConsumerGroupPartitionMetadata(key, None);

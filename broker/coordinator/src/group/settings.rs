@@ -16,8 +16,8 @@ pub struct ProtocolSettings {
     pub share_assignment_interval_ms: Millis,
     /// The settings of a streams group.
     pub streams: StreamsSettings,
-    /// Whether the cluster has a broker of the first release. It reads consumer group members only in its own
-    /// encoding, which differs from Kafka's.
+    /// Whether any broker runs Plimsoll's first release. That release reads consumer group member records only in
+    /// its own encoding, which differs from Kafka's.
     pub has_first_release_brokers: bool,
 }
 
@@ -37,13 +37,13 @@ impl Default for ProtocolSettings {
 /// The conversions between the classic and the consumer protocol that a group with members may undergo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MigrationPolicy {
-    /// Both.
+    /// From classic to consumer, and back.
     Bidirectional,
     /// From classic to consumer.
     Upgrade,
     /// From consumer to classic.
     Downgrade,
-    /// Neither, and classic members cannot join a consumer group.
+    /// No conversion is allowed, and classic members cannot join a consumer group.
     Disabled,
 }
 
@@ -100,8 +100,8 @@ impl Default for StreamsSettings {
     }
 }
 
-/// Whether the assignment interval has passed since the last assignment (KIP-1263). That may have been made
-/// by a coordinator whose clock is ahead, which must not delay this one.
+/// Whether the assignment interval has passed since the last assignment (KIP-1263). An `assigned_at` in the
+/// future, from a coordinator whose clock was ahead, causes no delay.
 pub(super) fn may_assign(assigned_at: Millis, interval_ms: Millis, now: Millis) -> bool {
     assigned_at == 0 || !(assigned_at..assigned_at.saturating_add(interval_ms)).contains(&now)
 }

@@ -156,7 +156,7 @@ impl Deliveries {
             let state = match batch.delivery_state {
                 ACKNOWLEDGED => RecordState::Final(FinalState::Acknowledged),
                 ARCHIVED => RecordState::Final(FinalState::Archived),
-                // The cause is not persisted.
+                // The dead-letter cause is not persisted, so infer it from the delivery count.
                 ARCHIVING => RecordState::Final(FinalState::DeadLetter(
                     if batch.delivery_count < limits.deliveries_max {
                         DeadLetterCause::Rejected
@@ -208,7 +208,7 @@ impl Deliveries {
         })
     }
 
-    /// Completes the dead letters from `first` to `last`.
+    /// Archives the records from `first` to `last` that were waiting for the dead-letter queue.
     pub fn archive(&mut self, first: Offset, last: Offset) {
         self.records.change(first.0, last.0, |delivery| {
             let archived = Delivery {

@@ -91,7 +91,7 @@ impl Delivery {
         Some(Self { state: RecordState::Available, count: self.count, is_dirty: true })
     }
 
-    /// As in Kafka, a record that its member releases is not delivered again before that is written.
+    /// Holds a released record back from redelivery until the release is persisted, as in Kafka.
     pub(super) fn await_write(mut self) -> Self {
         if self.state == RecordState::Available {
             self.state = RecordState::Released { is_writing: false };

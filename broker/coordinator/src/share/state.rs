@@ -12,7 +12,8 @@ pub(super) const UNINITIALIZED_OFFSET: Offset = Offset(-1);
 /// The count of completed deliveries from a leader that does not report one.
 pub(super) const UNKNOWN_COUNT: i32 = -1;
 
-/// The highest write token. It is negative, so tokens cannot collide with state epochs.
+/// The highest fencing token that `write_token` returns. It is negative, so tokens cannot collide with state
+/// epochs.
 const TOKEN_MAX: i32 = i32::MIN / 2;
 
 /// A share group's progress in a partition.
@@ -28,7 +29,7 @@ pub struct ShareState {
     pub complete_count: i32,
     /// The delivery state code and delivery count of the records from `start` on.
     batches: Ranges<(i8, i16)>,
-    /// When it was initialized. No two states of a share partition have the same time.
+    /// When this state was initialized. Each initialization of a share partition gets a distinct time.
     pub(super) created_at: Millis,
 }
 

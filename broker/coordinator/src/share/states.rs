@@ -17,7 +17,7 @@ use crate::journal::{AppendError, Appended, Content, CoordinatorShard, Entry, Mi
 /// The number of updates between snapshots (`share.coordinator.snapshot.update.records.per.snapshot`).
 const CHANGES_MAX: u32 = 500;
 
-/// The most snapshots that are renewed together. One at a time could not keep up with many share partitions.
+/// The most old snapshots to rewrite at once. Rewriting them singly could not keep up with many share partitions.
 const RENEWALS_MAX: usize = 64;
 
 /// The default of Kafka's `share.coordinator.state.topic.prune.interval.ms`.
@@ -28,8 +28,8 @@ const PRUNE_INTERVAL_MS: Millis = 300_000;
 struct PruneLimits {
     /// A snapshot this many records behind the log end is rewritten, so that the log can be pruned.
     behind_max: usize,
-    /// The minimum distance per share partition. Without it, many snapshots would keep triggering each
-    /// other's rewrites.
+    /// The minimum number of records, per share partition, by which a snapshot must trail the log end to be
+    /// rewritten. Without it, many snapshots would keep triggering each other's rewrites.
     behind_per_snapshot: usize,
     /// The minimum number of records to prune at once.
     trim_min: i64,
@@ -110,7 +110,7 @@ pub struct ShareStates {
     is_short_of_space: bool,
     /// When the log is next pruned, however little it has grown.
     prune_at: Option<Millis>,
-    /// The offset up to which that pruning frees the log.
+    /// The offset up to which the periodic pruning deletes the log.
     prune_target: Offset,
     last_created_at: Millis,
     wall_offset_ms: Millis,
@@ -246,7 +246,7 @@ impl ShareStates {
         (slot.state, slot.snapshot_at, slot.changes) = (state, at, 0);
     }
 
-    /// The offset before which a snapshot is renewed.
+    /// Snapshots below this offset are rewritten at the log end, so that the log can be pruned.
     fn oldest_kept(&self, prune_limits: PruneLimits) -> Offset {
         let behind_max = prune_limits.behind_max.max(self.snapshots.len() * prune_limits.behind_per_snapshot);
         Offset(self.end.0.saturating_sub(i64::try_from(behind_max).unwrap_or(i64::MAX)))
@@ -318,7 +318,8 @@ impl Slot {
             }
             (Operation::Write { reply, .. }, None) => reply.send(Err(UNKNOWN)),
             (Operation::Write { write, complete_count, reply }, Some(state)) => {
-                // The count belongs to a start offset, and writes can arrive out of order.
+                // Writes can arrive out of order, so keep the completed count that came with the highest start
+                // offset.
                 let complete_count = match write.start.cmp(&state.start) {
                     Ordering::Less => state.complete_count,
                     Ordering::Equal => complete_count.max(state.complete_count),
@@ -464,8 +465,8 @@ impl CoordinatorShard for ShareStates {
             Step::Update { value, update_reply } => self.updated(&key, &value, update_reply, outcome),
         }
 
-        // Do this before the queued operations, or a busy share partition would never be renewed. After a
-        // failed append, the next write or the next call of `set_short_of_space` tries again.
+        // Rewrite old snapshots before running queued operations, or a busy share partition would never get a new
+        // one. After a failed append, the next write or the next call of `set_short_of_space` tries again.
         if outcome.is_ok() {
             self.renew_oldest(now);
         }

@@ -100,7 +100,8 @@ pub struct Transactions {
     timers: Timers<StrBytes>,
     endings: Vec<Ending>,
     entries: Vec<Entry<PostCommit>>,
-    /// The times in memory are on the caller's clock, so that setting the wall clock moves no timeout.
+    /// The wall clock minus the monotonic clock. Times in memory are monotonic, so a clock step affects no
+    /// timeout.
     wall_offset_ms: Millis,
 }
 
@@ -114,7 +115,7 @@ impl Transactions {
         Self { config, version, slots, timers, endings: Vec::new(), entries: Vec::new(), wall_offset_ms: 0 }
     }
 
-    /// The wall-clock time of one of a [`Transaction`]'s times.
+    /// Converts a monotonic timestamp of a [`Transaction`] to wall-clock time.
     #[must_use]
     pub const fn wall_time(&self, at: Millis) -> Millis {
         at.saturating_add(self.wall_offset_ms)
@@ -364,7 +365,8 @@ impl CoordinatorShard for Transactions {
         !self.endings.is_empty()
     }
 
-    /// An open transaction holds back compaction, tiering and early deletion in its partitions.
+    /// Ending a transaction can free space: while open, it blocks compaction, tiering and deletion under disk
+    /// pressure.
     fn frees_space(then: &PostCommit) -> bool {
         then.next.as_ref().is_none_or(|next| matches!(next.status, Status::Prepare(_) | Status::Complete(_)))
     }

@@ -47,8 +47,8 @@ impl Transactions {
 
     /// Finishes loading: resumes prepared transactions and starts the timers.
     pub(super) fn begin(&mut self, now: Millis) {
-        // The previous coordinator's clock may be ahead, and deadlines must not wait for this one to catch
-        // up.
+        // Clamp timestamps to now. If the previous coordinator's clock was ahead, timeouts would otherwise fire
+        // late.
         for Slot { transaction, .. } in self.slots.values_mut() {
             transaction.updated_at = transaction.updated_at.min(now);
             transaction.started_at = transaction.started_at.map(|at| at.min(now));
@@ -127,7 +127,8 @@ impl From<TransactionLogValue> for Transaction {
         Self {
             producer: Producer { id: value.producer_id, epoch: value.producer_epoch },
             former_epoch: None,
-            // Kafka repeats the current id here, and leaves the next epoch at -1.
+            // Kafka may store the current producer id as the previous one, and leaves the next producer epoch at
+            // -1.
             former_id: known(value.previous_producer_id).filter(|id| *id != value.producer_id),
             successor: known(value.next_producer_id)
                 .map(|id| Producer { id, epoch: value.next_producer_epoch.max(ProducerEpoch(0)) }),

@@ -10,10 +10,10 @@ use coordinator::journal::Millis;
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-/// The group that they are all in.
+/// The group of all simulated consumers.
 pub(crate) const GROUP: &str = "readers";
 
-/// The topics that they read.
+/// The topics that the simulated consumers subscribe to.
 pub(crate) const TOPICS: [&str; 2] = ["t0", "t1"];
 
 /// A consumer's partitions.

@@ -1,4 +1,4 @@
-//! The guarantees that a run has seen broken.
+//! The invariant violations found during a test run.
 
 /// A broken guarantee.
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! Draws a plan from a seed.
+//! Generates a random test plan from a seed.
 //!
 //! Each seed uses a random subset of the kinds of event, with weights of its own (swarm testing). A uniform
 //! mix would rarely stay undisturbed long enough to reach a deep state.
@@ -123,7 +123,7 @@ pub(super) fn plan(seed: u64) -> Plan {
         let event = dice.pick(&weighted)(&mut dice);
         events.extend(dice.in_context(event));
     }
-    // These take long, so a plan has at most one.
+    // Bursts of share state writes are slow to run, so a plan has at most one.
     if dice.has_shares && dice.random.random_bool(0.1) {
         let writes = if dice.random.random_bool(0.05) { 40_000 } else { dice.size(1_200) as usize };
         events.insert(dice.random.random_range(0..length), Event::OtherGroupAcknowledges(writes));
@@ -137,7 +137,7 @@ impl Dice {
 
         let version = self.random.random_range(0..=3);
         let classic = Classic(version, version);
-        // Only a classic group ignores the fields of later versions.
+        // A subscription whose fields may not match its claimed version. Only a classic group tolerates that.
         let irregular = Classic(self.random.random_range(0..=3), self.random.random_range(0..=3));
         let protocols: &[&[Protocol]] = &[
             &[classic, irregular],
@@ -179,7 +179,8 @@ impl Dice {
         }
     }
 
-    /// An operator often stops the application before changing its group, and creates a deleted topic again.
+    /// Adds realistic events around `event`: operators often stop an application before changing its group, and
+    /// recreate a deleted topic.
     fn in_context(&mut self, event: Event) -> Vec<Event> {
         match event {
             _ if self.random.random_bool(0.5) => vec![event],

@@ -51,14 +51,14 @@ struct Transaction {
 pub(super) struct Offsets {
     retention_ms: Millis,
     writes: Vec<Write>,
-    /// Each has a producer id of its own, which is its index.
+    /// All transactions. Each uses its index as its producer id.
     transactions: Vec<Transaction>,
     /// The open transaction of each member.
     open: BTreeMap<usize, usize>,
     member_commits: Vec<MemberCommit>,
-    /// The partitions whose stable offset each member has fetched, and that it processes from there.
+    /// For each member, the partitions that it has begun to consume after fetching their stable offset.
     claims: BTreeMap<usize, Partitions>,
-    /// The member that has claimed each partition last.
+    /// The member that most recently began to consume each partition.
     claimants: BTreeMap<Partition, StrBytes>,
 }
 
@@ -155,8 +155,8 @@ impl Offsets {
         self.writes.iter().map(|write| &write.request).chain(markers)
     }
 
-    /// Checks the commit that the last append has completed. It must not follow its member's removal in the
-    /// log, nor another member's fetch of the offset that it replaces: both would process the same records.
+    /// Checks the offset commit that the last append completed. The commit must not come after its member's
+    /// removal, or after another member fetched the previous offset. Either would cause duplicate processing.
     pub(super) fn check_commits(&mut self, groups: &Groups, faults: &mut Faults) {
         let completed = self.member_commits.extract_if(.., |it| it.request.outcome() != Outcome::Pending);
         for commit in completed.filter(|it| it.request.outcome() == Outcome::Done) {
@@ -185,7 +185,7 @@ impl Offsets {
         }
     }
 
-    /// Drops the claims that a member has lost, and fetches the offsets of its new partitions.
+    /// Forgets the partitions that a member has lost, and fetches the offsets of its new partitions.
     pub(super) fn follow_assignment(
         &mut self,
         (index, member): (usize, &Member),
@@ -236,8 +236,8 @@ impl Offsets {
         }
     }
 
-    /// Looks for a write that may be the partition's last and gives the fetched offset. The error names the
-    /// fault.
+    /// Checks that the fetched offset comes from a write that could be the partition's latest. The error names the
+    /// violation.
     fn explain(&self, partition: Partition, fetched: Option<usize>, now: Millis) -> Result<(), &'static str> {
         if let Some(Change::Commit { partitions, .. }) = fetched.map(|position| &self.writes[position].change)
             && !partitions.contains(&partition)

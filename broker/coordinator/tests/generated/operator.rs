@@ -1,4 +1,4 @@
-//! The events of operators and of other groups, in the steps that the broker's handlers take.
+//! Simulates admin requests and other groups' traffic, with the same calls that the broker's handlers make.
 
 use coordinator::group::{Groups, Topics as _};
 use coordinator::journal::Reply;
@@ -29,7 +29,7 @@ impl World {
         }
     }
 
-    /// Only running coordinators are notified.
+    /// Deletes a topic, and notifies the coordinators that are running.
     pub(super) fn delete_topic(&mut self, topic: usize) {
         let Some(topic) = self.cluster.by_name(NAMES[topic]) else { return };
         self.cluster.delete(topic.id);

@@ -35,7 +35,7 @@ pub(super) struct MemberSetup {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Protocol {
-    /// The subscription claims the first version, and has the fields of the second.
+    /// The classic protocol, with the version that the subscription claims and the version that it is encoded in.
     Classic(i16, i16),
     Consumer,
     /// The consumer protocol, with a regular expression.
@@ -60,7 +60,7 @@ pub(super) enum Coordinator {
     Share,
 }
 
-/// Something that a request waits for.
+/// A dependency of the coordinators that the test can slow down or fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Component {
     GroupLog,
@@ -87,8 +87,7 @@ pub(super) enum Health {
 #[derive(Clone, Debug)]
 pub(super) enum Event {
     Wait(Millis),
-    /// This many rounds. In each, every member sends its next request and its periodic commit, and a second
-    /// passes.
+    /// Runs this many one-second rounds. In each, every member sends its next request and its periodic commit.
     Rounds(usize),
 
     /// A member sends its next request, and starts first if it is not running. Between its steps it is
@@ -141,7 +140,7 @@ pub(super) enum Event {
     DeleteOffsets {
         topic: usize,
     },
-    /// OffsetCommit without a member, or AlterShareGroupOffsets to this share of the log.
+    /// OffsetCommit without a member, or AlterShareGroupOffsets to a position given as a fraction of the log.
     AlterOffsets {
         topic: usize,
         percent: i64,
@@ -153,13 +152,13 @@ pub(super) enum Event {
     OtherGroupAcknowledges(usize),
 
     Set(Component, Health),
-    /// What is in flight succeeds.
+    /// The component's pending operations succeed.
     Complete(Component),
-    /// What is in flight fails.
+    /// The component's pending operations fail.
     Fail(Component),
     /// A log refuses the batches that the bits select and accepts the others, as a full disk does.
     FailSome(Component, u8),
-    /// The next leader's log has the first `surviving` of the batches that were in flight.
+    /// Stops a coordinator. The first `surviving` batches in flight reach the next leader's log.
     Stop {
         coordinator: Coordinator,
         surviving: usize,

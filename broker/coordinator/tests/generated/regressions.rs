@@ -1,5 +1,4 @@
-//! Shrunk plans of faults that are fixed. They stay when a change to the generator gives the seeds other
-//! plans.
+//! Minimized plans that reproduce fixed bugs. Unlike seeds, they stay valid when the generator changes.
 
 use coordinator::share::{AcknowledgeType, DeliveryLimits};
 

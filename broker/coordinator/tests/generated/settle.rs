@@ -19,7 +19,7 @@ const FETCHES_MAX: usize = 20_000;
 
 /// Kafka takes new snapshots and prunes the share state log every five minutes.
 const PRUNE_INTERVAL_MS: Millis = 300_000;
-/// Several records for every share partition that a run can have.
+/// The most records that a pruned share state log may have: several for each possible share partition.
 const PRUNED_RECORDS_MAX: usize = 500;
 
 impl World {
@@ -126,7 +126,8 @@ impl World {
         self.check_replay();
     }
 
-    /// A coordinator without members writes nothing, has no timer but that of expiry, and keeps no long log.
+    /// Checks that a coordinator without members writes nothing, has only the offset expiry timer, and prunes its
+    /// log.
     fn check_idle_without_members(&mut self) -> Result<(), Aborted> {
         let work = self.work();
         let mut wakeups = 0;

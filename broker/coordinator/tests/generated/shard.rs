@@ -6,7 +6,7 @@ use coordinator::journal::{AppendError, Content, CoordinatorShard, Entry, Millis
 use super::plan::Health;
 use crate::log::Log;
 
-/// Selects every batch of a round.
+/// The bit mask that selects every batch in flight.
 pub(super) const ALL: u8 = u8::MAX;
 
 pub(super) struct Shard<M: CoordinatorShard> {
@@ -14,12 +14,11 @@ pub(super) struct Shard<M: CoordinatorShard> {
     pub(super) machine: Option<M>,
     pub(super) log: Log,
     pub(super) health: Health,
-    /// The batches that the machine has asked for. Those with only tombstones do not count, because offsets
-    /// expire in an idle coordinator too.
+    /// The number of batches that the state machine has submitted. Batches of only tombstones do not count,
+    /// because offsets expire in an idle coordinator too.
     pub(super) writes: usize,
     in_flight: Vec<Entry<M::Then>>,
-    /// When the current round began, if one is in flight. In a lagging log it may have no entry of this
-    /// machine.
+    /// When the appends in flight began, if any. In a lagging log, they may all belong to other simulated clients.
     round_began_at: Option<Millis>,
 }
 
@@ -35,8 +34,8 @@ impl<M: CoordinatorShard> Shard<M> {
         }
     }
 
-    /// Begins a round unless one is in flight, and ends it unless the log is slow. Returns whether it ended
-    /// one.
+    /// Starts a round of appends if none is in flight, and completes it unless the log is slow. Returns whether a
+    /// round completed.
     pub(super) fn run(&mut self, now: Millis, after_append: impl FnMut(&M)) -> bool {
         let Some(machine) = &mut self.machine else { return false };
         let is_lagging = matches!(self.health, Health::Lagging(_));
@@ -63,8 +62,8 @@ impl<M: CoordinatorShard> Shard<M> {
         true
     }
 
-    /// The bits of `refused` select the batches that fail, in a cycle. `after_append` sees the machine after
-    /// each batch, so in the order of the log.
+    /// Completes the appends in flight. `refused` is a repeating bit mask of the batches that fail. `after_append`
+    /// is called after each batch, in log order.
     pub(super) fn end_round(&mut self, refused: u8, now: Millis, mut after_append: impl FnMut(&M)) {
         let Some(machine) = &mut self.machine else { return };
         self.round_began_at = None;

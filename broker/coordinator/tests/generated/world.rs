@@ -102,7 +102,7 @@ impl World {
         self.groups.writes + self.states.writes + self.shares.persister.requests
     }
 
-    /// Reports a symptom that every type of group can have, under a name with the type.
+    /// Reports a violation under a name that consists of `symptom` and the group type.
     pub(super) fn report_for_group(&mut self, symptom: &str, detail: String) {
         self.faults.report(&format!("{symptom}/{}", group_type(self.groups.machine.as_ref())), detail);
     }

@@ -397,7 +397,8 @@ fn leave_group_waits_for_the_record_of_the_empty_group() {
     assert_eq!(harness.finish(left), Ok(()));
 }
 
-/// The generated tests have a few members, so their maps have one node and share nothing with a snapshot.
+/// Covers member maps that share tree nodes with a snapshot. The groups of the generated tests are too small for
+/// that.
 #[test]
 fn the_log_has_every_change_of_a_large_group() {
     let mut harness = Harness::new(&[("t", 50)]);

@@ -13,7 +13,7 @@ use super::harness::Harness;
 
 const KAFKA_3_9: &str = include_str!("recorded/kafka-3.9.1.txt");
 const KAFKA_4_4: &str = include_str!("recorded/kafka-4.4.0.txt");
-/// In the encoding of the first release.
+/// Records in the encoding of Plimsoll's first release.
 const PLIMSOLL: &str = include_str!("recorded/plimsoll-first-encoding.txt");
 
 fn records(recorded: &'static str, topic: &'static str) -> impl Iterator<Item = (Offset, Record)> {

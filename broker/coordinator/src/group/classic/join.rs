@@ -101,7 +101,7 @@ impl ClassicGroup {
         })
     }
 
-    /// Whether the protocol type matches, and every member supports the same one of `protocols`.
+    /// Whether the protocol type matches, and at least one of `protocols` is supported by every member.
     fn supports_protocols(&self, protocol_type: &StrBytes, protocols: &[JoinGroupRequestProtocol]) -> bool {
         if self.members.is_empty() {
             return !protocol_type.is_empty() && !protocols.is_empty();
@@ -293,7 +293,8 @@ impl ClassicGroup {
         self.store();
     }
 
-    /// Every member votes for the first of its assignors that all of them know.
+    /// Selects the group's protocol. Each member votes for its preferred assignor among those that all members
+    /// support.
     pub(crate) fn choose_protocol(&self) -> Option<StrBytes> {
         let known_to_all = |name: &&StrBytes| self.members.all_support(name);
         let mut votes = BTreeMap::<&StrBytes, usize>::new();

@@ -40,7 +40,7 @@ pub(crate) enum Phase {
     Idle,
     /// Waits for the others to join.
     Joining(Reply<JoinGroupResponse>),
-    /// Knows its generation, and has yet to ask for its assignment.
+    /// Has received its JoinGroup response, and has not sent SyncGroup yet.
     Joined,
     /// Waits for the leader's assignment.
     Syncing(Reply<SyncGroupResponse>),

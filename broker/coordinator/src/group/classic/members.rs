@@ -13,7 +13,8 @@ use crate::journal::Millis;
 pub(crate) struct Members {
     by_id: BTreeMap<StrBytes, Member>,
     index: Index,
-    /// No session expires before this time. Renewals leave it early until [`Self::recompute_deadline`].
+    /// A lower bound on the next session expiry. Renewing a session does not move it; [`Self::recompute_deadline`]
+    /// does.
     deadline: Option<Millis>,
 }
 
@@ -52,7 +53,7 @@ impl Index {
     }
 }
 
-/// A client may list an assignor twice.
+/// The member's distinct assignor names. A client may list an assignor twice.
 fn protocol_names(member: &Member) -> BTreeSet<&StrBytes> {
     member.protocols.iter().map(|protocol| &protocol.name).collect()
 }
@@ -98,7 +99,7 @@ impl Members {
         }
     }
 
-    /// This changes nothing that is indexed, so it is cheaper than [`Self::update`].
+    /// Restarts a member's session timeout. Cheaper than [`Self::update`], because no index changes.
     pub(super) fn renew_session(&mut self, id: &StrBytes, now: Millis) {
         let Some(member) = self.by_id.get_mut(id) else { return };
         member.renew_session(now);
@@ -127,7 +128,7 @@ impl Members {
         self.deadline
     }
 
-    /// Brings the deadline forward to `time`.
+    /// Sets the deadline to `time` if that is earlier.
     pub(super) fn wake_by(&mut self, time: Option<Millis>) {
         self.deadline = self.deadline.into_iter().chain(time).min();
     }

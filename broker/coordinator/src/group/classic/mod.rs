@@ -59,7 +59,7 @@ pub(crate) struct FirstRebalance {
 }
 
 impl State {
-    /// Whether the table above has this transition.
+    /// Whether the transition to `next` is valid, as tabulated in the documentation of `State`.
     fn may_become(self, next: Self) -> bool {
         match next {
             Self::PreparingRebalance { .. } => !matches!(self, Self::PreparingRebalance { .. }),
@@ -86,7 +86,7 @@ pub(crate) struct ClassicGroup {
     pub(crate) state_since: Millis,
     pub(crate) generation: i32,
     pub(crate) protocol_type: Option<StrBytes>,
-    /// The assignor that all members know and most prefer.
+    /// The assignor that the members selected by vote.
     pub(crate) protocol: Option<StrBytes>,
     pub(crate) leader: Option<StrBytes>,
     /// Members that have sent no SyncGroup by this time are removed.
@@ -94,7 +94,8 @@ pub(crate) struct ClassicGroup {
     pub(crate) members: Members,
     /// Pending members, which were given an id but have not rejoined with it, and their expiry times.
     pub(crate) pending_members: BTreeMap<StrBytes, Millis>,
-    /// The latest record for the log. As in Kafka, a rebalance is not in it until the leader has assigned.
+    /// The group's latest GroupMetadata record. As in Kafka, it reflects a rebalance only once the leader has sent
+    /// the assignment.
     pub(crate) stored: Option<Arc<GroupMetadataValue>>,
 }
 
@@ -137,7 +138,8 @@ impl ClassicGroup {
     pub(crate) fn may_commit(&mut self, commit: &Commit, now: Millis) -> Result<(), ResponseError> {
         self.member_of_generation(&commit.member_id, commit.instance_id.as_ref(), commit.generation)?;
         self.members.renew_session(&commit.member_id, now);
-        // The member does not know yet which partitions are its own. A transaction has no way to retry.
+        // Reject the commit, since the member does not have its new assignment yet. Transactional commits are
+        // exempt, because they cannot be retried.
         if self.state == State::CompletingRebalance && commit.producer.is_none() {
             Err(ResponseError::RebalanceInProgress)
         } else {

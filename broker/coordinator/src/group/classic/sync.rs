@@ -116,7 +116,7 @@ impl ClassicGroup {
                     member.renew_session(now);
                     reply.send(response);
                 }
-                // It may still ask for this generation's assignment.
+                // The member may still send its SyncGroup for this generation.
                 Phase::Joined if outcome.is_ok() => member.phase = Phase::Joined,
                 Phase::Joining(reply) => member.phase = Phase::Joining(reply),
                 Phase::Joined | Phase::Idle => {}

@@ -28,7 +28,7 @@ use crate::journal::{Millis, Reply};
 pub(crate) struct ClassicMetadata {
     /// Classic members choose their own session timeout.
     pub(crate) session_timeout_ms: i32,
-    /// The assignors that they would use, best first, each with its subscription.
+    /// The member's supported assignors in order of preference, each with its subscription.
     pub(crate) protocols: Vec<JoinGroupRequestProtocol>,
 }
 

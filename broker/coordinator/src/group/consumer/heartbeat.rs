@@ -52,9 +52,9 @@ pub(super) struct Policy<'a> {
 /// The effect of a heartbeat on its member.
 #[derive(Debug)]
 pub(super) enum HeartbeatResult {
-    /// It is part of the group.
+    /// The member is in the group, with this id.
     Present(StrBytes),
-    /// It has left, with this epoch.
+    /// The member has left, with this epoch.
     Left(i32),
 }
 

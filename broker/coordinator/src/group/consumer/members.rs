@@ -15,7 +15,7 @@ pub(crate) type Members = IndexedMembers<Member, MemberIndex>;
 pub(crate) struct MemberIndex {
     /// The member id for each `group.instance.id`.
     by_instance: OrdMap<StrBytes, StrBytes>,
-    /// The partitions that are assigned or being revoked. The log can have two holders while it is replayed.
+    /// The number of members that own or are revoking each partition. During log replay it can be two.
     holders: Counts<(TopicId, i32)>,
     topics: Counts<StrBytes>,
     patterns: Counts<StrBytes>,

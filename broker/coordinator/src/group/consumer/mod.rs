@@ -70,7 +70,8 @@ pub(crate) struct ConsumerGroup {
     topics_version: i64,
     /// The hash of the topic names that the regular expressions were last matched against.
     names_hash: Option<u64>,
-    /// The filter of the last heartbeat. Until there is one, regular expressions keep their stored results.
+    /// The topics that the sender of the last heartbeat may see. While it is `None`, regular expressions are not
+    /// resolved again.
     filter: Option<TopicFilter>,
 }
 
@@ -90,7 +91,7 @@ impl ConsumerGroup {
         self.names_hash = None;
     }
 
-    /// A renewal for every member, which restarts its timeouts.
+    /// The renewals that restart every member's session and rebalance timeouts.
     pub(crate) fn renewals(&self, context: &Context<'_>) -> Vec<Renewal> {
         self.state.members.iter().map(|(id, member)| renewal(id, None, member, context)).collect()
     }
@@ -126,7 +127,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// The member, if its heartbeat only shows that it is alive.
+    /// Returns the member if its heartbeat is a pure keep-alive that changes no state.
     fn unchanged_member(
         &self,
         request: &ConsumerGroupHeartbeatRequest,

@@ -2,7 +2,7 @@
 
 use regex::bytes::{Regex, RegexBuilder};
 
-/// The limit of a compiled expression. Every member could bring its own.
+/// The size limit of a compiled regular expression. It is small because every member can have its own.
 const COMPILED_BYTES_MAX: usize = 256 << 10;
 
 /// Kafka's limit for a string. The expression is part of a record's key.

@@ -29,7 +29,7 @@ pub(crate) fn changes(group_id: &StrBytes, former: &GroupState, next: &GroupStat
     let (removed, changed): (Vec<_>, Vec<_>) =
         former.members.differences(&next.members).into_iter().partition(|it| it.after.is_none());
 
-    // Kafka's loader demands this order of a removed member's tombstones.
+    // Kafka's coordinator requires a removed member's tombstones in this order when it replays the log.
     for difference in removed {
         let group_id = || group_id.clone();
         let member_id = || difference.member_id.clone();
@@ -127,8 +127,8 @@ pub(crate) fn by_topic<T>(partitions: &Partitions, of_topic: impl Fn(TopicId, Ve
     topics.into_iter().map(|(topic, partitions)| of_topic(topic, partitions)).collect()
 }
 
-/// Converts a record to the encoding of the first release, which numbers member states from 1 and cannot read
-/// a null in the place of classic metadata.
+/// Converts a record to the encoding of Plimsoll's first release, which numbers member states from 1 and cannot
+/// read null classic member metadata.
 pub(crate) fn encode_for_first_release(record: &mut GroupRecord) {
     match record {
         GroupRecord::ConsumerGroupMemberMetadata(_, Some(value)) => {
@@ -146,7 +146,7 @@ fn current(partitions: &Partitions, member: &Member) -> Vec<CurrentPartitions> {
     })
 }
 
-/// Each partition with the epoch in which it was assigned. Records before KIP-1251 have only the member's.
+/// Pairs each partition with its assignment epoch. Records from before KIP-1251 have only the member epoch.
 pub(crate) fn with_epochs<'a>(
     partitions: &'a [i32],
     epochs: Option<&'a [i32]>,
@@ -223,7 +223,7 @@ impl From<ClassicMemberMetadata> for ClassicMetadata {
 }
 
 impl MemberState {
-    /// The value in Kafka's records.
+    /// The member state's code in Kafka's records.
     fn code(self) -> i8 {
         match self {
             Self::Stable => 0,
@@ -232,7 +232,8 @@ impl MemberState {
         }
     }
 
-    /// Reads Kafka's numbers, and those of the first release, which are one higher.
+    /// Decodes the member state. Accepts Kafka's codes and those of Plimsoll's first release, which are one
+    /// higher.
     fn of(value: &ConsumerGroupCurrentMemberAssignmentValue) -> Self {
         match value.state {
             _ if !value.partitions_pending_revocation.is_empty() => Self::Revoking,

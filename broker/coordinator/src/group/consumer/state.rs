@@ -15,7 +15,7 @@ use super::classic_member::ClassicMetadata;
 use super::members::Members;
 use super::topics::Topics;
 
-/// The state that survives a failover. Each write holds the difference between two of these.
+/// The group's persistent state. Each log write holds the difference from the previous state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GroupState {
     /// The group epoch. It is bumped when members, subscriptions or topics change.
@@ -36,7 +36,7 @@ pub(crate) struct GroupState {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Matches {
     pub(crate) topics: BTreeSet<String>,
-    /// [`Topics::version`] at that time.
+    /// [`Topics::version`] when the expression was resolved.
     pub(crate) version: i64,
     pub(crate) at: Millis,
 }
@@ -51,7 +51,7 @@ pub(crate) struct Matches {
 /// | `Waiting` | they have revoked them | `Stable` |
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum MemberState {
-    /// Has all of its target.
+    /// Owns its full target assignment.
     #[default]
     Stable,
     /// Must revoke partitions first.

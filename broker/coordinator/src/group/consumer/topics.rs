@@ -17,7 +17,7 @@ pub struct Topic {
 
 /// A source of topic metadata and per-group configs.
 pub trait Topics: std::fmt::Debug + Send + Sync {
-    /// Grows whenever anything here changes.
+    /// A counter that increases whenever the topics or the group configs change.
     fn version(&self) -> i64;
     /// The topic of that name.
     fn by_name(&self, name: &str) -> Option<Topic>;

@@ -5,9 +5,8 @@
 //! state from which it was made is committed. If a write fails, all waiting responses fail, and the group
 //! returns to the committed state.
 //!
-//! A group has at most one write of its state in flight, and later changes share the next one. The log can
-//! refuse one batch and accept the next, so it must never get a change that builds on one whose outcome is
-//! unknown.
+//! A group has at most one state write in flight, and later changes are batched into the next write. The log can
+//! reject one batch and accept the next, so a write must never depend on another whose outcome is unknown.
 
 mod sessions;
 mod stored;
@@ -24,7 +23,7 @@ use super::Topics;
 use super::classic::ClassicGroup;
 use crate::journal::{AppendError, Millis, Record};
 
-/// The backoff before a timer's change is tried again after a failed write.
+/// The backoff before a timer-driven change, such as a session expiry, is retried after a failed write.
 pub(crate) const RETRY_MS: Millis = 1_000;
 
 /// The outcome of the write that a response has waited for.
@@ -68,7 +67,7 @@ pub(crate) struct Failure {
 pub(crate) struct Runtime {
     committed: Stored,
     writing: Option<Write>,
-    /// The responses that were made from a later state than that of `writing`.
+    /// The responses that depend on changes newer than the write in flight, and so wait for the next write.
     waiting: Vec<Response>,
     /// Whether the group was deleted or changed its type since the last write began, so that the next write
     /// cannot be a delta.
@@ -120,8 +119,8 @@ impl Runtime {
         self.waiting.push(Response { renewal, send: Box::new(send) });
     }
 
-    /// Ends a step. Returns the records to append, if `latest` differs from the log and no write is in
-    /// flight. `tombstones` begin the same batch.
+    /// Returns the records to append if `latest` differs from the committed state and no write is in flight.
+    /// `tombstones` go at the start of the same batch.
     pub(crate) fn flush(
         &mut self,
         group_id: &StrBytes,

@@ -15,12 +15,13 @@ pub(crate) enum Revocation {
     Unchanged,
     /// The member has nothing to revoke.
     Ends,
-    /// The member has this time to revoke.
+    /// The member must complete its revocation within this timeout.
     Begins(Millis),
 }
 
 impl Revocation {
-    /// Each revocation has its own timeout, also one that begins as another ends.
+    /// Determines how a member's change affects its revocation deadline. Each new revocation restarts the timeout,
+    /// even if it directly follows another.
     pub(crate) fn between<T: Ord>(
         before: Option<&BTreeSet<T>>,
         after: &BTreeSet<T>,
@@ -48,7 +49,7 @@ pub(crate) struct Renewal {
 struct Session {
     expires_at: Millis,
     revoke_by: Option<Millis>,
-    /// The number of responses that the member waits for.
+    /// The number of responses pending for the member. Its session cannot expire while there are any.
     suspensions: usize,
 }
 

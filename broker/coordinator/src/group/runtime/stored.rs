@@ -11,8 +11,8 @@ use crate::group::streams::{self, StreamsState};
 use crate::group::{Topics, classic};
 use crate::journal::Record;
 
-/// State machines change their state with [`Arc::make_mut`]. So a snapshot costs nothing until the next
-/// change, and an unchanged state is recognized by its address.
+/// A snapshot of a group's persistent state. The state is copy-on-write ([`Arc::make_mut`]), so snapshots are
+/// cheap, and pointer equality shows that nothing has changed.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum Stored {
     /// The log has no record of the group. It can have offsets.
@@ -36,8 +36,8 @@ impl Stored {
         }
     }
 
-    /// The records that lead to `next`. A group that replaces another begins with the tombstones of that one.
-    /// If the log had records of both, compaction could bring the former back.
+    /// The records that turn this state into `next`. If the group was replaced, they start with the old group's
+    /// tombstones, because compaction could otherwise resurrect it.
     pub(super) fn changes(
         &self,
         next: &Self,
@@ -59,7 +59,7 @@ impl Stored {
             (Self::Streams(former), Self::Streams(next)) if !is_replacement => {
                 encode(streams::changes(group_id, former, next))
             }
-            // Kafka's loader creates a classic group for offsets without a group, so delete that first.
+            // On replay, Kafka creates a classic group for offsets that have no group, so delete that group first.
             (Self::Nothing, Self::Share(_) | Self::Streams(_)) => {
                 [encode(classic::tombstones(group_id)), next.creation(group_id, topics)].concat()
             }
@@ -77,8 +77,7 @@ impl Stored {
         }
     }
 
-    /// The tombstones of the members, and then those of the group, which is the order that Kafka's loader
-    /// demands.
+    /// The members' tombstones followed by the group's, in the order that Kafka requires on replay.
     fn tombstones(&self, group_id: &StrBytes) -> Vec<Record> {
         let (mut records, own) = match self {
             Self::Nothing => return Vec::new(),

@@ -85,7 +85,7 @@ impl ShareGroup {
                 Arc::make_mut(&mut self.state).mark_deleting(|topic| topics.contains(topic));
                 respond(reply, context);
             }
-            // A deletion that waits for its retry would delete the new state.
+            // Refuse while a share state deletion is pending, because its retry would delete the new offsets.
             AdminOperation::AlterOffsets(_) if !self.state.deleting.is_empty() => {
                 reply.send(Err(ResponseError::CoordinatorNotAvailable));
             }

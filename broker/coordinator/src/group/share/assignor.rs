@@ -1,4 +1,4 @@
-//! Computes a share group's target assignment, which every join needs at once.
+//! Computes a share group's target assignment. This runs on every join, so it must be fast.
 //!
 //! [`shared`] defines the result, but visits all members and partitions. If the members read the same topics
 //! and do not outnumber the partitions, the same result is found by visiting only the partitions that move.
@@ -17,7 +17,8 @@ use super::members::{AssignableTopics, Members};
 type Partition = (TopicId, i32);
 type Target = ByMember<Partitions>;
 
-/// Remembers its last assignment. It compares that with its next input, so it need not know of rollbacks.
+/// An incremental assignor. It checks its cached assignment against each input, so a rollback needs no explicit
+/// invalidation.
 #[derive(Debug, Default)]
 pub(super) struct Assignor {
     last: Option<Box<ExclusiveAssignment>>,
@@ -60,7 +61,7 @@ fn assign_all(members: &Members, topics: &AssignableTopics, present: &Target) ->
     shared(&spec, &present).into_iter().map(|(id, partitions)| (id, Arc::new(partitions))).collect()
 }
 
-/// An assignment in which each partition has exactly one member, and could have any other.
+/// An assignment in which each partition has exactly one owner, and all members subscribe to the same topics.
 #[derive(Debug)]
 struct ExclusiveAssignment {
     members: Members,
@@ -81,8 +82,8 @@ impl ExclusiveAssignment {
         }
     }
 
-    /// Follows joins and leaves. Returns `None` if `present` has changed in another way, as by a rollback.
-    /// This assignment must then be discarded.
+    /// Applies joins and leaves to the cached assignment. Returns `None` if `present` has changed in another way,
+    /// such as a rollback; the cache must then be discarded.
     fn update(&mut self, members: &Members, present: &Target) -> Option<()> {
         let former_members = std::mem::replace(&mut self.members, members.clone());
         let former_target = std::mem::replace(&mut self.target, present.clone());
@@ -92,7 +93,7 @@ impl ExclusiveAssignment {
             let (Some(partitions), None) = (before, after) else { return None };
             self.loads.remove(member_id, partitions);
             unassigned.extend(partitions);
-            // A member that has left and joined again can be equal to its former self.
+            // A member that left and rejoined may look unchanged, so add it back here.
             if members.contains(member_id) {
                 self.add_member(member_id);
             }
@@ -136,7 +137,7 @@ impl ExclusiveAssignment {
     }
 }
 
-/// The members by their number of partitions, with two orders among equals.
+/// The members sorted by partition count. One index breaks ties by member id, the other by first partition.
 #[derive(Debug, Default)]
 struct Loads {
     by_id: BTreeSet<(usize, StrBytes)>,

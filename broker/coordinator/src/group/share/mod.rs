@@ -62,7 +62,7 @@ impl Heartbeat {
 #[derive(Debug)]
 enum Stage {
     Idle,
-    /// With the reply to an admin request, if one waits.
+    /// A persister request is in flight. Holds the reply channel of the admin request that waits for it, if any.
     AwaitingPersister(Option<ResultReply>),
 }
 
@@ -135,7 +135,7 @@ impl ShareGroup {
         queued.chain(self.pending_delete.take()).for_each(|reply| reply.send(Err(error)));
     }
 
-    /// A renewal for every member, which restarts its session.
+    /// The renewals that restart every member's session timeout.
     pub(crate) fn renewals(&self, context: &Context<'_>) -> Vec<Renewal> {
         self.state.members.ids().filter_map(|member_id| self.renewal(member_id, context)).collect()
     }
@@ -152,7 +152,7 @@ impl ShareGroup {
         self.state.members.is_empty() && self.waiting.is_empty() && matches!(self.stage, Stage::Idle)
     }
 
-    /// Whether it has no state, and no operation is about to give it one.
+    /// Whether the group has no persistent state, and no pending operation that would create any.
     pub(crate) fn is_unused(&self) -> bool {
         self.is_empty() && self.admin_operations.is_empty() && !self.state.exists()
     }
@@ -334,8 +334,8 @@ impl ShareGroup {
     ) {
         let Stage::AwaitingPersister(reply) = std::mem::replace(&mut self.stage, Stage::Idle) else { return };
         match (outcome, kind, reply) {
-            // A request that timed out has left state behind, which the deletion of its group did not know
-            // of.
+            // An earlier request timed out but still created share state, which survived the group's deletion.
+            // Delete that orphaned state.
             (
                 Err(ResponseError::FencedStateEpoch),
                 PersisterOperation::Initialize { partitions, .. },
@@ -350,7 +350,7 @@ impl ShareGroup {
             }
             (Err(error), _, Some(reply)) => reply.send(Err(error)),
             (Err(error), ..) => {
-                // Every heartbeat would wait behind a deletion that stayed pending.
+                // Fail the pending group deletion, which would otherwise block all heartbeats.
                 self.pending_delete.take().into_iter().for_each(|reply| reply.send(Err(error)));
                 tracing::debug!(group = %self.id, %error, "the share coordinator is not available");
                 self.retry_at = context.now + RETRY_MS;
@@ -364,7 +364,7 @@ impl ShareGroup {
                     Arc::make_mut(&mut self.state).mark_initialized(state_epoch, &partitions, context.topics);
                     respond(reply, context);
                 } else {
-                    // An earlier request's partitions may still wait for the same change.
+                    // Extend the list, since it may still hold unapplied partitions from an earlier request.
                     self.newly_initialized.0 = state_epoch;
                     self.newly_initialized.1.extend(partitions);
                 }
@@ -373,8 +373,8 @@ impl ShareGroup {
         self.advance(context);
     }
 
-    /// When [`Self::advance`] has something to do. The end of a write or persister request calls it in any
-    /// case.
+    /// The time at which [`Self::advance`] must next run. It also runs whenever a write or a persister request
+    /// completes.
     pub(crate) fn deadline(&self, runtime: &Runtime) -> Option<Millis> {
         let retry = (self.retry_at != 0).then_some(self.retry_at);
         let is_idle = matches!(self.stage, Stage::Idle) && !runtime.is_writing();

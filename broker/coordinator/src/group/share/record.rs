@@ -28,7 +28,7 @@ pub(crate) fn changes(
     let (removed, changed): (Vec<_>, Vec<_>) =
         former.members.differences(&next.members).into_iter().partition(|it| it.after.is_none());
 
-    // Kafka's loader demands this order of a removed member's tombstones.
+    // Kafka's coordinator requires a removed member's tombstones in this order when it replays the log.
     for Difference { member_id, .. } in removed {
         let group_id = || group_id.clone();
         let member_id = || member_id.clone();

@@ -21,7 +21,7 @@ use super::members::{AssignableTopics, Member, Members};
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
 
-/// The state that survives a failover. Each write holds the difference between two of these.
+/// The group's persistent state. Each log write holds the difference from the previous state.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ShareGroupState {
     /// The group epoch. It is bumped when members, subscriptions or topics change.
@@ -48,7 +48,8 @@ pub(super) struct InitializedTopic {
 }
 
 impl InitializedTopic {
-    /// A partition below which all are initialized. Only AlterShareGroupOffsets can leave gaps.
+    /// The number of initialized partitions if they are contiguous from 0, or else 0. Only AlterShareGroupOffsets
+    /// can leave gaps.
     pub(super) fn complete_below(&self) -> i32 {
         let count = i32::try_from(self.partitions.len()).unwrap_or(0);
         let has_no_gaps = self.partitions.first() == Some(&0) && self.partitions.last() == Some(&(count - 1));

@@ -17,12 +17,12 @@ pub(super) struct MemberSpec<'a> {
     pub(super) process_id: &'a StrBytes,
     /// Its last target assignment.
     pub(super) previous: &'a Tasks,
-    /// The reported positions of its local state.
+    /// The changelog offsets that the member reported for its local task state.
     pub(super) offsets: &'a BTreeMap<TaskId, i64>,
 }
 
-/// The tasks of each member, in the order of `members`. No process gets a task twice, so there are fewer
-/// standbys than `standbys` where processes are too few.
+/// Returns each member's tasks, in the order of `members`. No process gets a task twice, so with too few processes
+/// a task has fewer than `standbys` standby replicas.
 pub(super) fn assign(
     subtopologies: &BTreeMap<StrBytes, ConfiguredSubtopology>,
     members: &[MemberSpec<'_>],
@@ -56,7 +56,7 @@ pub(super) fn assign(
     builder.assigned
 }
 
-/// Whether the state is only left on disk, its offset, and the member that has it.
+/// A copy of a task's state: whether it is a leftover on disk (not a standby), its offset, and the member's index.
 type Replica = (bool, Reverse<i64>, usize);
 
 /// The members that have a task's state.
@@ -129,7 +129,7 @@ impl Builder {
         builder
     }
 
-    /// Places `tasks`, after which the members have `total` together.
+    /// Assigns `tasks` in `role`. `total` is the number of tasks that all members hold afterwards.
     fn place(&mut self, role: Role, total: usize, mut tasks: Vec<TaskId>, history: &History<'_>) {
         let Some(quota) = total.checked_div(self.assigned.len()) else { return };
         let above = self.assigned.iter().filter(|tasks| tasks.len() > quota).count();
@@ -143,7 +143,7 @@ impl Builder {
         };
         tasks.retain(|task| !history.active.get(task).is_some_and(|member| try_give(self, *member, task)));
         tasks.retain(|task| !history.replicas(task).any(|member| try_give(self, member, task)));
-        // One subtopology after the other, so that each spreads over the members.
+        // Assign subtopology by subtopology, so that the tasks of each are spread over the members.
         tasks.sort();
         for task in tasks {
             let mut processes = self.by_load.iter().map(|(.., process)| *process);

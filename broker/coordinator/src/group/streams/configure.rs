@@ -10,7 +10,7 @@ use super::topology::{GroupTopology, inputs, internal_topics};
 use crate::group::Topics;
 use crate::group::consumer::topics_hash;
 
-/// The limit of the partitions that all subtopologies read together, and so of the tasks.
+/// The maximum number of input partitions over all subtopologies. It also bounds the number of tasks.
 const INPUT_PARTITIONS_MAX: i64 = 100_000;
 
 type Counts = BTreeMap<StrBytes, i32>;
@@ -38,7 +38,7 @@ pub(super) struct ConfiguredSubtopology {
 }
 
 enum Fault {
-    /// A change of the cluster's topics can resolve it.
+    /// The topology cannot run yet, but may once the cluster's topics change.
     NotReady(Status),
     Invalid(String),
 }
@@ -124,7 +124,8 @@ impl Plan<'_> {
         inputs(sub).map(|topic| self.count(topic)).max().unwrap_or(0)
     }
 
-    /// A repartition topic without a count of its own gets that of its writer's largest input.
+    /// Derives the missing partition counts of repartition topics, each from the largest input topic of the
+    /// subtopology that writes to it.
     fn count_repartition_topics(&mut self, subs: &[Subtopology]) -> Result<(), Fault> {
         let mut readers = BTreeMap::<&StrBytes, Vec<usize>>::new();
         let mut ready = BTreeSet::new();
@@ -159,8 +160,8 @@ impl Plan<'_> {
         }
     }
 
-    /// Gives the repartition topics of a join the count of its source topics, or else a fixed or the largest
-    /// count among themselves.
+    /// Enforces co-partitioning. The group's repartition topics get the partition count of its source topics.
+    /// Without source topics, they get an explicitly set count, or else the largest of their counts.
     fn copartition(&mut self, sub: &Subtopology, group: &CopartitionGroup) -> Result<(), Fault> {
         let internal: Vec<_> =
             pick(&sub.repartition_source_topics, &group.repartition_source_topics).collect();

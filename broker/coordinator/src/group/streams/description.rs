@@ -5,7 +5,7 @@ use wire::messages::streams::{DescribedGroup, TopologyDescription, TopologyNode}
 use super::status::StreamsError;
 use crate::journal::Millis;
 
-/// The time for which one member is left to send the description before the next is asked.
+/// How long to wait for a member to send the topology description before asking another member.
 const REQUEST_INTERVAL_MS: Millis = 30_000;
 
 /// Kafka's numbers for node types.
@@ -24,7 +24,7 @@ pub(super) struct Description {
 }
 
 impl Description {
-    /// Whether the member that is being answered is to send the description.
+    /// Whether this heartbeat response should request the topology description.
     pub(super) fn take_request(&mut self, now: Millis) -> bool {
         let is_due = self.stored.is_none() && self.next_request_at <= now;
         if is_due {

@@ -65,7 +65,7 @@ impl StreamsState {
         Ok(self.report_change(heartbeat, &former, settings))
     }
 
-    /// The response after a change from `former`.
+    /// The heartbeat response for a member whose previous state was `former`.
     fn report_change(
         &mut self,
         heartbeat: &Heartbeat,

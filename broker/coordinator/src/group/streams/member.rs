@@ -47,7 +47,8 @@ fn by_task(offsets: &[TaskOffset]) -> Arc<BTreeMap<TaskId, i64>> {
     )
 }
 
-/// A static member that restarts, perhaps on another host, causes no rebalance.
+/// Whether a change of member metadata requires a new assignment. A static member's restart does not, even on
+/// another host.
 pub(super) fn needs_assignment(former: &MemberMetadataValue, next: &MemberMetadataValue) -> bool {
     if next.instance_id.is_none() {
         return former != next;

@@ -104,7 +104,7 @@ impl StreamsGroup {
         self.description.attach(described);
     }
 
-    /// A renewal for every member, which restarts its timeouts.
+    /// The renewals that restart every member's session and rebalance timeouts.
     pub(crate) fn renewals(&self, context: &Context<'_>) -> Vec<Renewal> {
         let settings = self.settings(context);
         self.state.members.ids().filter_map(|id| self.renewal(id, None, &settings)).collect()
@@ -157,7 +157,7 @@ impl StreamsGroup {
         true
     }
 
-    /// The member, if its heartbeat only shows that it is alive. Such a heartbeat needs no copy of the state.
+    /// Returns the member if its heartbeat is a pure keep-alive, which needs no copy of the group's state.
     fn unchanged_member(
         &self,
         request: &StreamsGroupHeartbeatRequest,

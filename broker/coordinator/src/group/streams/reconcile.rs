@@ -45,7 +45,7 @@ impl StreamsState {
         let mut current = current.clone();
         current.previous_epoch = current.epoch;
         if must_revoke {
-            // A further revocation gets an epoch, and with it a rebalance timeout, of its own.
+            // Bump the member epoch for a consecutive revocation, so that it gets a fresh rebalance timeout.
             current.epoch +=
                 i32::from(current.state == MemberState::Revoking && current.epoch < target_epoch);
             (current.state, current.revoking) = (MemberState::Revoking, revoking);

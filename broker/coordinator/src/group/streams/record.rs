@@ -19,7 +19,7 @@ use crate::group::members::{Difference, differences};
 const STATES: [(i8, MemberState); 3] =
     [(1, MemberState::Stable), (2, MemberState::Revoking), (3, MemberState::Waiting)];
 
-/// The records that lead from `former` to `next`, in the order that Kafka's loader demands.
+/// The records that turn `former` into `next`, in the order that Kafka requires on replay.
 pub(crate) fn changes(group_id: &StrBytes, former: &StreamsState, next: &StreamsState) -> Vec<Record> {
     let group = || GroupKey { group_id: group_id.clone() };
     let key = |member_id: &StrBytes| MemberKey { group_id: group_id.clone(), member_id: member_id.clone() };
@@ -116,7 +116,7 @@ impl StreamsState {
                 self.members
                     .upsert(key.member_id, |member| member.current = CurrentAssignment::from_value(value));
             }
-            // The member's other tombstone follows.
+            // The member metadata tombstone, which follows, removes the member.
             Record::CurrentAssignment(_, None) => {}
             Record::TargetAssignmentMetadata(_, value) => {
                 let value = value.unwrap_or_default();
@@ -180,7 +180,7 @@ impl CurrentAssignment {
         current
     }
 
-    /// Reads the lists of the three roles, and notes the epochs of the active tasks.
+    /// Reads the active, standby and warm-up task lists, and records the assignment epochs of the active tasks.
     fn read(&mut self, lists: [Vec<CurrentTasks>; 3]) -> Tasks {
         let mut tasks = Tasks::new();
         for (role, ids) in

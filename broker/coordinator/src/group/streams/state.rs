@@ -15,7 +15,7 @@ use crate::group::consumer::MemberState;
 use crate::group::members::ByMember;
 use crate::journal::Millis;
 
-/// The member epochs with which a member joins, leaves, and leaves to return as a static member.
+/// The special member epochs for joining, leaving, and a static member's temporary leave.
 pub(super) const JOIN_EPOCH: i32 = 0;
 pub(super) const LEAVE_EPOCH: i32 = -1;
 pub(super) const STATIC_LEAVE_EPOCH: i32 = -2;
@@ -28,7 +28,7 @@ pub(crate) struct StreamsState {
     pub(super) inputs: AssignmentInputs,
     pub(super) topology: Option<Arc<GroupTopology>>,
     pub(super) members: Members,
-    /// The group epoch that `target` was computed for, and the time of that.
+    /// The group epoch that `target` was computed for, and when it was computed.
     pub(super) target_epoch: i32,
     pub(super) target_at: Millis,
     pub(super) target: ByMember<Tasks>,
@@ -38,7 +38,7 @@ pub(crate) struct StreamsState {
     pub(super) configured: Option<(i64, Arc<ConfiguredTopology>)>,
     /// The end of the initial rebalance delay.
     pub(super) delayed_until: Option<Millis>,
-    /// The first member that asked for a shutdown, until the group is empty.
+    /// The first member that requested an application shutdown. Cleared when the group becomes empty.
     pub(super) shutdown_by: Option<StrBytes>,
     /// Grows whenever the tasks at a member's endpoint change.
     pub(super) endpoints_epoch: i32,
@@ -57,7 +57,7 @@ pub(super) struct AssignmentInputs {
 pub(super) struct Member {
     pub(super) metadata: MemberMetadataValue,
     pub(super) current: CurrentAssignment,
-    /// The reported positions of the local state, and the ends of the changelogs. They are not in the log.
+    /// The task offsets and changelog end offsets that the member reported. They are not persisted.
     pub(super) offsets: Arc<BTreeMap<TaskId, i64>>,
     pub(super) end_offsets: Arc<BTreeMap<TaskId, i64>>,
 }

@@ -71,7 +71,7 @@ impl StreamsStatus {
     }
 }
 
-/// The first few of a list, for a message whose length does not depend on the request's.
+/// Formats the first few items of a list, to bound the length of a message.
 pub fn summarize(items: impl IntoIterator<Item: std::fmt::Display>) -> String {
     let mut items = items.into_iter();
     let shown: Vec<_> = items.by_ref().take(3).map(|item| format!("{:.500}", item.to_string())).collect();

@@ -1,4 +1,4 @@
-//! Tasks and their roles, and their conversion from and to the lists of messages.
+//! Tasks and their roles, with conversions from and to the task lists in protocol messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 

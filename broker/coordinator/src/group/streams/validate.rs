@@ -11,10 +11,10 @@ use super::status::{StreamsError, summarize};
 use super::topology::{inputs, internal_topics};
 use crate::group::is_blank;
 
-/// Every task carries its subtopology's id, so a long one would multiply. Kafka Streams uses numbers.
+/// The maximum length of a subtopology id, which is repeated in every task. Kafka Streams uses short numeric ids.
 const SUBTOPOLOGY_ID_BYTES_MAX: usize = 255;
 
-/// The number of times that a topology may name a topic. Each is looked up whenever the metadata changes.
+/// The most topic references in a topology. Each is looked up whenever the metadata changes.
 const TOPIC_REFERENCES_MAX: usize = 20_000;
 
 const KAFKA_INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];

@@ -8,7 +8,7 @@ use wire::ids::{ProducerEpoch, ProducerId, TopicPartition};
 use super::state::{Decision, Status, Transaction};
 use crate::journal::{Millis, Producer};
 
-/// The last epoch that a producer may have. The one above it only fences.
+/// The highest epoch that a producer may have. `i16::MAX` is reserved for fencing.
 const LAST_EPOCH: i16 = i16::MAX - 1;
 
 /// The result of EndTxn.

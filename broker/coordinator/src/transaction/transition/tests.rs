@@ -65,8 +65,9 @@ fn in_epoch(producer: Producer, epoch: i16) -> Producer {
 #[test]
 fn end_has_kafka_s_result_in_every_state_and_epoch() {
     use Decision::{Abort, Commit};
-    // For the current epoch and the previous one: commit, then abort. Decides, Already, Invalid state,
-    // Fenced, Concurrent.
+    // The expected EndTxn results under transaction versions 1 and 2. The four letters are for commit and abort in
+    // the current epoch, then in the previous epoch: D = decides, A = already complete, I = INVALID_TXN_STATE, F =
+    // PRODUCER_FENCED, C = CONCURRENT_TRANSACTIONS.
     let table = [
         (Status::Empty, "II FF", "ID FF"),
         (Status::Ongoing, "DD FF", "DD FF"),

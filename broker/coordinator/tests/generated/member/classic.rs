@@ -26,7 +26,7 @@ pub(super) enum State {
     #[default]
     Join,
     Sync(Box<JoinGroupResponse>),
-    /// It joins again when the topics are no longer at this version.
+    /// The member sends heartbeats, and rejoins once the topic metadata is no longer at this version.
     Heartbeat(i64),
 }
 

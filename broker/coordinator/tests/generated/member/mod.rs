@@ -36,8 +36,8 @@ enum Pending {
 pub(super) struct Member {
     index: usize,
     pub(super) setup: MemberSetup,
-    /// The number of ids that it has used. Each id starts with it, so that the random rest of a classic
-    /// member's id never decides the order of members.
+    /// The number of member ids used so far. It is part of each id's prefix, so that the random suffix of a
+    /// classic member id never decides the order of members.
     ids: usize,
     pub(super) process: Option<Process>,
     pub(super) is_muted: bool,
@@ -206,7 +206,7 @@ impl Member {
                 let id = if is_classic { StrBytes::default() } else { process.id.clone() };
                 *process = Process { id, instance_id: process.instance_id.clone(), ..Process::default() };
             }
-            // These are fatal, and the application is restarted.
+            // These errors are fatal to a client, so restart the application.
             GroupIdNotFound | InconsistentGroupProtocol | FencedInstanceId => self.start(),
             // The member has a task of a topic that was created again with fewer partitions.
             InvalidRequest if self.setup.protocol == Protocol::Streams => self.start(),
@@ -214,7 +214,7 @@ impl Member {
         }
     }
 
-    /// The response to a heartbeat that drops a topic no longer assigns it.
+    /// Checks that the member is not assigned a topic from which its heartbeat unsubscribed.
     fn check_subscription(&self, cluster: &dyn Topics, faults: &mut Faults) {
         let name = match self.setup.protocol {
             Protocol::Consumer => "consumer-keeps-unsubscribed-topic",

@@ -1,4 +1,4 @@
-//! The records of a share group: the partitions' leaders, the consumers' fetches, and the model of both.
+//! Simulates share group delivery (partition leaders and consumer fetches), and checks it against a model.
 
 mod leader;
 mod persister;
@@ -117,7 +117,7 @@ impl Shares {
         let all = || self.records.keys().map(|partition| (*partition, 0)).collect();
         for (partition, start) in restart.offsets.clone().unwrap_or_else(all) {
             self.acknowledging.retain(|it| it.partition != partition);
-            // Such a request takes several writes, so one that fails may have had an effect.
+            // An offset reset takes several writes, so even a failed reset may have had an effect.
             self.records(partition).restart((outcome == Outcome::Done).then_some(start));
         }
     }
@@ -231,7 +231,7 @@ impl Shares {
         }
     }
 
-    /// Checks partitions from which healthy consumers get nothing more.
+    /// Checks that every record was processed, once fetches from these partitions return nothing more.
     pub(super) fn check_drained(&mut self, partitions: &Partitions, faults: &mut Faults) {
         if let Some(waiting) = self.acknowledging.first() {
             faults.report("share-acknowledgement-unanswered", format!("{:?}", waiting.range));

@@ -16,7 +16,7 @@ pub(in crate::generated) struct Persister {
     pub(in crate::generated) health: Health,
     /// The number of requests so far, those of partition leaders included.
     pub(in crate::generated) requests: usize,
-    /// Each with one request for each of its partitions.
+    /// The persister requests in flight, each with one share coordinator request per partition.
     in_flight: Vec<(PersisterRequest, Vec<Request>)>,
 }
 
@@ -24,7 +24,7 @@ pub(in crate::generated) fn key((topic_id, partition): Partition) -> SharePartit
     SharePartitionKey { group_id: GROUP.into(), topic_id, partition }
 }
 
-/// The result that the sender sees, unless it must still wait. A response that does not succeed times out.
+/// The result for the sender; `None` while the request is pending. If `succeeds` is false, the response times out.
 pub(super) fn result(outcome: Outcome, succeeds: bool) -> Option<Result<(), ResponseError>> {
     match outcome {
         Outcome::Done if succeeds => Some(Ok(())),

@@ -7,20 +7,20 @@ use wire::ids::Offset;
 
 use crate::generated::fault::Faults;
 
-/// The batches that one read returns.
+/// The number of batches that one read returns.
 const READ_BATCHES: usize = 5;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Progress {
-    /// It must be delivered.
+    /// The record must be delivered.
     #[default]
     Due,
-    /// As `Due`, but its last permitted delivery was together with a poison record. Kafka delivers a record
-    /// alone by then.
+    /// The record must be delivered, but shared its last allowed delivery with a poison record. Kafka prevents
+    /// that by delivering records singly on their last attempt.
     DueAfterPoison,
-    /// It may be delivered again or not: it was processed, or has used up its deliveries.
+    /// Redelivery is optional: the record was processed, or has reached the delivery count limit.
     Optional,
-    /// It must not be delivered: its acknowledgement succeeded, or the group starts after it.
+    /// The record must not be delivered: it was acknowledged, or is below the group's start offset.
     Done,
 }
 
@@ -40,7 +40,7 @@ pub(in crate::generated) struct Records {
     pub(super) log_start: i64,
     /// Whether an admin request has reset the group's offsets.
     was_restarted: bool,
-    /// Whether the last attempt at that has an unknown outcome. The model then says nothing about progress.
+    /// Whether the last offset reset has an unknown outcome. If so, the group's progress is not checked.
     is_uncertain: bool,
 }
 
@@ -140,7 +140,7 @@ impl Records {
         self.records.iter_mut().flatten().for_each(|record| record.lock = None);
     }
 
-    /// The leader has nothing more to deliver.
+    /// Checks that no record is still due. Called once the leader has nothing more to deliver.
     pub(super) fn check_all_processed(&self, faults: &mut Faults) {
         if self.is_uncertain {
             return;
