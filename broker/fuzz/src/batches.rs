@@ -37,7 +37,7 @@ pub(super) fn marker(committed: bool) -> Bytes {
     BatchBuilder::marker(ProducerId(1), ProducerEpoch(0), Marker { committed, coordinator_epoch: 0 }, NOW_MS)
 }
 
-/// Corrects the CRC of the batch or message that `bytes` are, so that the parser looks at its content.
+/// Recomputes the CRC of the batch or legacy message in `bytes`, so that parsing gets past the checksum.
 pub(super) fn correct_crc(bytes: &mut [u8]) {
     if legacy::is_legacy(bytes) {
         let crc = crc_fast::crc32_iso_hdlc(&bytes[16..]);
@@ -58,7 +58,7 @@ pub(super) fn sealed(input: &[u8]) -> Bytes {
     bytes.into()
 }
 
-/// Records that pass the walk of a produce must also decode, with the same metadata.
+/// Checks that records which pass the produce path's scan also decode fully, with the same metadata.
 pub fn run(input: &[u8]) {
     let mut bytes = sealed(input);
     if let Ok(mut converted) = legacy::take_batch(&mut bytes.clone(), INFLATED_BYTES_MAX) {

@@ -1,4 +1,5 @@
-//! The text files of a log directory and of a partition. An input is the choice of a file, and its content.
+//! Fuzzes the text files of a log directory and a partition. The first input byte selects the file, and the rest
+//! is its content.
 
 use super::log_directory;
 
@@ -14,7 +15,7 @@ const NAMES: [&str; 9] = [
     "meta.properties",
 ];
 
-/// The content of the first of [`NAMES`], which a log does not write by itself.
+/// Valid contents for the first six files in [`NAMES`], which the test log does not write by itself.
 const CONTENTS: [&str; 6] = [
     "0\n1\nt 0 14\n",
     "0\n1\nt 0 3\n",
@@ -30,7 +31,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     written.chain(log_directory::seeds(&NAMES)).collect()
 }
 
-/// Any content may be refused, and none may cause a panic.
+/// Checks that no file content causes a panic. Errors are allowed.
 pub fn run(input: &[u8]) {
     let Some((name, content)) = super::choose(&NAMES, input) else { return };
     let heading = name.ends_with(".damage").then(|| format!("0 {:08x}\n", crc_fast::crc32_iscsi(content)));

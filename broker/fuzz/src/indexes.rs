@@ -1,4 +1,5 @@
-//! Offset, time and transaction indexes. An input is the choice of a file, and its content.
+//! Fuzzes the offset, time and transaction indexes. The first input byte selects the file, and the rest is its
+//! content.
 
 use super::log_directory::{self, END};
 
@@ -18,7 +19,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// No index may make a record unreadable.
+/// Checks that all records stay readable, whatever the index file contains.
 pub fn run(input: &[u8]) {
     let Some((name, content)) = super::choose(&NAMES, input) else { return };
     assert_eq!(log_directory::open_with(name, content), [Some(END); 2]);

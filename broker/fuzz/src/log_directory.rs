@@ -53,7 +53,7 @@ fn write_log(directory: &Path) {
     log.close().unwrap();
 }
 
-/// For each of `names` an input that chooses it and has its valid content, if it has one.
+/// One seed per file in `names`: the byte that selects the file, then its valid content if it has any.
 pub(super) fn seeds(names: &[&str]) -> Vec<Vec<u8>> {
     let seed = |(choice, name): (u8, &&str)| [&[choice], &FILES.get(*name)?[..]].concat().into();
     (0..).zip(names).filter_map(seed).collect()

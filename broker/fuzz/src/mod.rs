@@ -32,7 +32,7 @@ fn scratch() -> TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
 
-/// The choice that an input's first byte makes, and the rest of the input.
+/// Selects one of `choices` by the input's first byte, and returns it with the rest of the input.
 fn choose<'a, T>(choices: &'a [T], input: &'a [u8]) -> Option<(&'a T, &'a [u8])> {
     input.split_first().map(|(first, rest)| (&choices[usize::from(*first) % choices.len()], rest))
 }

@@ -1,4 +1,4 @@
-//! A leader's validation. An input is the choice of a topic config, and a batch.
+//! Fuzzes the leader's batch validation. The first input byte selects a topic config, and the rest is a batch.
 
 use storage::log::Log;
 use storage::{LogConfig, Origin};

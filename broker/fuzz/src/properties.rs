@@ -3,7 +3,7 @@
 use broker::config::{BrokerConfig, NodeConfig, check_group};
 use storage::LogConfig;
 
-/// A node's configuration, and the syntax and values that it lacks.
+/// A node's `server.properties`, and samples of further syntax and config values.
 pub fn seeds() -> Vec<Vec<u8>> {
     let node = include_str!("../../tests/fixtures/server.properties").to_owned() + "log.dirs=/a,/b\n";
     let seeds = [
@@ -16,7 +16,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     seeds.map(String::into_bytes).into()
 }
 
-/// Any content may be refused, and none may cause a panic.
+/// Checks that no input causes a panic. Errors are allowed.
 pub fn run(input: &[u8]) {
     let properties = wire::properties::parse(input);
     if let Ok(config) = BrokerConfig::read(&properties) {

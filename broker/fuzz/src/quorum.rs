@@ -1,5 +1,6 @@
-//! The quorum's files and requests. An input is the choice of a file, and its content. For one of a pair that
-//! is a value and log entries, each after its length in one byte; the target adds header and checksums.
+//! Fuzzes the quorum's files and requests. The first input byte selects the file, and the rest is its content. For
+//! `vote.0`, `log.0` and `snapshot.0`, the content is a value followed by log entries, each with a one-byte length
+//! prefix; the target adds a valid header and checksums.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +11,7 @@ use wire::ids::BrokerId;
 const INITIAL_VOTERS: &str = "00000000000000000000-0000000000.checkpoint";
 const NAMES: [&str; 7] =
     ["vote.0", "log.0", "snapshot.0", "log.1", INITIAL_VOTERS, "force-new-quorum", "../quorum-checkpoint"];
-/// `log.1` is written as it is, for the parser of headers.
+/// The number of leading `NAMES` that get a valid header and checksums. `log.1` gets none, to fuzz header parsing.
 const SEALED: usize = 3;
 const HEADER_BYTES: usize = 4096;
 
@@ -32,7 +33,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     ]
 }
 
-/// Any content may be refused, and none may cause a panic.
+/// Checks that no input causes a panic. Errors are allowed.
 pub fn run(input: &[u8]) {
     let Some((name, content)) = super::choose(&NAMES, input) else { return };
     let _ = quorum::is_status_request(content);
@@ -70,7 +71,7 @@ fn sealed(mut content: &[u8]) -> Vec<u8> {
         checksum = crc_fast::crc32_iscsi(&[&checksum.to_le_bytes(), entry].concat());
         file.extend([&(entry.len() as u32).to_le_bytes(), &checksum.to_le_bytes(), entry].concat());
     }
-    // What remains is a torn write.
+    // Append the remaining input as a torn write.
     file.extend(content);
     file
 }

@@ -1,4 +1,4 @@
-//! Metadata and coordinator records. An input is a key after its length in one byte, and a value.
+//! Fuzzes metadata and coordinator records. An input is a one-byte key length, the key, and the value.
 
 use wire::records::group::{GroupRecord, ObsoleteGroupRecord};
 use wire::records::metadata::MetadataRecord;
@@ -6,7 +6,7 @@ use wire::records::share_state::ShareStateRecord;
 use wire::records::streams_group::StreamsGroupRecord;
 use wire::records::transaction::TransactionRecord;
 
-/// The start of every type and version, and then short lengths.
+/// Seeds for each record type and version: the header, padded with zeros or ones that decode as short lengths.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
     for (kind, version, filler) in

@@ -10,7 +10,7 @@ const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule req
 const KEYS: &str =
     r#"{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
 
-/// Has every user, with a credential that no password matches, and one public key.
+/// A credential source in which every user exists but no password matches. It also has one public key.
 struct Fixture;
 
 impl Credentials for Fixture {

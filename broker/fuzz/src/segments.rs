@@ -1,4 +1,4 @@
-//! Segment files. An input is the choice of a segment, and its content.
+//! Fuzzes segment files. The first input byte selects the segment, and the rest is its content.
 
 use wire::batch::BatchHeader;
 
@@ -11,7 +11,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     log_directory::seeds(&NAMES)
 }
 
-/// Corrects the CRCs unless bit 1 of the choice is set, so that both kinds of damage are tried.
+/// Recomputes the CRCs unless bit 1 of the first byte is set, to cover corruption with and without valid CRCs.
 pub fn run(input: &[u8]) {
     let Some((name, content)) = super::choose(&NAMES, input) else { return };
     let mut content = content.to_vec();

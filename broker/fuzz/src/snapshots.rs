@@ -1,10 +1,10 @@
-//! Producer snapshots. An input is the choice of a file, and its content.
+//! Fuzzes producer snapshots. The first input byte selects the file, and the rest is its content.
 
 use super::log_directory::{self, END};
 
 const NAMES: [&str; 2] = ["t-0/00000000000000000007.snapshot", "t-0/00000000000000000014.snapshot"];
 
-/// The snapshots of a roll and of a clean stop.
+/// The producer snapshots written at a segment roll and at a clean shutdown.
 pub fn seeds() -> Vec<Vec<u8>> {
     log_directory::seeds(&NAMES)
 }
