@@ -5,7 +5,8 @@ use std::ops::RangeInclusive;
 /// The feature that says which metadata records exist. Its level 21 is Kafka 3.9, 25 is 4.0, 33 is 4.4.
 pub const METADATA_VERSION: &str = "metadata.version";
 
-/// The feature that allows voters to be added and removed. A control record has its level, not the image.
+/// The feature that allows voters to be added and removed. Its level is stored in a control record, not in the
+/// image.
 pub const KRAFT_VERSION: &str = "kraft.version";
 
 pub(crate) const ELR_FEATURE: &str = "eligible.leader.replicas.version";

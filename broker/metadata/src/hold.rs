@@ -1,5 +1,5 @@
-//! Pauses of the cluster's automatic movements. They are one cluster-wide config, so they survive controller
-//! failover.
+//! Pauses of automatic operations such as leader balancing and reassignment. They are stored in one cluster-wide
+//! config, so they survive controller failover.
 
 use std::fmt;
 use std::time::SystemTime;
@@ -9,7 +9,7 @@ use wire::ids::BrokerId;
 use crate::MetadataImage;
 use crate::image::ConfigResource;
 
-/// A kind of automatic movement.
+/// A kind of automatic operation that an operator can pause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Movement {
     /// Placing new partitions on brokers.

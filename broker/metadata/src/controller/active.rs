@@ -163,8 +163,8 @@ impl Active {
         let first_records = self.first_records.clone();
         self.commit(vec![internal_event(move |draft| {
             bootstrap_with(draft, first_records);
-            // Partitions still have state for the producer ids that a lost quorum issued, and would drop the
-            // records of a reused id as duplicates.
+            // Skip the producer ids issued before the quorum's metadata was lost. Partitions still have state for
+            // those ids, and would drop a new producer's records as duplicates.
             if draft.image().next_producer_id().0 < next_producer_id.0 {
                 draft.push(ProducerIdsRecord {
                     broker_id: BrokerId::NONE,
@@ -235,7 +235,7 @@ impl Active {
 
             let committed = match proposal {
                 Some(proposal) => self.member.propose(proposal).await.map(|committed_end| {
-                    // Broker epochs are the offsets of records.
+                    // The records must land at the predicted offsets, because broker epochs are derived from them.
                     debug_assert_eq!(
                         committed_end, end,
                         "records are committed at the offsets of their draft"

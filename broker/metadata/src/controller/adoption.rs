@@ -34,7 +34,7 @@ impl Adoption {
         topic.with_unknown_tagged_field(TAG, value.into())
     }
 
-    /// The adoption that a requested topic carries, if any.
+    /// Parses this extension from a CreateTopics topic, if it is present.
     #[must_use]
     pub fn of(topic: &CreatableTopic) -> Option<Self> {
         let mut value = topic.unknown_tagged_fields.get(&TAG)?.clone();

@@ -42,7 +42,8 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
         ));
     }
     if let (Some(broker), None) = (&registered, &same_incarnation) {
-        // A process records its epoch only as it exits, and no two processes hold one lock.
+        // The previous process has exited if the new one knows its epoch, which is saved only at shutdown, or
+        // holds the same file lock.
         let has_exited = broker.epoch.0 == request.previous_broker_epoch
             || have_same_lock(broker.incarnation, request.incarnation_id);
         if draft.sessions.is_alive(id, draft.now) && !has_exited {
@@ -163,7 +164,7 @@ pub fn heartbeat(
     let is_caught_up = applied.0 >= epoch.0;
     let broker = |draft: &Draft<'_>| draft.image().broker(id).cloned();
     let Some(registered) = broker(draft) else { return Err(unregistered(id)) };
-    // Its session expired while it was full. It is alive after all, so mark it as full again.
+    // The broker's session expired while its disks were full. It is alive after all, so mark it as full again.
     if registered.directories == [DirectoryId::LOST] {
         draft.change_registration(&registered, |change| change.log_dirs = vec![DirectoryId::none_usable(id)]);
     }
@@ -247,8 +248,8 @@ impl Draft<'_> {
     fn end_session(&mut self, id: BrokerId) {
         self.sessions.end(id);
         self.fence(id);
-        // Metadata responses list a full broker although it is fenced, so that it can report the cause to
-        // clients. A dead broker cannot, so it must no longer count as full.
+        // Clear a dead broker's disk-full state. Metadata responses list a full broker even though it is fenced,
+        // so that it can report the cause to clients.
         if let Some(broker) = self.image().broker(id).filter(|broker| broker.is_full()).cloned() {
             self.change_registration(&broker, |change| change.log_dirs = vec![DirectoryId::LOST]);
         }

@@ -58,8 +58,8 @@ fn assign(
 
     let is_registered = |id| draft.image().broker(broker).is_some_and(|broker| broker.has_directory(id));
     let works = is_registered(directory);
-    // A broker that does not report missing logs shows a replaced disk only this way: after an unclean
-    // shutdown, the replica turns up in another directory while the previous one is gone.
+    // Detect a replaced disk on a broker that does not report missing logs: after an unclean shutdown, the replica
+    // appears in a new directory and its previous directory is gone.
     let is_replaced = works
         && !draft.reports_logs(broker)
         && !partition.isr.contains(&broker)

@@ -37,7 +37,7 @@ impl ApiError {
     /// The value for a response's `error_message` field.
     #[must_use]
     pub fn text(&self) -> Option<StrBytes> {
-        // It may quote the request, and must fit a string of any version.
+        // Truncate the message: it may quote the request, and must fit a string field in every protocol version.
         Some(StrBytes::from_string(self.message.chars().take(MESSAGE_CHARS_MAX).collect()))
     }
 }

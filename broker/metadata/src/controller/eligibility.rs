@@ -7,7 +7,7 @@ use wire::ids::BrokerId;
 
 use crate::image::PartitionImage;
 
-/// Evidence that a replica no longer has all the records that it had.
+/// The ways in which a broker's replica may have lost records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Loss {
     /// After an unclean shutdown, records that were not synced may be gone.
@@ -16,7 +16,7 @@ pub(super) enum Loss {
     Everything(BrokerId),
 }
 
-/// Before an election: moves replicas that have left the ISR to the ELR, and applies a loss.
+/// Before an election, moves replicas that left the ISR to the ELR, and makes the replica in `loss` ineligible.
 pub(super) fn track(before: &PartitionImage, next: &mut PartitionImage, has_elr: bool, loss: Option<Loss>) {
     let was_complete = |broker: &BrokerId| before.isr.contains(broker) || next.eligible.contains(broker);
     let outside = next.replicas.iter().copied().filter(|broker| !next.isr.contains(broker));
@@ -35,7 +35,7 @@ pub(super) fn track(before: &PartitionImage, next: &mut PartitionImage, has_elr:
         }
         Some(Loss::Unsynced(_)) | None => {}
     }
-    // Without the feature, the last complete replica stays in the ISR.
+    // With ELR disabled, the last replica that has all committed records stays in the ISR.
     if !has_elr && next.isr.is_empty() {
         let mut last_leader_first = next.last_eligible.iter().chain(&next.eligible);
         next.isr.extend(last_leader_first.find(|broker| next.eligible.contains(broker)));
@@ -51,7 +51,7 @@ pub(super) fn demote(partition: &mut PartitionImage, which: impl Fn(BrokerId) ->
     }
 }
 
-/// Empties both sets if the ISR is large enough to commit records without their members.
+/// Clears the ELR and the last known ELR once the ISR has at least `min_isr` members.
 pub(super) fn prune(partition: &mut PartitionImage, min_isr: usize) {
     let PartitionImage { isr, eligible, last_eligible, .. } = partition;
     let stays = |broker: &BrokerId| isr.len() < min_isr && !isr.contains(broker);

@@ -21,14 +21,12 @@ const DOWNGRADES: [i8; 2] = [2, 3];
 /// The supported levels of `metadata.version` that changed the records. No downgrade may cross one.
 const RECORD_CHANGES: [i16; 4] = [ELR_LEVEL, CORDON_LEVEL, 32, 33];
 
-/// The first records of a controller that has become active. A new cluster gets every feature at its highest
-/// level.
+/// Writes a newly active controller's initial records. A new cluster gets every feature at its highest level.
 pub fn bootstrap(draft: &mut Draft<'_>) {
     bootstrap_with(draft, Vec::new());
 }
 
-/// As [`bootstrap`], and a new cluster also gets `first_records`. Feature levels among them replace the
-/// highest.
+/// Like [`bootstrap`], but a new cluster also gets `first_records`, whose feature levels override the defaults.
 pub(super) fn bootstrap_with(draft: &mut Draft<'_>, first_records: Vec<MetadataRecord>) {
     if draft.image().feature(METADATA_VERSION) == 0 {
         for (name, levels) in SUPPORTED_FEATURES.iter().filter(|(name, _)| *name != KRAFT_VERSION) {
@@ -85,7 +83,7 @@ pub fn update_features_of(
 fn update(draft: &mut Draft<'_>, update: &FeatureUpdateKey, voters: &[BrokerId]) -> Result<(), ApiError> {
     let name = &*update.feature;
     let level = update.max_version_level;
-    // The quorum can always change its voters.
+    // `kraft.version` is always 1, because the quorum always supports dynamic voters.
     let current = if name == KRAFT_VERSION { 1 } else { draft.image().feature(name) };
 
     let unregistered = voters.iter().find(|id| level > current && draft.image().controller(**id).is_none());

@@ -10,7 +10,7 @@ use wire::records::schema::{Field, Layout, SchemaError};
 /// The feature with which a broker's registration announces that it sends reports. It is never finalized.
 pub const LOG_REPORT_FEATURE: &str = "plimsoll.log.report.version";
 
-/// Far above Kafka's own tags. Another encoding needs another tag.
+/// The tag of the field that carries the report, far above Kafka's own tags. A new encoding needs a new tag.
 const TAG: i32 = 10_966;
 const LAYOUT: Layout = Layout { version: 0, flexible: true };
 
@@ -31,8 +31,8 @@ impl LogEnd {
 /// The state of a replica's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogState {
-    /// The log was not found at start-up. This says nothing of its end, since the broker may yet adopt a
-    /// stray.
+    /// The log was not found at start-up. Its end is unknown, since the broker may still restore it from a stray
+    /// partition directory.
     Missing,
     /// The log may exist, but cannot be opened.
     Unreadable,

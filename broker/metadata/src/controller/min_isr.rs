@@ -36,7 +36,7 @@ pub(super) fn min_isr(image: &MetadataImage, topic: &str, replicas: &[BrokerId])
 }
 
 impl Draft<'_> {
-    /// Refuses the changes that would let brokers disagree on the value.
+    /// Refuses config changes that would let brokers disagree on `min.insync.replicas`.
     pub(super) fn check_min_isr(&self, resource: &ConfigResource, is_removal: bool) -> Result<(), ApiError> {
         let message = match resource {
             _ if !has_elr(self.image()) => return Ok(()),
@@ -54,8 +54,8 @@ impl Draft<'_> {
         Err(ApiError::new(ResponseError::InvalidConfig, message))
     }
 
-    /// Makes this controller's static value the cluster-wide one, unless there is one, and removes per-broker
-    /// values.
+    /// Sets the cluster-wide `min.insync.replicas`, if unset, to this controller's static value. Removes
+    /// per-broker values.
     pub(super) fn unify_min_isr(&mut self) {
         let record = |resource: &ConfigResource, value| ConfigRecord {
             resource_type: resource.kind(),
@@ -72,14 +72,15 @@ impl Draft<'_> {
         }
     }
 
-    /// Updates the partitions, of one topic or of all, whose value is no longer the one in `before`.
+    /// Updates the partitions whose `min.insync.replicas` has changed since `before`. `only` limits this to one
+    /// topic.
     pub(super) fn min_isr_changed(&mut self, before: &MetadataImage, only: Option<&TopicName>) {
         let changed = self.topic_partitions_where(|topic, partition| {
             let value = |image| (has_elr(image), min_isr(image, topic.name.as_str(), &partition.replicas));
             only.is_none_or(|name| *name == topic.name) && value(before) != value(self.image())
         });
         for (topic_id, partition_id) in changed {
-            // Without a leader nothing is committed under the new value, so that ELR stays valid.
+            // A leaderless partition commits nothing under the new minimum, so its ELR stays valid.
             let is_changed = self.change_partition(topic_id, partition_id, Election::Needed, |partition| {
                 let has_leader = partition.leader.is_some();
                 demote(partition, |_| has_leader);
@@ -91,9 +92,9 @@ impl Draft<'_> {
         }
     }
 
-    /// Demotes the ELRs that an older release derived from a value which their leaders may not have shared.
-    /// No cluster-wide value is made up, because it would override, and could lower, the one in the brokers'
-    /// files.
+    /// Moves ELR members to the last known ELR if an older release may have chosen them with a different
+    /// `min.insync.replicas` than the leader's. It sets no cluster-wide value, because that would override, and
+    /// could lower, the brokers' static values.
     pub(super) fn review_inherited_min_isr(&mut self) {
         if !has_elr(self.image()) || (self.has_min_isr(&CLUSTER) && self.brokers_with_min_isr().is_empty()) {
             return;

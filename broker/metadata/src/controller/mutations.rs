@@ -7,9 +7,9 @@ use super::draft::{ApiError, Draft};
 /// The remainder of a client's `controller_mutation_rate`.
 #[derive(Clone, Copy, Debug)]
 pub struct MutationBudget {
-    /// The partitions that are left. One topic may take more than that.
+    /// The remaining quota, in partitions. A single topic may overdraw it.
     pub partitions: f64,
-    /// Whether topics are refused while it is negative. Older clients do not know the error.
+    /// Whether to refuse topics while the quota is overdrawn. Older clients do not know THROTTLING_QUOTA_EXCEEDED.
     pub is_strict: bool,
 }
 

@@ -62,8 +62,8 @@ impl Draft<'_> {
         true
     }
 
-    /// The invariants of every decision. `before` may come from another controller's log, so they do not
-    /// assume that it is consistent.
+    /// Asserts the invariants of a partition change. `before` may come from another controller's log, so it is not
+    /// assumed to be consistent.
     fn debug_check(&self, before: &PartitionImage, next: &PartitionImage, min_isr: usize) {
         let has_isr_of_replicas =
             |it: &PartitionImage| it.isr.iter().all(|broker| it.replicas.contains(broker));
@@ -117,8 +117,8 @@ impl Draft<'_> {
     fn elect(&self, id: (TopicId, i32), partition: &mut PartitionImage, election: Election) {
         let can_lead = |broker: &BrokerId| self.can_lead(partition, *broker);
         let in_sync = |broker: &BrokerId| partition.isr.contains(broker) && can_lead(broker);
-        // A saturated replica refuses producers, so it is the last choice. A saturated leader gives up
-        // leadership itself.
+        // A saturated replica (one on a full disk) rejects produce requests, so it is the last choice. A saturated
+        // leader resigns by itself.
         let is_saturated =
             |broker: &BrokerId| partition.directory_of(*broker).is_some_and(DirectoryId::is_reserve);
         let any = partition.replicas.iter().copied().filter(in_sync).min_by_key(is_saturated);

@@ -85,8 +85,8 @@ fn reassign(
     }
 
     let adding = sorted_difference(&wanted, &original);
-    // A replica that an earlier target brought in may be the only complete one, so it stays until the end as
-    // well.
+    // Keep the replicas that an earlier reassignment added until this one completes: they may be the only ones
+    // with all records.
     let removing = sorted_difference(&partition.replicas, &wanted);
     let replicas = wanted.into_iter().chain(removing.iter().copied()).collect();
     draft.change_partition(id, index, Election::Needed, |partition| {

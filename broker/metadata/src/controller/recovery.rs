@@ -10,7 +10,7 @@ use super::log_report::{LOG_REPORT_FEATURE, LogEnd, LogReport, LogState};
 use super::partition::Election;
 use crate::image::PartitionImage;
 
-/// The replicas of a partition that no member of the ISR or ELR can lead.
+/// The state of an unclean recovery, for a partition that no member of the ISR or ELR can lead.
 pub(super) struct Recovery<'a> {
     pub(super) draft: &'a Draft<'a>,
     pub(super) id: (TopicId, i32),
@@ -48,14 +48,14 @@ impl Recovery<'_> {
     pub(super) fn best_available(&self) -> Option<BrokerId> {
         let replicas = self.partition.last_eligible.iter().chain(&self.partition.replicas).copied();
         let available = replicas.filter(|broker| self.draft.can_lead(self.partition, *broker));
-        // A log that has not been reported yet cannot be shorter than an empty one.
+        // Rank a replica that has not reported its log above one known to be empty.
         available.min_by_key(|broker| {
             let end = self.end(*broker);
             (end == Some(LogEnd::EMPTY), Reverse(end))
         })
     }
 
-    /// Kafka's rule, for brokers that do not report their logs.
+    /// Kafka's fallback of electing the last known leader, for brokers that do not report their log ends.
     fn last_known_leader(&self) -> Option<BrokerId> {
         let last = *self.partition.last_eligible.first()?;
         (self.complete().next().is_none() && self.draft.can_lead(self.partition, last)).then_some(last)
@@ -65,7 +65,8 @@ impl Recovery<'_> {
         self.partition.isr.iter().chain(&self.partition.eligible).copied()
     }
 
-    /// A damaged replica is not awaited, because it may need a leader to repair itself from.
+    /// Whether the election must wait for a replica with all committed records. Damaged replicas do not count,
+    /// because their repair may need a leader.
     fn awaits_complete_replica(&self) -> bool {
         self.complete().any(|broker| !self.may_be_damaged(broker))
     }

@@ -17,7 +17,8 @@ struct Session {
     /// The offset at which its leaderships were moved. Other brokers must reach it before this one shuts
     /// down.
     moved: Option<Offset>,
-    /// Its latest log reports. They end with the session, since the next process may have other logs.
+    /// The broker's latest reports of log ends and missing logs. They are dropped with the session, since the logs
+    /// may differ after a restart.
     logs: BTreeMap<(TopicId, i32), LogReport>,
 }
 

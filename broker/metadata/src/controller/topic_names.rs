@@ -41,8 +41,8 @@ pub(super) fn check_name(draft: &Draft<'_>, name: &str) -> Result<(), ApiError> 
     }
 }
 
-/// A topic named `prefix` and then `rest` with any separators. Only prefixes of existing names are followed,
-/// so the search does not visit every topic.
+/// Finds an existing topic named `prefix` + `rest`, treating `.` and `_` in `rest` as equal. The search follows
+/// only prefixes of existing names, so it does not visit every topic.
 fn colliding(image: &MetadataImage, prefix: &str, rest: &str) -> Option<String> {
     let Some((word, rest)) = rest.split_once(SEPARATORS) else {
         return Some(format!("{prefix}{rest}")).filter(|name| image.topic(name).is_some());

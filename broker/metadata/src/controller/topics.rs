@@ -18,7 +18,8 @@ use crate::image::ConfigResource;
 /// Creates topics, each atomically.
 pub fn create_topics(draft: &mut Draft<'_>, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let topics = distinct(request.topics, |topic| topic.name.clone());
-    // An adoption lists every partition, so its cost is in proportion to the request.
+    // Topics that adopt existing logs are exempt from the limit: they list every partition, so the request size
+    // bounds their cost.
     let counted = topics.iter().filter(|(topic, is_repeated)| !is_repeated && Adoption::of(topic).is_none());
     let within_limit = check_total(counted.map(|(topic, _)| partition_count(draft, topic)));
     let results = topics.into_iter().map(|(topic, is_repeated)| {

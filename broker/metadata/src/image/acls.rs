@@ -12,7 +12,7 @@ use super::{AccessImage, MetadataImage};
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct AclIndex {
     by_name: OrdSet<(Arc<str>, Uuid)>,
-    /// A principal usually has many ACLs, so its name is stored and compared once. No set is empty.
+    /// The ACL ids of each principal. Grouping them stores and compares each name only once. No set is empty.
     by_principal: OrdMap<Arc<str>, OrdSet<Uuid>>,
 }
 
@@ -55,7 +55,7 @@ impl MetadataImage {
 }
 
 impl AccessImage {
-    /// Whether both share the same ACLs in memory. This takes constant time, and may be false for equal ACLs.
+    /// Whether both images point to the same ACL map. This takes constant time, and may be false for equal ACLs.
     #[must_use]
     pub fn shares_rules_with(&self, other: &Self) -> bool {
         self.rules.ptr_eq(&other.rules)

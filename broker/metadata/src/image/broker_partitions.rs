@@ -9,7 +9,8 @@ use super::PartitionImage;
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct BrokerPartitions {
     pub(super) all: Index,
-    /// Brokers look for these with every heartbeat and every metadata change.
+    /// The leaderless partitions, indexed separately because brokers query them on every heartbeat and metadata
+    /// change.
     pub(super) leaderless: Index,
 }
 

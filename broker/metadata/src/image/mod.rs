@@ -289,7 +289,7 @@ impl MetadataImage {
         }
     }
 
-    /// Changes one partition of a topic, and the index with it.
+    /// Changes one partition of a topic, and updates the index of partitions by broker.
     fn change_topic(&mut self, id: TopicId, index: i32, change: impl FnOnce(&mut TopicImage)) {
         if let Some(topic) = self.topic_names.get(&id).and_then(|name| self.topics.get_mut(name)) {
             let membership = |topic: &TopicImage| {
@@ -367,7 +367,7 @@ impl MetadataImage {
     fn set_quota(&mut self, record: ClientQuotaRecord) {
         let mut entity: QuotaTarget =
             record.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect();
-        // Kafka writes the parts in any order.
+        // Sort the quota entity's components, because Kafka writes them in any order.
         entity.sort();
         if record.remove {
             self.access.quotas.remove(&(entity, record.key));

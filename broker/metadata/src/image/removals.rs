@@ -1,8 +1,8 @@
-//! Deleted topics and removed replicas: the evidence that a broker needs before it deletes a log.
+//! The history of deleted topics and removed replicas. A broker deletes a log only if this history lists it.
 //!
-//! A snapshot keeps this evidence as ordinary records, so that Apache Kafka's brokers and earlier releases
-//! can load it. A deleted topic is a `TopicRecord` followed by its `RemoveTopicRecord`. Removed replicas are
-//! a `PartitionRecord` that the partition's current one replaces.
+//! A snapshot stores the history as ordinary records, so that Apache Kafka's brokers and earlier releases can load
+//! it. A deleted topic is a `TopicRecord` followed by its `RemoveTopicRecord`. Removed replicas are listed in an
+//! extra `PartitionRecord` before the partition's current one.
 
 use imbl::{OrdMap, Vector};
 use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, TopicId, TopicName};
@@ -10,10 +10,11 @@ use wire::records::metadata::{MetadataRecord, PartitionRecord, RemoveTopicRecord
 
 use super::PartitionImage;
 
-/// The number of deletions kept. A broker that missed an older one keeps the log as a stray.
+/// The most topic deletions to remember. A broker that missed an older deletion keeps the log as a stray
+/// partition.
 const DELETED_TOPICS_MAX: usize = 100_000;
 
-/// The committed deletions and reassignments of one metadata history.
+/// The topics that were deleted, and the replicas that reassignments removed.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Removals {
     topics: OrdMap<TopicId, TopicName>,
@@ -25,7 +26,7 @@ pub struct Removals {
 #[derive(Clone, Debug, Default, PartialEq)]
 struct RemovedReplicas {
     brokers: Vec<BrokerId>,
-    /// The last leader epoch in which any of them was a replica.
+    /// The last leader epoch in which any of `brokers` was a replica.
     leader_epoch: LeaderEpoch,
 }
 

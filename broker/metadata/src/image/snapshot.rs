@@ -29,8 +29,8 @@ impl MetadataImage {
             .chain(self.access_records())
     }
 
-    /// The image as Apache Kafka's controllers would hold it: without the evidence of deletions, and without
-    /// the ELR if that feature is off.
+    /// The image as Apache Kafka's controllers would hold it: without the history of deleted topics and removed
+    /// replicas, and without the ELR if that feature is off.
     pub(crate) fn for_kafka(&self) -> Self {
         let mut image = Self { removals: Removals::default(), ..self.clone() };
         if image.feature(ELR_FEATURE) == 0 {
