@@ -28,7 +28,7 @@ use super::throttle::Throttled;
 pub enum Acks {
     /// The leader.
     Leader,
-    /// Every in-sync replica, `min.insync.replicas` at least. The wait ends at this time.
+    /// All in-sync replicas, and at least `min.insync.replicas`. Holds the request's deadline.
     All(Instant),
 }
 
@@ -49,7 +49,7 @@ pub struct Partition {
     subscribers: Subscribers,
     throttled: Throttled,
     pub(crate) traffic: Arc<Traffic>,
-    /// Whether the partition needs this replica although its directory is saturated.
+    /// Whether this replica may keep replicating into the reserved space of its saturated (full) directory.
     uses_reserve: AtomicBool,
     pub(super) remote: RemotePart,
     /// Locked by the task that repairs the log.
@@ -260,9 +260,9 @@ impl Partition {
             Err(refusal) if origin == Origin::Client && self.lacks_space() => refusal,
             queued => return queued,
         };
-        // A retry of a committed batch needs no space, so acknowledge it. Otherwise the producer could retry
-        // until the batch is deleted, and a replica whose log restarts after it could lead and append it
-        // again.
+        // Acknowledge a retry of a committed batch, which needs no space. Otherwise the producer could keep
+        // retrying until retention deletes the batch, and a new leader that never saw the batch would append a
+        // duplicate.
         let duplicate = Box::pin(self.log.find_duplicate(batches)).await;
         let is_committed =
             |it: &Appended| self.leading(|leader| leader.high_watermark() > it.last_offset) == Some(true);
@@ -423,7 +423,8 @@ impl Partition {
             (false, true) => self.log.append_follower_from_reserve(batches, from.epoch).await.map(drop),
             (false, false) => self.log.append_follower(batches, from.epoch).await.map(drop),
         };
-        // The leader's offsets apply even without room for its records, because they free space.
+        // Apply the leader's high watermark and log start offset even if its records did not fit: advancing these
+        // offsets lets old segments be deleted.
         let end = self.log.end_offset();
         if committed.min(end) > self.log.high_watermark() {
             self.log.set_high_watermark(committed.min(end));
@@ -435,7 +436,8 @@ impl Partition {
         Ok(appended?)
     }
 
-    /// Moves the start of a withdrawn replica's log to its leader's.
+    /// Advances the log start offset to the leader's, on a replica that stopped replicating because its disk is
+    /// full.
     pub(super) async fn adopt_start(&self, leader_start: Offset) -> Result<(), PartitionError> {
         let _no_other_role = self.appends.read().await;
         if !self.is_impaired() || leader_start <= self.log.start_offset() {
@@ -444,7 +446,8 @@ impl Partition {
         if leader_start > self.log.end_offset() {
             return self.log.truncate_fully_and_start_at(leader_start).await;
         }
-        // The start cannot pass the high watermark, and no record below the leader's start is read again.
+        // Raise the high watermark first, since it caps the log start offset. This is safe because records below
+        // the leader's log start offset are never read again.
         self.log.set_high_watermark(self.log.high_watermark().max(leader_start));
         self.log.set_start_offset(leader_start).await.map(drop)
     }
@@ -495,7 +498,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Drops the log and continues after records that are in remote storage.
+    /// Discards the local log and restarts it after the records that are in remote storage.
     pub(super) async fn continue_after(&self, from: Following, restart: Restart) -> Result<(), ReplicaError> {
         let _in_flight = self.appends.read().await;
         self.check_following(from)?;

@@ -15,7 +15,7 @@ pub(super) struct Progress {
     pub(super) start: Offset,
     pub(super) end: Option<Offset>,
     pub(super) caught_up: Instant,
-    /// When it last fetched, and where the leader's log ended then.
+    /// The time of the follower's last fetch, and the leader's log end offset at that time.
     pub(super) last_fetch: Option<(Instant, Offset)>,
 }
 

@@ -55,7 +55,7 @@ pub(crate) struct CommittedRecords {
 
 /// The place from which a read is served.
 pub(super) enum Source {
-    /// Remote storage, which has delivered these.
+    /// The records fetched from remote storage.
     Remote(RemoteRecords),
     /// The local log, from this offset on.
     Local(Offset),
@@ -129,8 +129,8 @@ impl Partition {
         }))
     }
 
-    /// The remote records from `from` on, if they are in memory and within the quota. Otherwise the requests
-    /// that wait for this partition are woken when it is worth trying again.
+    /// The remote records starting at `from`, if they are in memory and the read quota allows. Otherwise returns
+    /// `None`, and wakes this partition's delayed requests when they should retry.
     fn poll_remote(&self, from: Offset, bytes_max: usize) -> Result<Option<RemoteRecords>, ResponseError> {
         let ((storage, remote), purgatory, now) =
             (self.reading_remote()?, Arc::clone(self.purgatory()), Instant::now());

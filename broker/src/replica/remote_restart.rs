@@ -1,4 +1,5 @@
-//! Restarts a follower's log at its leader's local records, when the ones that it lacks are only remote.
+//! Restarts a follower's log at the leader's local log start offset, when the records that the follower needs next
+//! are only in remote storage.
 
 use std::sync::Arc;
 
@@ -9,7 +10,8 @@ use super::partition::Partition;
 use super::role::Following;
 
 impl Partition {
-    /// Runs in the background, so that the store cannot delay the fetcher's other partitions.
+    /// Restarts the log in a background task, so that slow remote storage cannot delay the fetcher's other
+    /// partitions.
     pub(super) fn restart_from_remote(self: &Arc<Self>, following: Following, leader: LeaderOffsets) {
         let Ok(restarting) = Arc::clone(&self.remote.restarting).try_lock_owned() else { return };
         let partition = Arc::clone(self);
@@ -26,7 +28,8 @@ impl Partition {
         let start = leader.start().await.context("the leader did not report its log start offset")?;
         let local_start =
             leader.local_start().await.context("the leader did not report its local start offset")?;
-        // An earlier restart has ended since the fetch, or retention has deleted the remote records.
+        // Nothing to do if the log was already restarted since the fetch, or retention has deleted the remote
+        // records.
         if self.log().end_offset() >= local_start || start >= local_start {
             return Ok(());
         }

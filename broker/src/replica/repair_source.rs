@@ -22,7 +22,7 @@ pub(crate) const DEBUGGING_REPLICA: i32 = -2;
 const VERSION: i16 = 13;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The sources of one attempt at a repair. Remote storage follows the replicas.
+/// The sources of intact records for one repair attempt: first the other replicas, then remote storage.
 pub(super) struct Copies {
     pub(super) partition: TopicIdPartition,
     pub(super) connector: Connector,
@@ -67,7 +67,7 @@ impl Sources for Copies {
 impl Copies {
     async fn listed_remote(&mut self) -> Option<&RemoteLog> {
         let remote = self.remote.as_deref()?;
-        // The store reports its own failures.
+        // Ignore the error: the remote store reports its own failures.
         self.is_remote_listed = self.is_remote_listed || remote.refresh().await.is_ok();
         self.is_remote_listed.then_some(remote)
     }

@@ -31,7 +31,7 @@ pub(crate) struct Assignment {
     pub(crate) replicas: Vec<BrokerId>,
     /// `min.insync.replicas`, at most the number of replicas.
     pub(crate) min_isr: usize,
-    /// The other replicas that serve from a saturated directory.
+    /// The other replicas that stay online although their log directory is saturated (full).
     pub(crate) saturated: Vec<BrokerId>,
 }
 
@@ -128,7 +128,7 @@ pub(crate) enum Event {
         from: Offset,
         /// The follower's log start offset.
         start: Offset,
-        /// Whether the controller would let it join the ISR.
+        /// Whether the controller would let the follower join the ISR.
         eligible: bool,
         now: Instant,
     },
@@ -274,7 +274,7 @@ impl Role {
 }
 
 impl Leadership {
-    /// `known` is the ISR that this broker had earlier in the same epoch.
+    /// Starts leading. `known` is the ISR that this broker had if it already led in the same leader epoch.
     fn begin(
         me: BrokerId,
         assignment: Assignment,

@@ -134,7 +134,8 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    /// The model is a controller with its ISR, and followers that really hold what they fetched.
+    /// Checks the leader against a model of the controller's ISR and of the records that each follower has
+    /// fetched.
     #[test]
     fn what_is_committed_is_held_by_every_replica_that_the_controller_may_elect(
         steps in prop::collection::vec(step(), 1..200),

@@ -10,7 +10,7 @@ use wire::ids::{BrokerId, DirectoryId};
 
 use crate::lifecycle::placed::{healthy_in_sync, is_healthy};
 
-/// One replica and the metadata around it.
+/// The metadata that decides whether one replica stays online when its directory is full.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReplicaView<'a> {
     pub(super) image: &'a MetadataImage,
@@ -35,8 +35,8 @@ impl ReplicaView<'_> {
         if wants_reserve && is_registered(own.reserve()) { own.reserve() } else { own }
     }
 
-    /// Whether a saturated replica that is to be in `directory` has a role. A leader keeps it until its
-    /// successor is elected, so that reads continue.
+    /// Whether a replica on a full disk may lead or follow, given its target `directory` id. A leader keeps
+    /// leading until its successor is elected, so that reads continue.
     pub(super) fn has_role(&self, directory: DirectoryId) -> bool {
         directory.is_reserve() || self.partition.leader == Some(self.me)
     }
@@ -49,8 +49,8 @@ impl ReplicaView<'_> {
         if healthy >= min_isr {
             return false;
         }
-        // The leader withdraws so that a healthy replica takes over. None joins meanwhile, since a controller
-        // might elect it instead.
+        // A leader on a full disk goes offline so that a healthy replica takes over. No other saturated replica
+        // joins the ISR meanwhile, since the controller might elect that replica instead.
         let is_handing_over = healthy > 0
             && partition.leader.is_some_and(|leader| {
                 leader == me || !is_healthy(image, partition, leader) && !partition.isr.contains(&me)
@@ -58,8 +58,9 @@ impl ReplicaView<'_> {
         !is_handing_over && (self.is_internal || self.is_first_choice())
     }
 
-    /// Whether this replica is preferred for serving. Recently in-sync replicas lack only an uncommitted
-    /// tail. Any other may lag by more than its reserve holds, so it serves only if those are too few.
+    /// Whether this saturated replica is a preferred one to keep online. Replicas that were recently in sync are
+    /// preferred, because they lack only uncommitted records. Others may lack the space to catch up, so they are
+    /// used only when there are too few preferred replicas.
     fn is_first_choice(&self) -> bool {
         let PartitionImage { replicas, isr, eligible, last_eligible, leader, .. } = self.partition;
         let is_complete = |replica: &BrokerId| isr.contains(replica) || eligible.contains(replica);
@@ -102,8 +103,8 @@ pub(crate) fn has_reserve(broker: &BrokerImage) -> bool {
     broker.directories.iter().any(|directory| directory.is_reserve())
 }
 
-/// The replicas of a new internal topic if too few brokers have space, in which case a controller would not
-/// place it. Groups need the topic most when the disks are full.
+/// An explicit replica assignment for a new internal topic, if too few brokers have space for the controller to
+/// place it. Consumer groups must keep working when the disks are full.
 pub(crate) fn assign_internal(
     image: &MetadataImage,
     partitions: usize,

@@ -49,7 +49,7 @@ struct World {
     /// Each version of the metadata, with its end offset.
     versions: Vec<(MetadataImage, Offset)>,
     topic: TopicId,
-    /// Whether saturated replicas treat the topic as a coordinator's.
+    /// Whether the simulated topic is treated as an internal topic, like `__consumer_offsets`.
     is_internal: bool,
     brokers: BTreeMap<i32, Broker>,
     messages: Vec<Message>,
@@ -59,7 +59,7 @@ struct World {
     next_record: u64,
     /// The broker that accepted appends in each epoch.
     leaders: BTreeMap<LeaderEpoch, i32>,
-    /// The broker that reaches no other, and no controller.
+    /// The broker that is partitioned from all other brokers and from the controller.
     cut_off: Option<i32>,
     /// The replica that has lost records in a power loss, until it is in sync again.
     lost_power: Option<i32>,

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use wire::ids::BrokerId;
 
-/// The traffic of one topic on this broker. Its replicas share it, so that it does not fall when one of them
-/// moves away.
+/// The traffic counters of one topic on this broker. All its replicas share them, so that the counters do not
+/// decrease when a replica is reassigned.
 #[derive(Debug, Default)]
 pub(crate) struct Traffic {
     produced_bytes: AtomicU64,
@@ -43,7 +43,7 @@ impl Traffic {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FollowerLag {
     pub(crate) replica: BrokerId,
-    /// Unknown until the follower has fetched in this leader epoch.
+    /// The lag in offsets; `None` until the follower has fetched in this leader epoch.
     pub(crate) offsets: Option<i64>,
     /// The time since it last had all of the leader's records.
     pub(crate) time: Duration,

@@ -22,7 +22,7 @@ pub(crate) struct Throttles {
 #[derive(Clone, Copy, Debug, Default)]
 struct FollowerRates {
     configured: Option<u64>,
-    /// Set while a replica moves here because of disk pressure.
+    /// The rate limit that applies while replicas are moving to this broker from one that is short of disk space.
     for_moves: Option<u64>,
 }
 

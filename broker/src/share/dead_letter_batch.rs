@@ -9,7 +9,8 @@ use wire::ids::{Offset, TopicPartition};
 /// The limit of a source batch's decompressed size. The records of a larger one are not copied.
 const INFLATED_BYTES_MAX: usize = 64 << 20;
 
-/// An upper bound of a record's lengths and numbers, including those of its headers.
+/// An upper bound on the encoding overhead of one record: its length prefixes and numeric fields, headers
+/// included.
 const RECORD_OVERHEAD_BYTES: usize = 64;
 
 pub(super) struct DeadLetterBatch<'a> {
@@ -55,7 +56,7 @@ impl<'a> DeadLetterBatch<'a> {
         }
     }
 
-    /// Covers the offsets up to `last` without their records. Returns whether all fit.
+    /// Adds dead letters without key or value for the unreadable offsets up to `last`. Returns whether all fit.
     pub(super) fn add_unreadable(&mut self, last: Offset) -> bool {
         (self.next.0..=last.min(self.letters.last).0).all(|offset| self.add(Offset(offset), None, None))
     }
@@ -95,7 +96,7 @@ impl<'a> DeadLetterBatch<'a> {
         true
     }
 
-    /// The names and texts are Kafka's, since applications read them.
+    /// The headers of a dead letter. Their names and values match Kafka's, since applications read them.
     fn headers(&self, offset: Offset) -> [Header; 6] {
         let cause = match self.letters.cause {
             DeadLetterCause::Rejected => "Offset rejected by client.",

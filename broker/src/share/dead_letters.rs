@@ -77,13 +77,13 @@ impl SharePartition {
                 }
             };
             backoff = None;
-            // If it is closed meanwhile, the next leader writes them again.
+            // If the share partition has closed, the next leader writes these dead letters again.
             let _ = self.with(|deliveries| deliveries.archive(letters.first, last));
             self.stepped.notify_one();
         }
     }
 
-    /// Writes the first of `letters`, as many as one batch takes, and returns the last offset that is done.
+    /// Writes as many of `letters` as fit into one batch, and returns the last source offset handled.
     async fn write_batch(&self, shares: &Shares, letters: DeadLetters) -> Result<Offset, DeadLetterError> {
         let queue = self.queue(shares)?;
         let source = self.replica.name();

@@ -135,7 +135,7 @@ impl Shares {
     }
 
     fn replica(&self, (topic_id, partition): Shared) -> Result<(Arc<Partition>, LeaderEpoch), ResponseError> {
-        // Without an id the replica would be looked up by name.
+        // Reject the nil topic id, which would make the replica lookup fall back to the topic name.
         if topic_id.0.is_nil() {
             return Err(ResponseError::UnknownTopicId);
         }

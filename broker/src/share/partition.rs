@@ -188,7 +188,7 @@ impl SharePartition {
         }
     }
 
-    /// `None` while the records are on their way from remote storage.
+    /// Reads batches from the log. Returns `None` while a fetch from remote storage is pending.
     async fn read(
         &self,
         from: Offset,

@@ -35,7 +35,7 @@ pub(crate) enum SessionAction {
     Read {
         /// All its partitions, least recently served first.
         partitions: Vec<Shared>,
-        /// Those that it did not have before this request.
+        /// The partitions that this request added to the session.
         added: HashSet<Shared>,
     },
     /// The session is closed, and the member's records in these partitions must be released.

@@ -8,7 +8,7 @@ use wire::ids::BrokerId;
 
 use crate::config::{BrokerConfig, GroupOverrides, duration_of};
 
-/// The level of `share.version` from which every broker knows the persisted state of a dead letter.
+/// The lowest `share.version` at which all brokers understand the record state that dead-letter queues persist.
 const DEAD_LETTER_SHARE_VERSION: i16 = 2;
 
 /// `share.auto.offset.reset`.

@@ -10,7 +10,7 @@ pub(super) struct Instance {
     subscription_id: i32,
     subscribed: Option<Instant>,
     pushed: Option<Instant>,
-    /// Its last push failed in a way that a new subscription resolves.
+    /// Whether the client's last push failed with an error that requires it to request its subscription again.
     must_subscribe: bool,
     terminated: bool,
 }
@@ -24,7 +24,7 @@ pub(super) struct Push {
 }
 
 impl Instance {
-    /// Starts again if the client's subscription has changed.
+    /// Resets the state if the client's subscription has changed.
     pub(super) fn under(self, subscription_id: i32) -> Self {
         if self.subscription_id == subscription_id {
             self

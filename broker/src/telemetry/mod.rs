@@ -141,7 +141,7 @@ impl Telemetry {
         let (name, version) = self.software.lock().get(&context.peer).cloned().unwrap_or_default();
         let [instance_id, client_id, software_name, software_version, address, port] = CLIENT_PROPERTIES;
         [
-            // Kafka prints every UUID as it prints a topic id.
+            // `TopicId` is used only for its formatting: Kafka prints all UUIDs in base64.
             (instance_id, TopicId(id).to_string()),
             (client_id, context.client_id.as_deref().unwrap_or_default().to_owned()),
             (software_name, name),

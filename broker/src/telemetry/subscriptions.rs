@@ -1,4 +1,4 @@
-//! The client metrics subscriptions in the metadata, and the one that results for a client.
+//! The client metrics subscriptions in the cluster metadata, and each client's effective subscription.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -12,7 +12,7 @@ use crate::config::{client_conditions, client_metrics_key};
 
 const ALL_METRICS: &str = "*";
 
-/// A client's properties by the names that `match` uses.
+/// A client's properties, keyed by the selector names of a subscription's `match` config.
 pub(super) type ClientProperties = [(&'static str, String); 6];
 
 /// The metrics that one client is to push.
@@ -23,7 +23,7 @@ pub(crate) struct Subscription {
 }
 
 impl Subscription {
-    /// It changes with the subscription, and is the same on every broker.
+    /// The subscription id. It changes whenever the subscription does, and is the same on every broker.
     pub(crate) fn id(&self) -> i32 {
         let mut hasher = DefaultHasher::new();
         self.hash(&mut hasher);

@@ -1,4 +1,4 @@
-//! Runs tiered storage on a broker: the work of each replica when it is due, and that of the whole store.
+//! Runs a broker's tiered storage tasks: periodic maintenance of each replica and of the remote store.
 
 mod report;
 mod schedule;
@@ -48,7 +48,8 @@ impl std::fmt::Debug for Tiering {
 }
 
 impl Tiering {
-    /// `None` if tiered storage is off. It makes no request, so a broker starts while its store is down.
+    /// Sets up tiered storage; `None` if it is disabled. Does not contact the remote store, so that the broker can
+    /// start while the store is down.
     pub(crate) fn open(
         config: &BrokerConfig,
         file: &Properties,

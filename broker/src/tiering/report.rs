@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::Tiering;
 use crate::replica::ReplicaManager;
 
-/// Sizes count the partitions that the broker leads, so they add up over a cluster.
+/// A broker's tiered storage status. Sizes include only the partitions that it leads, so they can be summed across
+/// brokers.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RemoteStorageReport {
     pub(crate) url: String,
@@ -15,9 +16,10 @@ pub(crate) struct RemoteStorageReport {
     pub(crate) size_bytes: u64,
     /// The size of the closed segments that have no remote copy.
     pub(crate) lag_bytes: u64,
-    /// The replicas with unreadable remote records, or that cannot copy for a reason of their own.
+    /// The number of replicas that cannot read their remote records, or whose uploads fail for a replica-specific
+    /// reason.
     pub(crate) failing_replicas: u64,
-    /// The partition and the cause of one of those.
+    /// The partition and error of one of the failing replicas.
     pub(crate) replica_error: Option<String>,
 }
 

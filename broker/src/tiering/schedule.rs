@@ -18,12 +18,12 @@ use crate::lifecycle::Metadata;
 use crate::replica::{Partition, ReplicaManager};
 
 const TICK: Duration = Duration::from_millis(250);
-/// The interval between the rounds of a replica whose directory is short of space.
+/// The interval between maintenance runs for a replica whose directory is short of space.
 const URGENT_INTERVAL: Duration = Duration::from_secs(1);
-/// The replicas that use the store at the same time, apart from reads.
+/// The maximum number of replicas that run remote storage maintenance concurrently. Reads do not count.
 const ROUNDS_MAX: usize = 64;
 
-/// A replica's latest round.
+/// The latest run of a replica's tiered storage maintenance.
 #[derive(Debug)]
 struct Round {
     policy: Policy,
@@ -38,7 +38,7 @@ enum State {
 }
 
 impl Round {
-    /// Whether the next round begins now. One that runs is cancelled only by new settings.
+    /// Whether the next maintenance run is due. A run in progress is cancelled only if the policy's mode changes.
     fn is_over(&mut self, policy: &Policy, situation: &Situation, interval: Duration) -> bool {
         if let State::Running(task) = &mut self.state
             && let Some(result) = task.now_or_never()
@@ -73,7 +73,7 @@ impl Tiering {
         let mut policies = Policies::default();
         let mut rounds = HashMap::<(TopicId, i32), Round>::new();
         loop {
-            // Read first: a replica exists only once the metadata is complete.
+            // List the replicas before taking the image: replicas exist only once the metadata is fully loaded.
             let partitions = replicas.partitions();
             let image = Arc::clone(&metadata.borrow().image);
             if !Arc::ptr_eq(&image, &policies.image) {
@@ -81,7 +81,7 @@ impl Tiering {
             }
             self.tier().expect_records(partitions.iter().any(|partition| has_remote_records(partition)));
 
-            // The rounds of replicas that are gone are cancelled with this map.
+            // Dropping `earlier` cancels the maintenance tasks of removed replicas.
             let mut earlier = std::mem::take(&mut rounds);
             for partition in partitions {
                 let Some((remote, policy, situation)) = self.work_of(&partition, &policies, me) else {
@@ -115,7 +115,7 @@ impl Tiering {
         Policies { image, by_topic }
     }
 
-    /// `None` for a replica that has nothing to do with remote storage.
+    /// The inputs for a replica's maintenance; `None` if the replica does not use remote storage.
     fn work_of(
         &self,
         partition: &Partition,
@@ -159,7 +159,7 @@ impl Tiering {
 
     async fn await_copy_quota(self: Arc<Self>, bytes: usize) {
         while let Some(until) = self.copy_quota.closed_until(Instant::now()) {
-            // The rate may change meanwhile.
+            // Sleep for at most one tick, because the quota may be reconfigured meanwhile.
             tokio::time::sleep_until(until.min(Instant::now() + TICK)).await;
         }
         self.copy_quota.pass(bytes, Instant::now());
@@ -171,7 +171,7 @@ fn has_remote_records(partition: &Partition) -> bool {
     log.start_offset() < log.local_start_offset()
 }
 
-/// The number of replicas that copy before this one: the leader, and those listed earlier.
+/// This replica's position in the order of uploaders: the leader first, then the others in assignment order.
 fn rank(partition: &PartitionImage, me: BrokerId) -> u32 {
     let followers = partition.replicas.iter().filter(|replica| Some(**replica) != partition.leader);
     partition.leader.iter().chain(followers).take_while(|replica| **replica != me).count() as u32

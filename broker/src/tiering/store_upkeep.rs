@@ -11,7 +11,8 @@ use crate::lifecycle::Metadata;
 impl Tiering {
     pub(super) async fn keep_store(&self, me: BrokerId, metadata: &watch::Receiver<Metadata>) {
         for round in 0.. {
-            // The store reports its own failures. One that is full can still delete.
+            // Continue even if the probe fails: the store reports its own failures, and a full store still accepts
+            // deletes.
             let probed = self.tier().probe(me).await;
             let image = metadata.borrow().image.clone();
             let result = self.delete_topics(&image, me, round).await.and(probed);
@@ -19,7 +20,8 @@ impl Tiering {
         }
     }
 
-    /// Absence from the metadata is no evidence: a topic needs a recorded deletion.
+    /// Deletes the remote objects of topics whose deletion was recorded. A topic that is merely absent from the
+    /// metadata is left alone.
     async fn delete_topics(
         &self,
         image: &MetadataImage,
@@ -39,7 +41,8 @@ impl Tiering {
     }
 }
 
-/// Spreads the topics over the brokers. They take turns, in case one cannot reach the store.
+/// The broker that deletes a topic's remote objects in this round. The choice rotates, in case a broker cannot
+/// reach the store.
 fn deleter(image: &MetadataImage, topic_id: TopicId, round: u128) -> Option<BrokerId> {
     let active: Vec<_> =
         image.brokers().filter(|broker| broker.is_active()).map(|broker| broker.id).collect();

@@ -1,4 +1,4 @@
-//! A simulated broker: the real role around a simulated log.
+//! A simulated broker: the production `Role` state machine with a simulated log.
 
 use std::collections::HashSet;
 
@@ -23,7 +23,7 @@ use crate::replica::saturation::ReplicaView;
 pub(super) enum Disk {
     #[default]
     Online,
-    /// Serves under its reserve id where the partition needs it.
+    /// The disk is full. The replica stays online only if the partition needs it.
     Saturated,
     /// Reported through OfflineLogDirs.
     Offline,
@@ -34,19 +34,19 @@ pub(super) enum Disk {
 #[derive(Debug, Default)]
 pub(super) struct Broker {
     pub(super) is_alive: bool,
-    /// It has reported missing logs, and takes roles.
+    /// Whether the broker has reported any missing log to the controller, and so may lead or follow.
     pub(super) is_ready: bool,
     pub(super) is_leaving: bool,
     /// Its requests reach the controller, but it receives no new metadata.
     pub(super) has_stale_metadata: bool,
     pub(super) stopped_cleanly: bool,
-    /// It has lost its log, and the controller cannot know yet.
+    /// Whether the broker has lost its log and has not told the controller yet.
     pub(super) has_unreported_loss: bool,
     pub(super) has_log: bool,
     pub(super) disk: Disk,
-    /// The records that a saturated disk still takes.
+    /// The number of records that still fit into the reserved space of a full disk.
     pub(super) reserve: usize,
-    /// Whether it may copy its leader's records into the reserve.
+    /// Whether the broker may use the reserved space to replicate from the leader.
     pub(super) uses_reserve: bool,
     pub(super) directory: Uuid,
     /// The directory ids that it has registered.

@@ -1,4 +1,4 @@
-//! The simulated brokers' requests to their controller, which decides by the real functions.
+//! Handles the simulated brokers' controller requests with the production controller logic.
 
 use std::collections::HashSet;
 
@@ -25,7 +25,7 @@ use crate::lifecycle::placed::Placed;
 use crate::replica::isr::IsrChange;
 use crate::replica::isr_changer::partition_data;
 
-/// The controller's properties file, which need not agree with the brokers'.
+/// The controller's static `min.insync.replicas`, which may differ from the brokers' value.
 pub(super) struct StaticMinIsr(pub(super) usize);
 
 impl Rules for StaticMinIsr {
@@ -131,7 +131,7 @@ impl World {
         DirectoryIds::of(BrokerId(id), &[status], &broker.registered, &self.versions[broker.version].0)
     }
 
-    /// One round of the registrar.
+    /// Simulates one round of a broker's registration and heartbeat loop.
     pub(super) fn heartbeat(&mut self, id: i32) {
         let me = BrokerId(id);
         let ids = self.directory_ids(id);
@@ -171,7 +171,8 @@ impl World {
         }
     }
 
-    /// A move to or from the reserve id may arrive late.
+    /// Sends a directory assignment to the controller. A move to or from the reserve id (the second id of a full
+    /// directory) may be delayed.
     pub(super) fn assign_directory(&mut self, id: i32, directory: DirectoryId) {
         let placed = Placed { topic_id: self.topic, partition: 0, directory };
         let message =

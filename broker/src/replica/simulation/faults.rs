@@ -42,7 +42,7 @@ impl World {
         }
     }
 
-    /// Fills a disk. Its reserve may be gone too.
+    /// Fills a broker's disk, sometimes including its reserved space.
     pub(super) fn saturate(&mut self, id: i32) {
         if self.brokers[&id].disk == Disk::Online {
             let reserve = self.random.random_range(0..30_usize).saturating_sub(5);
@@ -98,7 +98,8 @@ impl World {
         }
     }
 
-    /// A power loss. KIP-966 tolerates `min.insync.replicas` - 1 of them at a time.
+    /// Simulates a power loss, which drops unsynced records. KIP-966 tolerates this on `min.insync.replicas` - 1
+    /// replicas at a time.
     fn lose_unsynced(&mut self, id: i32) {
         let partition = self.partition();
         let image = &self.versions.last().unwrap().0;

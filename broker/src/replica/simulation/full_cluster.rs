@@ -19,7 +19,7 @@ impl World {
     pub(super) fn serve_while_full(&mut self) {
         let is_everywhere = self.random.random_bool(0.6);
         for id in 1..=BROKERS {
-            // A saturated disk could not make the log.
+            // Fill only disks that already have the log, because it could not be created on a full disk.
             let is_full = self.brokers[&id].has_log && (is_everywhere || self.random.random_bool(0.6));
             self.trace(format_args!("broker {id} ends full: {is_full}"));
             let broker = self.broker(id);
@@ -45,8 +45,8 @@ impl World {
         });
     }
 
-    /// A saturated replica decides by its own `min.insync.replicas` whether it is needed. Brokers that disagree
-    /// on the value lose no record, but may not commit.
+    /// Makes all brokers use the same `min.insync.replicas`. A replica on a full disk uses its broker's value to
+    /// decide whether to stay online, so differing values can block commits, though they lose no records.
     fn agree_on_min_isr(&mut self) {
         self.brokers.values_mut().for_each(|broker| broker.static_min_isr = 1);
         self.decide(|draft| {
