@@ -47,7 +47,7 @@ fn time(work: impl FnOnce()) -> Duration {
     start.elapsed()
 }
 
-/// Prints the best round of each, which the machine's other work disturbed least.
+/// Prints the fastest round of the log and of the baseline, since those rounds have the least noise.
 fn report(what: &str, ours: &[Duration], plain: &[Duration]) {
     let best = |rounds: &[Duration]| rounds.iter().min().copied().unwrap_or_default().as_secs_f64();
     let mib_per_s = (ROUND_BYTES >> 20) as f64 / best(ours);

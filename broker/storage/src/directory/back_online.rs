@@ -42,8 +42,8 @@ impl ReturnBackoff {
         now >= not_before
     }
 
-    /// Notes that there was no room after all. Each attempt takes up space for a while that administration
-    /// may need.
+    /// Backs off after a failed attempt to come back online. Each attempt temporarily uses space that
+    /// administrative writes may need.
     fn failed(&mut self, now: Instant) {
         self.wait = (self.wait * 2).min(WAIT_MAX);
         self.not_before = Some(now + self.wait);
@@ -76,7 +76,7 @@ impl LogDirectory {
         self.ballast.inodes() + INODES_MIN.max(self.ballast.inodes() / 2)
     }
 
-    /// Whether it could come back online if it had `space` to itself.
+    /// Whether this directory could come back online if no other directory shared `space`.
     pub(super) fn has_room_alone(&self, space: &Space) -> bool {
         space.writable_bytes >= self.own_return_bytes()
             && space.free_inodes.is_none_or(|free| free >= self.own_return_inodes())
@@ -136,7 +136,7 @@ impl LogDirectory {
                     tracing::warn!(%error, "a saturated log directory cannot come back online yet");
                 }
                 if self.state() == State::Saturated {
-                    // Full again meanwhile: administration needs the space more than the ballast does.
+                    // The disk filled up again, so release the ballast to leave space for administrative writes.
                     let _ = self.ballast.release();
                 }
             }

@@ -140,7 +140,7 @@ impl Ballast {
         }
     }
 
-    /// Whether someone has removed it.
+    /// Whether the ballast file was deleted externally.
     pub(super) fn is_missing(&self) -> Result<bool, FileError> {
         Ok(self.size_bytes > 0 && Identity::named(&self.path())?.is_none())
     }

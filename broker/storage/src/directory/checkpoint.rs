@@ -60,7 +60,7 @@ pub(crate) fn exist(directory: &Path) -> bool {
     Checkpoint::RecoveryPoint.path(directory).exists()
 }
 
-/// The checkpoint of the high watermarks, and those that list no partition.
+/// The checkpoint files that are safe to discard: the high watermark checkpoint, and any without entries.
 pub(crate) fn dispensable(directory: &Path) -> impl Iterator<Item = PathBuf> {
     let is_dispensable = |checkpoint: &Checkpoint| {
         *checkpoint == Checkpoint::Replication

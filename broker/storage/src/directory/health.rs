@@ -256,7 +256,7 @@ impl LogDirectory {
         self.stall.activity.track(|| self.last_space().publish_freed(&self.path));
     }
 
-    /// Whether it takes no new replicas.
+    /// Whether the directory is cordoned, and so takes no new replicas.
     pub(crate) fn is_cordoned(&self) -> bool {
         self.with_status(|status| status.cordoned).unwrap_or_default()
     }

@@ -39,7 +39,7 @@ impl Histogram {
 pub struct JobTimes {
     /// Each bucket's upper bound in seconds, and the number of jobs between it and the previous bound.
     pub buckets: Vec<(f64, u64)>,
-    /// Their total.
+    /// The total duration of all jobs.
     pub sum: Duration,
 }
 

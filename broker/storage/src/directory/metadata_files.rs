@@ -70,7 +70,7 @@ impl LogDirectory {
         let device = Identity::of(old, &self.path)?.device;
         let above = self.path.ancestors().chain([Path::new(".")]);
         let nearest = above.into_iter().find_map(|path| Identity::named(path).transpose());
-        // Anything mounted there now is another disk.
+        // Refuse to recreate the directory if its path is now on a different device.
         if nearest.transpose()?.is_none_or(|nearest| nearest.device != device) {
             return Err(RestoreError::OtherFilesystem(self.path.clone()));
         }
@@ -110,7 +110,7 @@ impl LogDirectory {
         // A directory that is becoming saturated has released its ballast.
         let _changing = self.changing();
         if self.state() == State::Online && self.ballast.is_missing()? {
-            // Without room for it the directory is full, which the next write finds out.
+            // Ignore a failure: if the ballast does not fit, the next write detects that the disk is full.
             repaired.extend(self.ballast.hold().is_ok().then_some("the ballast"));
         }
         Ok(repaired)

@@ -69,19 +69,20 @@ pub(crate) struct LogDirectory {
     log_count: AtomicUsize,
     /// A copy of the state that can be read without a lock.
     state: AtomicU8,
-    /// Set while it is not online, or is closing. Cancels long-running work that needs space.
+    /// Set while the directory is not online, or is closing. Cancels long-running work that needs space.
     pub(crate) is_impaired: AtomicBool,
-    /// Whether it is about to close: work that continues in a saturated directory ends too.
+    /// Set when the directory is closing. Also cancels the background work that keeps running on a full disk.
     pub(crate) is_closing: AtomicBool,
-    /// Whether it stays saturated although it has space.
+    /// Whether the directory is kept in the saturated state even if it has free space again.
     pub(crate) is_return_held: AtomicBool,
-    /// Whether a log with a `flush.ms` may have unsynced records. Otherwise no log is checked for that.
+    /// Whether any log with `flush.ms` set may have unsynced records. While false, the timed flush check is
+    /// skipped.
     pub(crate) has_timed_flush: AtomicBool,
     /// The space as it was last seen.
     space: Mutex<space::Space>,
     sharing: sharing::Sharing,
     changing: Mutex<()>,
-    /// Its `meta.properties`, as long as a new directory that is full has no room for it.
+    /// The `meta.properties` still to be written, if the directory is new and was too full for the file.
     unwritten: Mutex<Option<MetaProperties>>,
     ballast: Ballast,
     reserve: reserve::Reserve,
@@ -152,7 +153,7 @@ impl LogDirectory {
         checkpoint::write(&self.path, &offsets()).inspect_err(|_| self.outdate_checkpoints())
     }
 
-    /// The device and inode of the file that it has locked.
+    /// The device and inode of the directory's lock file.
     pub(crate) fn lock_identity(&self) -> Option<(u64, u64)> {
         let identity = self.lock.lock().as_ref()?.identity(&self.path)?;
         Some((identity.device, identity.inode))

@@ -20,7 +20,7 @@ use crate::FileError;
 use crate::config::{BallastFailure, StorageConfig};
 use crate::log::io;
 
-/// Operations that may wait for a directory; more callers wait for a slot.
+/// The maximum number of queued or running operations in an I/O pool. Further callers wait.
 const SLOTS: usize = 1024;
 
 /// Why a log directory keeps the broker from starting. A disk that fails does not: its directory starts
@@ -152,7 +152,7 @@ struct Identity {
     unwritten: Option<MetaProperties>,
 }
 
-/// The last part is why the directory starts saturated, if it does.
+/// A directory's lock, its identity, and the reason why it starts saturated, if it does.
 type Prepared = (DirectoryLock, Identity, Option<String>);
 
 fn prepare(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Prepared, PrepareError> {

@@ -15,30 +15,30 @@ use crate::log::SplitBudget;
 const SHARE_BYTES_MIN: u64 = 256 << 10;
 const LIMITED_SHARE_BYTES_MIN: u64 = 1 << 10;
 
-/// The inodes left to deletion, which replaces small files.
+/// The inodes reserved for deleting data, which has to rewrite a few small files.
 const INODES_MIN: u64 = 8;
 /// The inodes left to rolls and to compaction, which free space for the coordinators.
 const STEP_INODES: u64 = 24;
-/// The files of a segment without aborted transactions, and a producer snapshot.
+/// The inodes that a new segment needs: its log file, two indexes and a producer snapshot.
 const SEGMENT_INODES: u64 = 4;
 
 /// A write that a saturated directory accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReserveUse {
-    /// Producers' records that a follower needs to be in sync.
+    /// A follower's appends of ordinary records, which it needs to be in sync.
     CatchUp,
-    /// The logs of the internal topics.
+    /// Creating the log of an internal topic's partition.
     NewLog,
     /// The records that a coordinator writes.
     Coordination,
     /// The records after which space can be freed: transaction markers and decisions, tombstones, and snapshots
     /// of share state.
     Completion,
-    /// The records of an internal topic that the leader has accepted, and the markers of any topic.
+    /// A follower's appends of an internal topic's records, or of any topic's transaction markers.
     Replication,
 }
 
-/// The free space at which each use stops.
+/// The free space thresholds below which each `ReserveUse` is refused, in shares (eighths of the reserve).
 #[derive(Clone, Copy, Debug)]
 struct Levels {
     share_bytes: u64,
@@ -49,7 +49,7 @@ impl Levels {
         Self { share_bytes: (ballast_bytes / 8).max(SHARE_BYTES_MIN) }
     }
 
-    /// For a directory that had no ballast, and may have only a few blocks.
+    /// The thresholds for a directory that had no ballast to release, and may have only a few free blocks.
     fn within(free_bytes: u64) -> Self {
         Self { share_bytes: (free_bytes / 8).max(LIMITED_SHARE_BYTES_MIN) }
     }
@@ -63,13 +63,13 @@ impl Levels {
         }
     }
 
-    /// Appends may continue during a step until three shares are free, so a step of two shares leaves one for
-    /// deletion.
+    /// The space for one compaction or split step: at most two shares (eighths of the reserve). Concurrent appends
+    /// stop at three free shares, so one share remains for deletion.
     fn step_bytes(self, free_bytes: u64) -> u64 {
         free_bytes.saturating_sub(self.share_bytes).min(2 * self.share_bytes)
     }
 
-    /// The extra space that a split may use before it frees any. The remainder suffices for its last step.
+    /// The extra space that splitting a segment may use before it frees any. Enough stays free for the last step.
     fn overhead_bytes(self, free_bytes: u64) -> u64 {
         free_bytes.saturating_sub(4 * self.share_bytes).max(self.share_bytes / 4)
     }
@@ -78,7 +78,8 @@ impl Levels {
 /// The use of the reserve since the directory filled.
 #[derive(Debug, Default)]
 pub(super) struct Reserve {
-    /// Appended and not reclaimed since. It bounds the reserve under a quota that `statvfs` does not show.
+    /// The bytes appended since the directory filled, minus those freed. Limits writes even under a disk quota
+    /// that `statvfs` does not report.
     used_bytes: AtomicU64,
     has_warned: AtomicBool,
 }
@@ -101,7 +102,7 @@ impl LogDirectory {
         if self.state() != State::Saturated || !self.ballast.has_substitute() {
             return load();
         }
-        // An error shows in the directory's state.
+        // Ignore the result: `attempt` records any error in the directory's state.
         let _ = self.attempt(Access::Administer, || self.ballast.fill_substitute());
         let loaded = load();
         let kept_bytes = if is_complete(&loaded) { KEPT_BYTES_MAX } else { 0 };
@@ -146,7 +147,7 @@ impl LogDirectory {
         if is_set_aside || self.reserve_bytes(inodes_min) >= self.levels().floor_bytes(purpose) + bytes {
             self.reserve.used_bytes.fetch_add(bytes, Ordering::Relaxed);
             if bytes > 0 && self.ballast.limited_reserve_bytes().is_some() {
-                // Without the room, the append reports the error.
+                // Ignore a failure to make room: the append itself then reports the error.
                 let _ =
                     self.stall.activity.track(|| self.ballast.make_room(bytes, self.free_bytes(inodes_min)));
             }
@@ -169,8 +170,8 @@ impl LogDirectory {
         let _ = self.reserve.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
     }
 
-    /// Whether coordinators are within two shares of being refused, so that even small gains are worth a
-    /// compaction.
+    /// Whether coordinator writes will be refused after another quarter of the reserve is used. Compaction is then
+    /// worthwhile even for small gains.
     pub(crate) fn is_reserve_low(&self) -> bool {
         self.reserve_bytes(INODES_MIN) < self.levels().floor_bytes(ReserveUse::CatchUp)
     }
@@ -184,7 +185,8 @@ impl LogDirectory {
             step_bytes == 0 || step_bytes + levels.share_bytes <= free_bytes,
             "a step takes the space that is left to deletion"
         );
-        // A directory that lacks only inodes has bytes beyond its reserve.
+        // A directory that ran out of inodes may still have many free bytes, so allow half of those beyond the
+        // reserve.
         let kept_bytes = if self.state() == State::Online { 0 } else { self.ballast.size_bytes() };
         let step_bytes = step_bytes.max(free_bytes.saturating_sub(kept_bytes) / 2);
         crate::simulation::current()
@@ -202,7 +204,8 @@ impl LogDirectory {
         let spare_inodes = space.free_inodes.map(|free| self.own_part(free).saturating_sub(2 * INODES_MIN));
         let pieces_max = spare_inodes.map_or(u64::MAX, |spare| (spare / SEGMENT_INODES).max(1));
         SplitBudget {
-            // Each piece adds files, and the next one must still fit.
+            // Leave an eighth as headroom: each new segment's files use extra space, and the next segment must
+            // still fit.
             piece_bytes: self.step_record_bytes() / 8 * 7,
             pieces_max: if space.frees_on_truncation() { pieces_max } else { 1 },
             overhead_bytes: self.levels().overhead_bytes(self.own_part(space.writable_bytes)),

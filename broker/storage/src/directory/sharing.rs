@@ -13,15 +13,15 @@ use super::space::Space;
 use super::{DirectoryLock, LogDirectory, State};
 use crate::FileError;
 
-/// Comparisons that are tried while writes change the free space.
+/// The number of attempts to compare two directories' free space, which concurrent writes may be changing.
 const COMPARISONS: usize = 3;
 
 /// What a directory knows of the others on its filesystem.
 #[derive(Debug)]
 pub(super) struct Sharing {
     device: Option<u64>,
-    /// Only these directories are ever queried, so that a hung disk does not delay directories on other
-    /// disks.
+    /// The other log directories that may be on this filesystem. No others are queried, so that a hung disk does
+    /// not delay directories on other disks.
     neighbors: OnceLock<Vec<Weak<LogDirectory>>>,
     /// The ballast that other saturated directories have released into the same space.
     others_bytes: AtomicU64,
@@ -103,7 +103,8 @@ impl LogDirectory {
 
     /// Notes the ballast that other directories have released into the same space.
     pub(super) fn count_shared_reserve(&self) {
-        // Separate quotas that are full report the same free space too: each its own released ballast.
+        // Two full directories with separate quotas also report equal free space: one released ballast each. So
+        // assume shared space only after seeing more free space than this directory's own ballast.
         let has_seen_more = self.sharing.others_bytes.load(Ordering::Relaxed) > 0
             || self
                 .refresh_space()
@@ -113,7 +114,8 @@ impl LogDirectory {
         self.sharing.others_bytes.store(others_bytes, Ordering::Relaxed);
     }
 
-    /// Saturates an online directory whose free space is the reserve of another.
+    /// Marks this directory as saturated if its free space is only the ballast that another directory has
+    /// released.
     pub(crate) fn follow_sharers(&self, space: &Space) {
         if self.state() == State::Saturated {
             return self.count_shared_reserve();
@@ -124,19 +126,19 @@ impl LogDirectory {
         }
     }
 
-    /// The size of its own ballast, and of all that were released into its space.
+    /// This directory's ballast size, and the total for all saturated directories that share its space.
     fn proportion(&self) -> (u128, u128) {
         let own = u128::from(self.ballast.size_bytes()).max(1);
         (own, own + u128::from(self.sharing.others_bytes.load(Ordering::Relaxed)))
     }
 
-    /// This directory's part of so many free bytes or inodes.
+    /// This directory's share of `free` bytes or inodes, in proportion to its ballast size.
     pub(super) fn own_part(&self, free: u64) -> u64 {
         let (own, all) = self.proportion();
         u64::try_from(u128::from(free) * own / all).unwrap_or(free)
     }
 
-    /// The free bytes or inodes of which this directory's part is `part`.
+    /// The inverse of `own_part`: the total free bytes or inodes at which this directory's share is `part`.
     pub(super) fn whole_of(&self, part: u64) -> u64 {
         let (own, all) = self.proportion();
         u64::try_from((u128::from(part) * all).div_ceil(own)).unwrap_or(u64::MAX)

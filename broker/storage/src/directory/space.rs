@@ -114,7 +114,8 @@ impl Space {
         if self.kind == BTRFS_SUPER_MAGIC
             && let Ok(directory) = rustix::fs::open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())
         {
-            // An error may concern any program's file. Each log learns of its own from its next sync.
+            // Ignore `syncfs` errors, which may concern any file on the filesystem. Each log sees its own errors
+            // at its next fsync.
             let _ = rustix::fs::syncfs(directory);
         }
     }

@@ -71,7 +71,7 @@ impl State {
         matches!(self, Self::Online)
     }
 
-    /// Whether files may be read, deleted and, out of the ballast's space, written by administration.
+    /// Whether reads, deletions and small administrative writes are allowed.
     #[must_use]
     pub const fn accepts_administration(self) -> bool {
         matches!(self, Self::Online | Self::Saturated)
@@ -104,8 +104,8 @@ mod tests {
     }
 
     proptest! {
-        /// The model has only events: a vanished directory ignores them until it is restored, a failure is
-        /// permanent, and otherwise the last event decides.
+        /// Computes the expected state from the event history alone: events between `Vanished` and `Restored` are
+        /// ignored, `Failed` is permanent, and otherwise the last event decides.
         #[test]
         fn a_failure_is_permanent_and_otherwise_the_last_event_decides(events in events()) {
             let state = events.iter().fold(State::Online, |state, event| state.transition(*event));

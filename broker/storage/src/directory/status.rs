@@ -30,7 +30,8 @@ pub struct DirectoryStatus {
     pub relieved_count: u64,
     /// Logs whose files were deleted or replaced.
     pub detached_logs: usize,
-    /// Whether it takes no new replicas (`cordoned.log.dirs`); unknown until the broker's settings are.
+    /// Whether the directory takes no new replicas (`cordoned.log.dirs`); `None` until the broker's config is
+    /// known.
     pub cordoned: Option<bool>,
     /// Whether a disk operation has exceeded `log.dir.stall.timeout.ms`. It then serves nothing, in any
     /// state.
@@ -104,12 +105,12 @@ impl DirectoryUnavailable {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Inodes {
-    /// The number that the filesystem can have.
+    /// The filesystem's total number of inodes.
     pub total: u64,
-    /// The number that are not in use.
+    /// The number of free inodes.
     pub free: u64,
-    /// The number that the ballast holds: 0 while saturated.
+    /// The number of inodes that the ballast reserves: 0 while saturated.
     pub ballast: u64,
-    /// The free number that a saturated directory needs to come back online.
+    /// The number of free inodes that a saturated directory needs to come back online.
     pub needed_to_return: u64,
 }

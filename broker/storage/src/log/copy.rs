@@ -1,5 +1,5 @@
-//! Gives the copy of a log the producer state that does not follow from the copied batches: that of records
-//! which were deleted or offloaded, and each producer's earlier batches.
+//! Transfers to a log's copy the producer state that cannot be rebuilt from the copied batches: the state from
+//! deleted or remote records, and each producer's recent batches.
 
 use wire::ids::Offset;
 
@@ -34,10 +34,10 @@ impl Log {
         self.sync_snapshot(offset)
     }
 
-    /// Takes over the state of `source`, of which this log is a complete copy. A snapshot has only each
-    /// producer's last batch, and those before it may be sent again.
+    /// Copies the producer state of `source`, of which this log is a complete copy. A snapshot would not suffice:
+    /// it has only each producer's last batch, and a producer may retry earlier ones.
     pub(crate) fn inherit_producers(&mut self, source: &Self) {
-        // The source lacks the state of records that were damaged after they were copied.
+        // Keep this log's own producer state if the source's was computed without some damaged records.
         if source.shared.read().current_damage().0.iter().any(|damage| damage.taints_producers) {
             return;
         }

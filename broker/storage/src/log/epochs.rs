@@ -24,7 +24,7 @@ impl Epochs {
         if epoch < LeaderEpoch(0) || self.0.last().is_some_and(|last| last.epoch == epoch) {
             return false;
         }
-        // An earlier leader's records from there on were truncated.
+        // Drop conflicting entries: an earlier leader's records from `start_offset` on were truncated.
         self.0.retain(|entry| entry.epoch < epoch && entry.start_offset < start_offset);
         self.0.push(EpochStart { epoch, start_offset });
         debug_assert!(self.is_ordered(), "epochs out of order: {self:?}");

@@ -202,7 +202,7 @@ impl DiskFile {
         self.appends.covers(self.as_fd(), bytes)
     }
 
-    /// The first position for which that can be true.
+    /// The lowest file position for which `has_cached_appends` can return true.
     pub(crate) fn cached_appends_start(&self) -> Option<u64> {
         self.appends.start()
     }
@@ -276,8 +276,8 @@ impl DiskFile {
         earlier.map_or_else(|| self.fdatasync(), Err).map_err(|errno| self.error(SYNC, errno))
     }
 
-    /// Whether the file can be closed without losing a writeback error, which the kernel forgets when it evicts
-    /// the inode.
+    /// Syncs the file if needed, and returns whether it can be closed without losing a writeback error. The kernel
+    /// forgets such errors when it evicts the inode.
     pub(crate) fn sync_before_close(&self) -> bool {
         let Some(mut error) = self.sync_error.try_write() else { return false };
         if error.is_none() && self.has_unsynced_writes.load(Ordering::Acquire) {
@@ -340,7 +340,7 @@ pub(crate) fn remove(path: &Path) -> Result<(), FileError> {
     }
 }
 
-/// Removes a file that nothing refers to any more. A copy-on-write filesystem may need its space for that.
+/// Removes an unused file. A full copy-on-write filesystem may need the file's blocks freed before it can unlink.
 pub(crate) fn remove_to_free(path: &Path) -> Result<(), FileError> {
     match remove(path) {
         Err(error) if is_full(&error) => release_space(path).and_then(|()| remove(path)),

@@ -96,13 +96,14 @@ pub struct Log {
     is_truncation_noted: bool,
     /// Whether a `plimsoll.local-start.N` may exist.
     may_have_local_start: bool,
-    /// Whether its producers may lack the state of its remote records.
+    /// Whether the producer state may be missing the effects of records that are only in remote storage.
     has_forgotten_producers: bool,
     /// The offset in the name of `plimsoll.rolled.N`.
     rolled: Option<Offset>,
     /// From the recovery point to the end of the log, as they were when it was opened.
     recovered: Range<Offset>,
-    /// The end of the last compaction. After one that passed an open transaction, it is beyond the clean part.
+    /// The end offset of the last compaction. It exceeds the first dirty offset if that compaction continued past
+    /// an open transaction.
     compacted_until: Offset,
     /// The errno of the write that could not be undone.
     poisoned: Option<i32>,

@@ -29,7 +29,7 @@ pub(crate) const ROLLED: &str = "plimsoll.rolled.";
 /// The name prefix of an empty file that exists while older records are in remote storage. It is followed by
 /// the local start offset.
 pub(super) const LOCAL_START: &str = "plimsoll.local-start.";
-/// The start of the suffix with which a foreign file is renamed.
+/// The start of the suffix used to rename a file that does not belong to this log out of the way.
 pub(super) const ASIDE: &str = ".aside";
 
 /// Whether a file of this name shows that its directory is a Kafka log.

@@ -24,7 +24,7 @@ pub(crate) fn has_remote_records(directory: &Path) -> Result<bool, FileError> {
 }
 
 impl LogReader {
-    /// The local start, if the producer snapshot there may be missing.
+    /// The local log start offset, if the producer snapshot at that offset may be missing.
     pub(crate) fn offset_without_snapshot(&self) -> Option<Offset> {
         let view = self.0.read();
         view.offloaded_end().filter(|_| view.lacks_start_snapshot)
@@ -53,7 +53,8 @@ impl Log {
         self.ensure_snapshot(first_kept)?;
         io::unless_full(self.flush().map(drop))?;
 
-        // No repair will correct the state that was computed without these records. The store's copy has it.
+        // Remove a producer snapshot that was computed without damaged records, since offloaded records are never
+        // repaired. Remote storage has the correct snapshot.
         if self.shared.read().damage.taints(&(history.local_start..offset)) {
             io::remove(&Kind::Snapshot.path(&self.dir, offset))?;
             self.has_forgotten_producers = true;
@@ -89,8 +90,8 @@ impl Log {
         Ok(())
     }
 
-    /// Moves a log without local records back to its start if it has lost the snapshot that follows its remote
-    /// ones. A follower then gets that state again.
+    /// Restarts a log that has no local records at its log start offset, if the producer snapshot for the end of
+    /// the remote log is lost. The follower then downloads the producer state again.
     pub(crate) fn restart_without_snapshot(&mut self, now_ms: i64) -> Result<(), FileError> {
         let History { start, local_start, end, .. } = self.reader().history();
         if start < local_start && local_start == end && Producers::load(&self.dir, end)?.is_none() {
@@ -106,8 +107,8 @@ impl Log {
         producers: &Producers,
         now_ms: i64,
     ) -> Result<(), FileError> {
-        // Delete the newest records first. Otherwise, after a crash, the oldest ones would appear deleted on
-        // purpose.
+        // Delete the newest records first. If the oldest went first, recovery after a crash would mistake that for
+        // an advanced log start offset.
         let local_start = self.shared.read().start_offset;
         self.truncate_to(local_start, now_ms)?;
         // A crash before the last rename leaves a log without local records, which is restored again.

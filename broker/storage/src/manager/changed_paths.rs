@@ -32,7 +32,7 @@ pub(super) struct ChangedPaths {
 #[derive(Debug, Default)]
 pub(super) struct Watches {
     inotify: Option<OwnedFd>,
-    /// The log in each watched directory; none for the directory itself.
+    /// Maps each watch descriptor to its partition; `None` for the log directory itself.
     by_number: HashMap<i32, Option<TopicPartition>>,
     by_log: HashMap<Option<TopicPartition>, i32>,
 }
@@ -67,7 +67,8 @@ impl Watches {
         while let Ok(event) = events.next() {
             let name = event.file_name().and_then(|name| name.to_str().ok());
             match (self.by_number.get(&event.wd()), name) {
-                // Every roll renames this file, and a check visits all segments of the log.
+                // Ignore the marker file that every roll renames, since each event triggers a check of all the
+                // log's segments.
                 (Some(Some(_)), Some(name)) if name.starts_with(ROLLED) => {}
                 (Some(Some(log)), _) => drop(changed_paths.logs.insert(log.clone())),
                 (Some(None), Some(name)) => match DirectoryKind::of(Path::new(name)) {

@@ -15,7 +15,7 @@ pub(super) fn write(directory: &Arc<LogDirectory>, logs: &Logs) -> Result<(), Di
 /// The offsets of all logs. Those that could not be opened on a full disk are included, so that they keep
 /// their checkpoints.
 pub(super) fn offsets(directory: &Arc<LogDirectory>, logs: &Logs) -> Checkpointed {
-    // In this order a log that is opened meanwhile is not missed.
+    // List unopened logs before open ones, so that a log that is opened concurrently is not missed.
     let mut offsets: Checkpointed =
         logs.unopened_in(directory).into_iter().map(|log| (log.partition, log.last_stop.offsets)).collect();
     for log in [&logs.future, &logs.current].into_iter().flat_map(|logs| logs.within(directory)) {

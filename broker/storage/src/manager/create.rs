@@ -19,7 +19,7 @@ pub enum Placement {
     /// The online directory with the fewest partitions.
     #[default]
     Any,
-    /// The directory that the controller assigned. Its reserved ids mean any.
+    /// The directory that the controller assigned. A reserved id, such as `UNASSIGNED`, means any directory.
     Directory(DirectoryId),
 }
 

@@ -8,14 +8,14 @@ use crate::FileError;
 use crate::directory::space::Space;
 use crate::log::io::{self, DiskFile};
 
-/// A segment roll needs four inodes, and so does a compaction step.
+/// The number of inodes to reserve. A segment roll needs four, and so does a compaction step.
 const COUNT: u64 = 64;
 
 /// The operation name in the error for a lack of inodes.
 pub(in crate::directory) const RESERVE_INODE: &str = "reserve an inode with";
 
 impl Ballast {
-    /// The number of inodes that it holds on a filesystem with a fixed number of them.
+    /// The number of inodes that the ballast reserves, on a filesystem with a fixed inode count.
     pub(in crate::directory) const fn inodes(&self) -> u64 {
         if self.size_bytes == 0 { 0 } else { COUNT }
     }
@@ -35,7 +35,8 @@ impl Ballast {
                 // The next release removes any leftover files.
                 let _ = self.release_inodes();
                 let operation = if space.lacks_inodes() { RESERVE_INODE } else { error.operation };
-                // With these inodes released, the filesystem no longer looks full.
+                // If the disk was full, report `u64::MAX` so that the error is still classified as out of space
+                // now that the inodes are released.
                 let needed_bytes = if space.lacks(0) { u64::MAX } else { error.needed_bytes };
                 return Err(FileError { operation, needed_bytes, ..error });
             }

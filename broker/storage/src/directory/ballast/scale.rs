@@ -49,7 +49,7 @@ impl LogDirectory {
     fn resize_ballast(&self) -> Result<(), FileError> {
         let held_bytes = self.ballast.held_bytes();
         let wanted_bytes = self.ballast.size_bytes();
-        // A missing ballast is rewritten with the directory's other files.
+        // Do not resize a missing ballast: `repair_files` recreates it.
         if held_bytes == wanted_bytes || held_bytes == 0 {
             return Ok(());
         }

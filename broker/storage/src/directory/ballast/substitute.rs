@@ -11,9 +11,10 @@ use crate::FileError;
 use crate::directory::space::Space;
 use crate::log::io::{self, DiskFile};
 
-/// Exists beside the saturation marker.
+/// The file that reserves space in place of a ballast. It exists in addition to the saturation marker file.
 const FILE: &str = ".plimsoll_no_ballast";
-/// The file's size after loading. A larger reserve is protected by its free space thresholds.
+/// The maximum size of the substitute ballast file once the logs are loaded. Any further reserved space is
+/// protected by free space thresholds instead.
 pub(in crate::directory) const KEPT_BYTES_MAX: u64 = 256 << 10;
 const BLOCK_BYTES: u64 = 4096;
 
@@ -37,7 +38,8 @@ impl Ballast {
         io::remove(&self.substitute())
     }
 
-    /// Makes the free space the reserve, and holds three quarters of it.
+    /// Treats the current free space as the reserve, and allocates three quarters of it to the substitute ballast
+    /// file.
     pub(in crate::directory) fn fill_substitute(&self) -> Result<(), FileError> {
         let file = DiskFile::create(self.substitute())?;
         file.sync()?;
@@ -55,7 +57,7 @@ impl Ballast {
         Some(self.reserve_bytes_max.load(Ordering::Relaxed)).filter(|bytes| *bytes < self.size_bytes())
     }
 
-    /// The part of the reserve that the file holds.
+    /// The bytes allocated to the substitute ballast file.
     pub(in crate::directory) fn substitute_bytes(&self) -> u64 {
         self.limited_reserve_bytes().map_or(0, |_| io::size_bytes(&self.substitute()).unwrap_or_default())
     }

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use crate::log::read::LogReader;
 use crate::log::read::view::Shared;
 
-/// Compactions that are planned while this exists remove no tombstone and no marker for its age.
+/// A guard: compactions planned while it exists keep tombstones and transaction markers past their delete horizon.
 #[derive(Debug)]
 pub(crate) struct TombstoneHold(Arc<Shared>);
 

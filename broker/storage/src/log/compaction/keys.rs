@@ -9,7 +9,8 @@ use wire::ids::Offset;
 /// is growing.
 const SLOT_BYTES: usize = 26;
 
-/// A table that grows needs its old and its new memory at once. With several tables, only one of them does.
+/// The number of hash tables that the keys are sharded over. A resizing table holds both its old and new
+/// allocation, so sharding lowers the peak memory.
 const TABLES: usize = 16;
 
 /// Keys are stored as two randomly keyed hashes. A collision is less likely than a disk error.

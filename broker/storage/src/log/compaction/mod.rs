@@ -50,10 +50,10 @@ pub struct Compaction {
     shared: Arc<Shared>,
     /// From the log's first segment to the last that may be compacted.
     segments: Vec<Arc<Segment>>,
-    /// Before it, every key is unique.
+    /// The first dirty offset: the log is already compacted below it.
     first_dirty: Offset,
     end_offset: Offset,
-    /// The offset up to which it can make every key unique.
+    /// The offset up to which this compaction can deduplicate keys.
     clean_end: Offset,
     /// The open transactions within the compacted range.
     open: Open,
@@ -97,9 +97,10 @@ struct Group {
 pub struct Compacted {
     groups: Vec<Group>,
     end_offset: Offset,
-    /// Before it, every key is now unique.
+    /// The first dirty offset once these segments are installed.
     clean_end: Offset,
-    /// A repair since the plan may have brought back records that these segments no longer delete.
+    /// The log's damage count at planning time. If it has changed, a repair may have restored records whose
+    /// tombstones this compaction removed.
     damage_count: u64,
 }
 
@@ -146,7 +147,7 @@ impl Log {
         self.plan(Extent::WholeSegments, now_ms)
     }
 
-    /// The offset from which records neither change nor supersede others.
+    /// The end of the compactable range. Later records are not removed, and do not supersede earlier ones.
     fn compactable_end(&self, extent: Extent) -> Offset {
         let view = self.shared.read();
         match extent {
@@ -230,7 +231,8 @@ impl Log {
             open_in_snapshots: BTreeSet::new(),
             shared: self.shared.clone(),
             now_ms,
-            // A tombstone after an open transaction may apply to its records.
+            // Keep tombstones while a transaction is open, because they may delete keys that the transaction
+            // wrote.
             keeps_tombstones: !open.is_empty() || self.shared.tombstone_holds.load(Ordering::Acquire) > 0,
             open,
             damage_count,

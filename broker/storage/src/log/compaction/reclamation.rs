@@ -7,9 +7,9 @@ use crate::FileError;
 use crate::log::Log;
 use crate::log::segment::Segment;
 
-/// A gain of this size is always worth reading the log.
+/// Freeing this many bytes always justifies reading the log.
 const LARGE_BYTES: u64 = 1 << 20;
-/// A gain of this size is worth it in a small log.
+/// Freeing this many bytes justifies reading a small log.
 const SMALL_BYTES: u64 = 64 << 10;
 /// Less than a filesystem block frees nothing.
 const BLOCK_BYTES: u64 = 4096;
@@ -36,7 +36,7 @@ pub(crate) struct ReclamationPolicy {
 }
 
 impl ReclamationPolicy {
-    /// Unlike `min.cleanable.dirty.ratio`, this weighs only the work against the possible gain.
+    /// Whether freeing `gain_bytes` justifies processing `other_bytes`. Ignores `min.cleanable.dirty.ratio`.
     const fn is_worthwhile(self, gain_bytes: u64, other_bytes: u64) -> bool {
         gain_bytes >= LARGE_BYTES
             || gain_bytes >= SMALL_BYTES && gain_bytes >= other_bytes / 4
@@ -64,7 +64,8 @@ impl Log {
         }
     }
 
-    /// Retention deletes only whole segments, which may be larger than the disk.
+    /// Plans to split a segment at the log start offset, so that the deleted records before it can be freed.
+    /// Retention deletes only whole segments, and one segment may fill the disk.
     fn plan_trim(&mut self, policy: ReclamationPolicy, now_ms: i64) -> Result<Option<Split>, FileError> {
         let (segment, start_offset) = {
             let view = self.shared.read();
@@ -90,7 +91,8 @@ impl Log {
         policy: ReclamationPolicy,
         now_ms: i64,
     ) -> Result<Option<Reclamation>, FileError> {
-        // A withdrawn replica never learns that the last records of its segment are committed.
+        // Do not wait for a whole segment to be committed: a replica that stopped fetching because its disk is
+        // full gets no more high watermark updates.
         let extent = if policy.is_internal { Extent::PastOpenTransactions } else { Extent::UpToStable };
         let end_offset = self.compactable_end(extent);
         let plan = self.plan(extent, now_ms)?;
@@ -110,8 +112,8 @@ impl Log {
         Ok(self.plan(extent, now_ms)?.map(Reclamation::Compact))
     }
 
-    /// The size of the records in a plan that no compaction has seen. Those after an open transaction stay
-    /// dirty.
+    /// The size of the records in `plan` that no earlier compaction has read. This can be less than the dirty
+    /// size, because records after an open transaction stay dirty.
     fn new_bytes(&self, plan: &Compaction) -> Result<u64, FileError> {
         if plan.open.is_empty() || self.compacted_until <= plan.first_dirty {
             return Ok(plan.dirty_bytes);

@@ -34,8 +34,8 @@ pub(crate) struct Split {
     base_offset: Offset,
     /// The old file keeps exactly the batches that end before this offset.
     boundary: Offset,
-    /// The space that is freed once the segment is split. `None` for a split that prepares a repair, in which
-    /// case a hole ends at the boundary.
+    /// The space that the split frees. `None` if the split prepares a repair, in which case `boundary` is the end
+    /// of the damaged range.
     gain_bytes: Option<u64>,
     generation: u64,
     damage_count: u64,
@@ -106,7 +106,8 @@ impl Log {
         truncate_indexes(&source, cut.offset)?;
 
         let is_deleted = cut.offset <= self.shared.read().start_offset;
-        // Readers move to the new segment before the old file shrinks, which is before it gets its final name.
+        // The order matters: switch readers to the new segment, truncate the old file, then rename the new segment
+        // from `.swap`.
         let new = Segment::open_swapped(&self.dir, cut.offset, !behind.is_empty())?;
         let front = Segment::open(&self.dir, source.base_offset, source.transactions.file().is_some())?;
         front.publish(cut.position);
@@ -133,7 +134,7 @@ impl Log {
         swap::complete(&self.dir, cut.offset)
     }
 
-    /// Deletes a segment that ends by the log's start, and those before it.
+    /// Deletes `front` and all earlier segments, which lie entirely below the log start offset.
     fn discard_front(&mut self, front: &Segment, now_ms: i64) -> Result<(), FileError> {
         let deleted: Vec<_> = {
             let mut view = self.shared.write();
@@ -146,9 +147,9 @@ impl Log {
 }
 
 impl Split {
-    /// Whether the next piece can be cut off without harm to readers. If not, it can be later.
+    /// Whether the segment can be truncated now without corrupting a `sendfile` in flight. If not, retry later.
     pub(crate) fn is_ready(&self) -> Result<bool, CompactionError> {
-        // The old file is then deleted rather than truncated.
+        // For a cut at or below the log start offset, the old file is deleted rather than truncated.
         let is_deleted = self.cuts.last().is_some_and(|cut| cut.offset <= self.shared.read().start_offset);
         Ok(is_deleted || self.cuts.is_empty() || self.segment()?.sending.stop())
     }

@@ -20,14 +20,15 @@ use crate::log::segment::{Segment, swap};
 /// A compaction whose key map has been built.
 #[derive(Debug)]
 pub(crate) struct Steps {
-    /// Without its segments, whose open files would keep their space.
+    /// The compaction plan, with its segment list cleared so that open files do not pin the space of deleted
+    /// segments.
     plan: Compaction,
     keys: Keys,
     /// The state at `next_offset`.
     transactions: Transactions,
     /// The base offset of the next segment to compact.
     next_offset: Offset,
-    /// A truncation since then would invalidate the keys.
+    /// The log's truncation count when the key map was built. A later truncation invalidates the map.
     generation: u64,
 }
 
@@ -61,14 +62,15 @@ struct Estimate {
 }
 
 impl Compaction {
-    /// Reads the keys, with `memory_bytes` for them.
+    /// Builds the key map within `memory_bytes`, and prepares to compact step by step.
     pub(crate) fn into_steps(
         mut self,
         memory_bytes: usize,
         stop: &AtomicBool,
     ) -> Result<Steps, CompactionError> {
         let generation = self.shared.read().generation;
-        // The last segment may reach beyond the part that is cleaned, and keeps its index entries there.
+        // Read aborted transactions to the end of the last segment, whose transaction index must keep its entries
+        // beyond the compacted range.
         let (_, end_offset) = self.shared.read().segment_at(self.end_offset.plus(-1));
         self.read_transactions(end_offset)?;
         let keys = self.read_keys(memory_bytes, stop)?;

@@ -57,8 +57,9 @@ impl Transactions {
     }
 }
 
-/// The producers with an open transaction in any snapshot, if a segment lacks its own. The state there is then
-/// replayed from an earlier snapshot, and without its marker such a transaction would stay open for good.
+/// The producers with an open transaction in any producer snapshot, if some segment has no snapshot. Compaction
+/// must keep their markers: that segment's state is replayed from an earlier snapshot, and a transaction without
+/// its marker would stay open forever.
 pub(super) fn open_in_snapshots(
     dir: &Path,
     base_offsets: &[Offset],

@@ -34,13 +34,14 @@ enum State {
 #[derive(Debug)]
 struct Tracked {
     watch: OpenWatch,
-    /// None of these bytes has been loaded from the disk. Some may have been evicted.
+    /// The appended byte range. No part of it has been read back from disk, though some pages may have been
+    /// evicted.
     bytes: Range<u64>,
     appended_at: Instant,
 }
 
 impl Tracked {
-    /// Forgets all bytes if any of them within `window` has been evicted.
+    /// Clears the tracked range if any part of it within `window` has been evicted from the page cache.
     fn check(&mut self, file: BorrowedFd<'_>, window: Range<u64>) {
         if !is_cached(file, window.start.max(self.bytes.start)..window.end.min(self.bytes.end)) {
             self.bytes.start = self.bytes.end;
@@ -58,12 +59,13 @@ impl CachedAppends {
                 if tracked.bytes.end != bytes.start {
                     tracked.bytes = bytes.start..bytes.start;
                 }
-                // The write loads the rest of its first page.
+                // Check the page in which the write starts: if it was evicted, the write reads it back from disk.
                 if now > std::mem::replace(&mut tracked.appended_at, now) + DIRTY_FOR {
                     tracked.check(file, bytes.start.saturating_sub(1)..bytes.start);
                 }
             }
-            // The file was reopened. A new watch would miss a program that has opened it earlier and still writes.
+            // Do not track a reopened file: a new inotify watch would miss another process that already has it
+            // open.
             State::Unwritten if bytes.start >= FILE_BYTES_MIN => *state = State::Untracked,
             State::Unwritten if bytes.end >= FILE_BYTES_MIN => {
                 *state = State::Untracked;
@@ -89,7 +91,8 @@ impl CachedAppends {
 
     pub(super) fn before_read(&self, file: BorrowedFd<'_>, bytes: Range<u64>) {
         if let State::Tracked(tracked) = &mut *self.0.lock() {
-            // The page in which the appends begin may have come from the disk, marked to start a readahead.
+            // The first appended page may have been read from disk, in which case accessing it can trigger kernel
+            // readahead.
             let loaded_end = tracked.bytes.start.next_multiple_of(rustix::param::page_size() as u64);
             let readahead_bytes = if bytes.start < loaded_end { READAHEAD_BYTES_MAX } else { 0 };
             tracked.check(file, bytes.start..bytes.end.saturating_add(readahead_bytes));
@@ -108,7 +111,7 @@ impl CachedAppends {
         tracked.bytes.start <= bytes.start && bytes.end <= tracked.bytes.end
     }
 
-    /// The position before which nothing is covered; `None` if nothing is at all. It makes no system call.
+    /// The start of the tracked byte range; `None` if nothing is tracked. Makes no system call.
     pub(super) fn start(&self) -> Option<u64> {
         match &*self.0.lock() {
             State::Tracked(tracked) if !tracked.bytes.is_empty() => Some(tracked.bytes.start),

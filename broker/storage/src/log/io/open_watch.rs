@@ -12,7 +12,8 @@ use parking_lot::Mutex;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, Reader, WatchFlags};
 use rustix::io::Errno;
 
-/// The oldest watch is ended beyond this number, so that the user's limit leaves some for directories.
+/// The maximum number of file watches; beyond it the oldest is removed. This leaves part of the per-user inotify
+/// limit for directory watches.
 const WATCHES_MAX: usize = 4096;
 
 /// `CLOSE_WRITE` reveals a writer that had the file open before the watch began.
@@ -42,7 +43,7 @@ impl Watches {
                 Err(_) => break,
             }
         }
-        // Events may be lost.
+        // Events may have been lost, so drop all watches.
         self.keep_newest(0);
     }
 

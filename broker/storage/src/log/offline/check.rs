@@ -160,7 +160,7 @@ impl PartitionCheck<'_> {
         let bounds = Bounds { boundary: next.is_none().then_some(self.evidence.synced), ..bounds };
         self.report.bytes += bounds.size_bytes;
 
-        // Recovery rewrites the indexes of the other segments anyway.
+        // Only a synced segment must have valid indexes, because recovery rebuilds those of unsynced segments.
         let is_synced = self.last_stop.clean || next.is_some_and(|next| next < self.evidence.synced);
         let offsets: Vec<OffsetEntry> = self.index(base_offset, is_synced)?;
         let times: Vec<TimeEntry> = self.index(base_offset, is_synced)?;
@@ -210,7 +210,7 @@ impl PartitionCheck<'_> {
         Ok(decode_index(&content.unwrap_or_default()))
     }
 
-    /// Whether compaction explains the hole, or may have.
+    /// Whether the missing offsets may be a gap left by compaction rather than damage.
     fn is_gap(&self, hole: &Hole) -> Result<bool, FileError> {
         Ok(hole.fault == Fault::Missing
             && (hole.offsets.end <= self.gaps_until
@@ -253,7 +253,8 @@ impl PartitionCheck<'_> {
     fn transactions(&mut self, base_offset: Offset, derived: &[AbortedTransaction]) -> Result<(), FileError> {
         let path = Kind::TransactionIndex.path(self.dir, base_offset);
         let stored = transaction_index::decode(&io::read(&path)?.unwrap_or_default());
-        // Compaction and retention remove the first records of a transaction, but not its entry.
+        // Compaction and retention can remove a transaction's first records while its `.txnindex` entry stays, so
+        // first offsets are comparable only from `complete_from` on.
         let complete_from = self.gaps_until.max(self.listing.segments.first().copied().unwrap_or_default());
         let comparable = |entries: &[AbortedTransaction]| -> Vec<_> {
             let complete = entries.iter().filter(|entry| entry.first_offset >= complete_from);

@@ -56,7 +56,7 @@ impl Spare {
         (bytes > 0).then(|| Self { path, kind, bytes, device: file.dev(), kept_bytes })
     }
 
-    /// Truncates the file. Its name stays, because recovery reads evidence from names.
+    /// Truncates the file. It is not unlinked, because recovery uses file names to detect lost segments.
     ///
     /// # Errors
     /// When the file cannot be written.
@@ -88,17 +88,18 @@ pub(crate) fn spare_in_partition(dir: &Path, last_stop: LastStop) -> Result<Vec<
         spare.extend(Spare::of(Kind::Log.path(dir, last), SpareKind::Leftover, position));
     }
 
-    // An index without its segment is the evidence of a loss.
+    // Include only the indexes of existing segments: an orphaned index tells recovery that a segment was lost.
     for base_offset in &listing.segments {
         let paths = [Kind::OffsetIndex, Kind::TimeIndex].map(|kind| kind.path(dir, *base_offset));
         spare.extend(paths.into_iter().filter_map(|path| Spare::of(path, SpareKind::Index, 0)));
     }
 
-    // The first epoch also confirms a log start offset that is not the start of a segment.
+    // The leader epoch checkpoint is dispensable only if it starts at the first segment's base offset. Otherwise
+    // recovery needs it to confirm the log start offset.
     if Epochs::load(dir)?.is_some_and(|epochs| epochs.starts().next() == Some(first)) {
         spare.extend(Spare::of(dir.join(EPOCHS), SpareKind::State, 0));
     }
-    // A log that has lost segments has producers that only its snapshots know.
+    // Producer snapshots can be rebuilt only if the log still has all its segments from offset 0.
     let snapshots = listing.snapshots.iter().filter(|_| first == Offset(0));
     spare.extend(snapshots.filter_map(|at| Spare::of(Kind::Snapshot.path(dir, *at), SpareKind::State, 0)));
     Ok(spare)

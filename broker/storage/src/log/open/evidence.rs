@@ -1,5 +1,5 @@
-//! Evidence of the offsets that a log once held. It tells lost records from a torn tail. The checkpoints have
-//! no checksum, so none of them alone makes records count as lost or as deleted.
+//! Infers from a log's other files which offsets it once held, to distinguish lost records from a torn tail.
+//! Checkpoints have no checksum, so one checkpoint alone never makes records count as lost or deleted.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -19,12 +19,12 @@ use crate::log::segment::read_buffer::ReadBuffer;
 /// A power loss leaves unwritten blocks as zeros. Records themselves rarely end with this many.
 const ZEROS_MIN: usize = 16;
 
-/// The evidence of a log's former end offset.
+/// What a log's other files say about its end offset before the restart.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EndEvidence {
     /// Records before this offset were synced, so a crash cannot have torn them.
     pub(crate) synced: Offset,
-    /// The highest offset that a second file confirms.
+    /// The highest former end offset that a second file confirms. A single checkpoint could be corrupt.
     witnessed: Offset,
     /// The end of damage that was found earlier.
     pub(crate) damaged: Offset,
@@ -95,7 +95,8 @@ pub(crate) fn complete_batch_end(
     Ok(end(header).filter(|_| is_complete && (is_confirmed || !has_witness)))
 }
 
-/// The checkpointed log start offset, as far as the first leader epoch, which moves with it, confirms it.
+/// The checkpointed log start offset, capped at the start offset of the first leader epoch. The two advance
+/// together, so a higher checkpoint is not trusted.
 pub(crate) fn confirmed_start(dir: &Path, last_stop: LastStop, epochs: &Epochs, first: Offset) -> Offset {
     let claimed = last_stop.offsets.start;
     let committed = Some(claimed).filter(|claimed| *claimed <= last_stop.offsets.high_watermark);
@@ -109,12 +110,13 @@ pub(crate) fn confirmed_start(dir: &Path, last_stop: LastStop, epochs: &Epochs, 
     confirmed
 }
 
-/// The start of the log, if two files record that it is before the `first` segment.
+/// Detects lost leading segments: returns the log start offset if it is before the `first` segment, and its
+/// checkpoint and the leader epoch checkpoint agree on it.
 pub(crate) fn lost_start(dir: &Path, last_stop: LastStop, epochs: &Epochs, first: Offset) -> Option<Offset> {
     let start = last_stop.offsets.start;
     let is_recorded = last_stop.offsets.recovery_point >= first && epochs.starts().next() == Some(start);
-    // Kafka and release 0.1.0 delete segments before they update those files, and may have crashed in
-    // between.
+    // Kafka and Plimsoll 0.1.0 delete segments before updating the checkpoints, so a `.deleted` file indicates an
+    // interrupted deletion rather than a loss.
     let is_deleted = |name: &String| {
         name.strip_suffix(DELETED).and_then(Kind::parse).is_some_and(|(base, _)| base < first)
     };

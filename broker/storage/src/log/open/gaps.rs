@@ -24,7 +24,7 @@ pub(crate) fn is_unverified(listing: &Listing, last_stop: LastStop, base_offset:
         && (last_stop.clean || base_offset <= last_stop.offsets.recovery_point)
 }
 
-/// The end of the last gap that another program may have left on purpose.
+/// The end of the last offset gap between segments that another program, such as Kafka, may have left on purpose.
 pub(crate) fn last_foreign(
     dir: &Arc<Path>,
     listing: &Listing,
@@ -37,7 +37,7 @@ pub(crate) fn last_foreign(
         if !is_unverified(listing, last_stop, next) {
             continue;
         }
-        // Its files are closed again when it is dropped.
+        // Open the segment only temporarily: dropping it closes its files.
         let segment = Segment::open(dir, base_offset, false)?;
         let (position, end) = segment.intact_end_before(next)?;
         let hole = Hole { bytes: position..position, offsets: end..next, fault: Fault::Missing };

@@ -132,7 +132,7 @@ impl Log {
         let has_aborted =
             Identity::named(&Kind::TransactionIndex.path(&self.dir, old.base_offset))?.is_some();
         let segment = Segment::open(&self.dir, old.base_offset, has_aborted)?;
-        // If the indexes were deleted, the segments may be next.
+        // Reuse the open `.log` descriptor, since whoever deleted the indexes may delete that file next.
         segment.log.share(&old.log)?;
         // The file may be longer because of preallocation.
         segment.publish(old.size_bytes());

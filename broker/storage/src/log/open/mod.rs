@@ -66,11 +66,12 @@ impl OpenError {
 /// The use of a log, which decides how far recovery may go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// It may be the only copy of its records: no intact batch is discarded.
+    /// A replica, which may hold the only copy of its records. Recovery discards no intact batch.
     Replica,
-    /// A replica of the running process, which no power loss can have touched.
+    /// A replica that the running process reopens, so that no damage can be due to a power loss.
     Reopened,
-    /// Its source still exists: it ends at the first hole after the recovery point, as in Kafka.
+    /// A copy of a log that still exists. Recovery truncates it at the first corruption after the recovery point,
+    /// as Kafka does.
     Copy,
 }
 
@@ -250,7 +251,8 @@ struct Opening<'a> {
     epochs: Epochs,
     damage: DamageList,
     gaps_until: Offset,
-    /// The log start offset, if it is before the local one. `last_stop` then has the local one.
+    /// The log start offset, if the oldest records are only in remote storage. `last_stop` then holds the local
+    /// log start offset.
     remote_start: Option<Offset>,
 }
 
@@ -334,7 +336,8 @@ impl Opening<'_> {
         let from = lacking.map_or(evidence.synced, |lacking| lacking.plus(-1).min(evidence.synced));
         let found = resumed.map_or_else(|| recovery.recover(&mut segments, from, &mut self.epochs), Ok)?;
 
-        // Each clean shutdown leaves a snapshot, and retention deletes only those at a segment's base offset.
+        // Remove the producer snapshots left by earlier clean shutdowns. Retention deletes only snapshots at a
+        // segment's base offset.
         for &snapshot in snapshots.difference(&listing.segments) {
             if found.state.snapshot != Some(snapshot) {
                 io::remove(&Kind::Snapshot.path(dir, snapshot))?;

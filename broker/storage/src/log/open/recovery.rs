@@ -49,7 +49,7 @@ pub(crate) struct Recovery<'a> {
     pub(crate) now_ms: i64,
 }
 
-/// The meaning of a hole.
+/// The classification of an unreadable or missing range in a segment.
 enum Diagnosis {
     /// No record is missing.
     Harmless,
@@ -151,7 +151,8 @@ impl Recovery<'_> {
         }
         segment.transactions.rewrite(aborted)?;
         if is_damaged {
-            // The entries may lack markers, so readers must look at the holes first.
+            // The transaction index may miss abort markers in the damaged ranges, so make the next reader derive
+            // it again.
             segment.transactions.invalidate();
         }
 
@@ -173,8 +174,8 @@ impl Recovery<'_> {
             Diagnosis::Harmless => Ok(false),
             Diagnosis::Damaged(end) => {
                 hole.offsets.end = end;
-                // The snapshot that a roll left there shows that the next file is missing, not a part of this
-                // one.
+                // Each roll writes a producer snapshot. One at the start of the missing range means that the next
+                // segment was lost, not the end of this one.
                 let is_next_file = hole.bytes.is_empty() && self.snapshots.contains(&hole.offsets.start);
                 let damage = if is_next_file {
                     Damage::missing(self.dir, hole.offsets.clone())
@@ -201,7 +202,8 @@ impl Recovery<'_> {
         }
     }
 
-    /// Compaction syncs the log, whatever the checkpoint says.
+    /// Whether a power loss explains the hole. Compacted offsets count as synced even above the recovery point,
+    /// because compaction syncs the log.
     fn is_power_loss(&self, file: &DiskFile, hole: &Hole) -> Result<bool, FileError> {
         let was_unsynced = hole.offsets.start >= self.evidence.synced.max(self.gaps_until)
             && self.damage.find(&hole.offsets).is_none_or(Damage::was_unsynced);
@@ -242,7 +244,7 @@ impl Recovery<'_> {
     fn remove(&self, segments: &[Arc<Segment>], end_offset: Offset) -> Result<(), FileError> {
         for segment in segments.iter().rev() {
             tracing::warn!(path = %segment.log.path().display(), "removed: the log ends before this segment");
-            // The indexes go first, because without their segment they would be evidence of a loss.
+            // Remove the indexes first: after a crash, an orphaned index would look like a lost segment.
             for kind in Kind::SEGMENT.into_iter().rev() {
                 io::remove(&kind.path(self.dir, segment.base_offset))?;
             }
@@ -256,8 +258,8 @@ impl Recovery<'_> {
     }
 }
 
-/// Legacy messages at the start of a log were converted. One after newer batches is intact, and must not be
-/// dropped.
+/// Fails if the unreadable bytes are a valid pre-0.11 message. Only those at the start of a log are converted, and
+/// a later one must not be dropped as corrupt.
 fn refuse_legacy(file: &DiskFile, hole: &Hole) -> Result<(), OpenError> {
     let position = hole.bytes.start;
     if let Fault::Batch(BatchError::Magic(magic)) = hole.fault

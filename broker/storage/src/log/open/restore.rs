@@ -33,7 +33,7 @@ pub struct Restored {
     pub bytes: u64,
     /// The offsets whose records are gone: their files were not open.
     pub lost: Vec<Range<Offset>>,
-    /// The new paths of foreign files that had taken the segments' names.
+    /// The new paths of files that had replaced the segment files, and were renamed out of the way.
     pub put_aside: Vec<PathBuf>,
 }
 
@@ -115,7 +115,8 @@ impl Log {
             self.shared.read().active.transactions.invalidate();
         }
         if restored.lost.is_empty() && intact_end <= end_offset {
-            // A snapshot has only each producer's last batch, and those before it may be sent again.
+            // Keep the in-memory producer state: a snapshot has only each producer's last batch, and a producer
+            // may retry earlier ones.
             self.producers = producers;
             self.shared.write().transactions = transactions;
         }
@@ -178,7 +179,7 @@ fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result
         let ours = Content::measure(open, segment.base_offset, segment.size_bytes())?;
         let theirs = Content::measure(&foreign, segment.base_offset, foreign.size_bytes()?)?;
         let is_whole = segment.moved_bytes() == 0;
-        // Someone has copied it back.
+        // The file at the path has the same batches, so it was already restored externally.
         if is_whole && theirs == ours {
             return Ok(SegmentOutcome::Back);
         }
@@ -285,7 +286,7 @@ fn move_pieces(
             return Err(FileError::of("restore", copy.path())(reason));
         }
         segment.note_moved(position + piece.len() as u64);
-        // Where holes cannot be made, the space is back when the file is closed.
+        // If the filesystem cannot punch holes, the space is freed when the file is closed.
         file.punch_hole(position..segment.moved_bytes());
     }
     Ok(())

@@ -15,8 +15,8 @@ use crate::log::segment::transaction_index::{AbortedTransaction, Aborts, merge};
 use crate::log::state::damage::Damage;
 use crate::log::state::replay::State;
 
-/// The aborted transactions that have records from `from` up to `upto`. If a transaction there may have its marker
-/// in a hole, the result is that damage, extended back to the transaction's first record.
+/// The aborted transactions with records in `from..upto`. If the marker of a transaction in that range may be
+/// damaged, returns the damaged range instead, extended back to the transaction's first record.
 pub(crate) fn between(
     shared: &Shared,
     from: Offset,
@@ -108,7 +108,8 @@ pub(crate) fn derive(
     Ok(Some(state))
 }
 
-/// Adds the aborts in a segment's holes, which lie within `unread`, to those `derived` from its intact batches.
+/// Adds the aborted transactions whose markers are in the damaged range `unread` to those `derived` from the
+/// segment's intact batches.
 fn complete(
     shared: &Shared,
     view: &SegmentView,
@@ -117,12 +118,13 @@ fn complete(
 ) -> Result<Aborts, FileError> {
     let is_tainted = shared.read().damage.taints(unread);
     if let Some(mut seen) = view.segment.transactions.complete_from(unread.start).filter(|_| !is_tainted) {
-        // This process has read or written the batches while they were intact.
+        // The cached entries are complete: this process read or wrote the batches before they were damaged.
         seen.retain(|entry| entry.last_offset >= unread.start);
         return Ok(Aborts { entries: merge(derived, seen), is_complete: true });
     }
 
-    // The file may have been lost, cut short or begun again. Then it lacks an entry on one side of the holes.
+    // The `.txnindex` may have been deleted, truncated or recreated. Treat it as complete only if it has entries
+    // both before and after the damaged range.
     let stored = view.segment.transactions.read_file()?;
     let has = |entry: &AbortedTransaction| {
         stored.binary_search_by_key(&entry.last_offset, |it| it.last_offset).is_ok()

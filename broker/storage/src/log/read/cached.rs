@@ -9,7 +9,8 @@ use crate::FileError;
 use crate::log::io::DiskFile;
 use crate::log::segment::headers::{HeaderIter, LocatedHeader};
 
-/// The whole batches of a read; `None` if they must be verified, or are so few that this costs less.
+/// Finds the batches for a read without checking CRCs. `None` if they must be verified, or if the read is so small
+/// that verifying is cheaper.
 pub(in crate::log) fn find(
     view: &SegmentView,
     from: Offset,
@@ -24,7 +25,7 @@ pub(in crate::log) fn find(
     let end = first.position.saturating_add(max_bytes as u64).max(first.end()).min(view.bounds.size_bytes);
     let Some(last) = last_batch(view, &file, first, end, upto)? else { return Ok(None) };
 
-    // This comes last, because reading the headers may have loaded pages.
+    // Check the page cache last, because reading the headers may have loaded pages from disk.
     if !file.has_cached_appends(first.position..last.end()) {
         return Ok(None);
     }

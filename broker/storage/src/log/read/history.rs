@@ -80,7 +80,8 @@ impl LogReader {
         segments
     }
 
-    /// The end of the segments, from the one that holds `from` on, whose records are all before `time_ms`.
+    /// Starting at the segment that holds `from`, the end offset of the run of segments whose records are all
+    /// older than `time_ms`.
     pub(crate) fn older_until(&self, from: Offset, time_ms: i64) -> Result<Offset, ReadError> {
         let mut end = from;
         for view in self.0.views_from(from) {

@@ -59,7 +59,8 @@ pub enum ReadError {
 #[derive(Clone, Debug)]
 pub struct LogReader(pub(super) Arc<Shared>);
 
-/// A read up to this size is verified even if its batches are fresh: that costs less than finding them.
+/// Reads up to this size always check CRCs, even for batches just appended: that is cheaper than locating the
+/// batches by their headers.
 const ALWAYS_VERIFIED_BYTES: usize = 64 << 10;
 
 impl LogReader {
@@ -276,7 +277,7 @@ impl LogReader {
             if slice.size_bytes > 0 || segment.is_truncated(&self.0.read()) {
                 return Ok(slice);
             }
-            // Compaction left nothing of the segment from there on.
+            // Compaction removed the rest of this segment, so continue with the next.
             at = segment.bounds.offsets.end;
         }
     }
@@ -297,7 +298,8 @@ impl LogReader {
             else {
                 return None;
             };
-            // With a later `upto` or a longer log, a read that reached either end would find more.
+            // Do not share a result that stopped at `upto` or at the end of the segment: another reader could get
+            // more batches.
             let is_limited = |next: &Offset| *next < upto.min(view.bounds.offsets.end);
             let next_offset =
                 next_offset.filter(|next| is_limited(next) && size_bytes > ALWAYS_VERIFIED_BYTES)?;
@@ -343,7 +345,8 @@ impl LogReader {
             if header.attributes.is_transactional() {
                 slice.transactional_end = Some(header.next_offset());
             }
-            // Large batches tend to have one size, and verifying one that does not fit would double the work.
+            // Stop if another large batch of this size would not fit. The next is probably as large, and would be
+            // verified in vain.
             let is_full =
                 header.size_bytes() > ALWAYS_VERIFIED_BYTES.max(max_bytes.saturating_sub(slice.size_bytes));
             Ok(if is_full || header.next_offset() >= upto {
@@ -371,8 +374,8 @@ impl LogReader {
         view.tail_cache.read(from, max_bytes, upto, at_least_one)
     }
 
-    /// Has the tail cache keep the next records if `slice` has brought a consumer to `upto`. Only followers
-    /// read above the high watermark.
+    /// If `slice` has brought a consumer up to `upto`, tells the tail cache to keep the next appends in memory.
+    /// Only followers read above the high watermark.
     pub(crate) fn note_fetched(&self, slice: &Slice, upto: Offset) {
         let view = self.0.read();
         if slice.next_offset == Some(upto) && upto <= view.high_watermark {
@@ -415,7 +418,8 @@ fn first_of_large_read(
     Ok(view.segment.find(from)?.filter(|first| first.header.base_offset <= from))
 }
 
-/// Finds fresh batches by their headers alone; `None` if they are few enough to verify.
+/// Locates recently appended batches by their headers, without checking CRCs; `None` if the read is small enough
+/// to verify.
 fn find_unverified(
     view: &SegmentView,
     from: Offset,

@@ -1,5 +1,5 @@
-//! What is known of the transactions that are open where a hole begins. Their markers may be in it, so the
-//! absence of an abort proves nothing unless the record of aborts is known to be complete.
+//! Infers the outcome of transactions that are open where a hole (a damaged range) begins. Their markers may be in
+//! the hole, so a missing abort proves nothing unless the list of aborted transactions is known to be complete.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -16,19 +16,20 @@ use crate::log::segment::records::marker;
 use crate::log::segment::transaction_index::Aborts;
 use crate::log::state::producers::{Producer, Producers};
 
-/// A marker is smaller than this, also with a delete horizon.
+/// An upper bound on the size of a transaction marker batch, even one with a delete horizon.
 const MARKER_BYTES_MAX: usize = 128;
 
 /// The fate of a transaction within some unreadable offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// Its marker is not among them.
+    /// The transaction's marker is not in the unreadable range.
     Continues,
-    /// It is committed, there or later.
+    /// The transaction committed, in the unreadable range or after it.
     Committed,
     /// Its abort marker had this offset.
     Aborted(Offset),
-    /// Its producer's next marker after them is an abort, which hides it whatever happened there.
+    /// The producer's first marker after the unreadable range is an abort, so consumers skip the records in any
+    /// case.
     AbortedLater,
     Unknown,
 }
@@ -42,14 +43,14 @@ pub(crate) struct Interrupted {
     pub(crate) outcome: Outcome,
 }
 
-/// The first batches of one producer behind a hole.
+/// A producer's first data batch and first marker after a damaged range.
 #[derive(Debug, Default)]
 struct NextBatches {
     records: Option<BatchHeader>,
     marker: Option<BatchHeader>,
 }
 
-/// What the bytes of a hole still show.
+/// What can still be recognized in the bytes of a damaged range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Remains {
     /// One batch of records.
@@ -112,20 +113,22 @@ pub(crate) fn interrupted(
     Ok(open)
 }
 
-/// Whether the producer's sequence accounts for every offset up to its next records.
+/// Whether the producer's sequence numbers show that its own records filled every offset up to its next readable
+/// batch, leaving no offset for a marker.
 fn fills_gap(producer: &Producer, next: &NextBatches) -> bool {
     let Some((last_offset, records)) = producer.last_offset().zip(next.records) else { return false };
     let sequences = i64::from(records.base_sequence) - i64::from(producer.last_sequence());
     records.producer_epoch == producer.epoch && sequences == records.base_offset.0 - last_offset.0
 }
 
-/// With KIP-890, each transaction has an epoch of its own, and its marker has the next one.
+/// Whether the next marker ends the transaction of producer epoch `epoch`. With KIP-890, each transaction has its
+/// own epoch, and its marker has that epoch plus one.
 fn ends_epoch(epoch: i16, next: &NextBatches) -> bool {
     next.records.is_none_or(|records| records.producer_epoch.0 == epoch)
         && next.marker.is_some_and(|marker| epoch.checked_add(1) == Some(marker.producer_epoch.0))
 }
 
-/// Producer state from behind a hole that was computed while its records could be read.
+/// The producer state at offsets after a damaged range, computed before the damage occurred.
 #[derive(Debug, Default)]
 struct Later {
     /// The state at the end of the segment.
@@ -188,7 +191,7 @@ fn examine(
     Ok((remains.unwrap_or(Remains::Unreadable), next_batches))
 }
 
-/// Any one field of a damaged batch may be wrong, so two of them must agree on its kind.
+/// Classifies a damaged batch as data or a marker. Any one field may be corrupt, so two fields must agree.
 fn read_remains(file: &DiskFile, hole: &Hole) -> Result<Remains, FileError> {
     let size_bytes = (hole.bytes.end - hole.bytes.start) as usize;
     let content = file.read_at(hole.bytes.start, size_bytes.min(MARKER_BYTES_MAX.max(HEADER_BYTES)))?;
@@ -197,7 +200,7 @@ fn read_remains(file: &DiskFile, hole: &Hole) -> Result<Remains, FileError> {
         return Ok(Remains::Unreadable);
     }
 
-    // Behind the last batch of a file, the hole may go on over segments that are missing.
+    // A damaged range at the end of a file may also span missing segments.
     let first = Some(header.base_offset).filter(|it| hole.offsets.contains(it)).unwrap_or(hole.offsets.start);
     let count = header.record_count.min(header.last_offset_delta.saturating_add(1));
     if first.plus(count.max(1).into()) < hole.offsets.end && hole.bytes.end == file.size_bytes()? {

@@ -6,7 +6,7 @@ use wire::ids::Offset;
 
 use super::verified_reads::VerifiedReads;
 
-/// An append counts as fresh for one to two periods.
+/// An append counts as recent, and skips the CRC check on reads, for one to two of these periods.
 const PERIOD: Duration = Duration::from_millis(100);
 /// The longest time after a CRC check in which a batch is sent without another one.
 pub(crate) const TRUSTED: Duration = PERIOD.saturating_mul(2);

@@ -22,7 +22,7 @@ pub(crate) struct SegmentView {
     pub(crate) cuts: u64,
     /// Whether compaction can explain that the file ends before the segment's last offset.
     pub(crate) may_be_compacted: bool,
-    /// `None` while the log is being truncated.
+    /// The log's truncation count when this view was taken; `None` if a truncation was in progress.
     generation: Option<u64>,
 }
 

@@ -18,9 +18,9 @@ use crate::log::segment::Segment;
 #[derive(Clone, Debug, Default)]
 pub struct Slice {
     pub(in crate::log) segment: Option<Arc<Segment>>,
-    /// The segment's truncation count when they were found.
+    /// The segment's truncation count when this slice was created.
     pub(in crate::log) cuts: u64,
-    /// The number of times that its file had been found changed on reopening.
+    /// How often the segment file had been found replaced when this slice was created.
     pub(in crate::log) replacements: u64,
     pub(in crate::log) position: u64,
     pub(in crate::log) size_bytes: usize,
@@ -28,7 +28,8 @@ pub struct Slice {
     pub(crate) transactional_end: Option<Offset>,
     /// The offset after the last batch, if they were verified.
     pub(in crate::log) next_offset: Option<Offset>,
-    /// The read that verified them, if it can be shared, and the offset up to which its reader may read.
+    /// The CRC-verified read that produced this slice, if other readers can reuse it, and the reader's upper
+    /// offset limit.
     pub(in crate::log) shared: Option<(Arc<Read>, Offset)>,
 }
 
@@ -44,7 +45,8 @@ pub enum SendError {
 }
 
 impl Slice {
-    /// An empty slice of a segment. Its file must be open, because only opening it reveals a replacement.
+    /// An empty slice of a segment. The segment file must already be open, because a replaced file is detected
+    /// only on opening.
     pub(super) fn of(view: &SegmentView) -> Self {
         let replacements = view.segment.log.replacements();
         Self { segment: Some(view.segment.clone()), cuts: view.cuts, replacements, ..Self::default() }

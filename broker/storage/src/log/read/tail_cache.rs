@@ -14,9 +14,10 @@ static KEPT_BYTES_MAX: AtomicUsize = AtomicUsize::new(64 << 20);
 const COPY_BYTES_MAX: usize = 256 << 10;
 /// A smaller batch is always copied, because short requests share their buffer (`wire::frame`).
 const COPY_BYTES_MIN: usize = 16 << 10;
-/// One log keeps less than this of committed records. Those are therefore copies, of whole batches.
+/// The limit on cached bytes below the high watermark, per log. Batches this small are always copied, so they
+/// never pin a request buffer.
 const COMMITTED_BYTES_MAX: usize = COPY_BYTES_MIN;
-/// No committed records are kept while all tail caches together have more.
+/// Records below the high watermark are cached only while the total size of all tail caches is within this limit.
 const KEPT_FOR_CONSUMERS_BYTES_MAX: usize = 4 << 20;
 
 static KEPT_BYTES: AtomicUsize = AtomicUsize::new(0);
@@ -76,7 +77,7 @@ impl Append {
             return None;
         }
         let pieces = if stays {
-            // The header was stamped since.
+            // Encode the header again: the log has set fields such as the base offset since the request was read.
             let header = Bytes::copy_from_slice(&first.header.to_bytes());
             vec![header, first.bytes.slice(HEADER_BYTES..)]
         } else {
@@ -115,7 +116,7 @@ impl TailCache {
             && KEPT_BYTES.load(Ordering::Relaxed) <= KEPT_FOR_CONSUMERS_BYTES_MAX
     }
 
-    /// A consumer has read the last `size_bytes` of what it may read.
+    /// Records that a consumer has caught up, with a read of `size_bytes`.
     pub(crate) fn note_caught_up(&self, size_bytes: usize) {
         if size_bytes < COMMITTED_BYTES_MAX {
             self.is_consumed.store(true, Ordering::Relaxed);
@@ -144,7 +145,8 @@ impl TailCache {
         self.trim();
     }
 
-    /// Keeps nothing for consumers until one has caught up again.
+    /// Drops the cached records below the high watermark, and caches no more of them until a consumer catches up
+    /// again.
     pub(crate) fn release_committed(&mut self) {
         self.is_consumed.store(false, Ordering::Relaxed);
         self.trim();
@@ -175,9 +177,9 @@ impl TailCache {
         (self.committed, self.committed_bytes) = (0, 0);
     }
 
-    /// The appends from `from` on that end by `upto` and have `max_bytes` together; none where the first of
-    /// them is not here. That may be larger with `at_least_one`. Committed ones must reach `upto`, or a
-    /// consumer with `fetch.min.bytes` would wait for records that the log has.
+    /// The cached appends in `from..upto`, up to `max_bytes`; empty if `from` is not cached. With `at_least_one`,
+    /// the first append may exceed the limit. A read of committed records must reach `upto`, or a consumer with
+    /// `fetch.min.bytes` would wait for records that the log already has.
     pub(crate) fn read(
         &self,
         from: Offset,

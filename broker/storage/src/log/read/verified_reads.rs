@@ -19,7 +19,7 @@ const READS_MAX: usize = 32;
 #[derive(Debug, Default)]
 pub(crate) struct VerifiedReads(Mutex<VecDeque<Arc<Read>>>);
 
-/// A read, by everything that its result depends on.
+/// A read that consumers can share, identified by all the inputs that determine its result.
 #[derive(Debug)]
 pub(crate) struct Read {
     /// Weak, so that a deleted segment's files are closed.
@@ -28,9 +28,9 @@ pub(crate) struct Read {
     from: Offset,
     pub(crate) max_bytes: usize,
     began: Instant,
-    /// Set by the first reader, for which the others wait. `None` unless the read left batches for the next one.
+    /// The result, set by the first reader while the others wait. `None` unless more batches follow those read.
     pub(crate) found: OnceLock<Option<Found>>,
-    /// Whether it continues a recent read, and nobody has read ahead of it yet.
+    /// Whether this read starts where a recent read ended, and no read-ahead has been started for it yet.
     may_read_ahead: AtomicBool,
 }
 
@@ -73,7 +73,8 @@ impl Read {
         Some(self.found.get()?.as_ref()?.next_offset)
     }
 
-    /// The offset to read ahead from, for one caller. A slow consumer gets none, because the result would expire.
+    /// Returns the offset to read ahead from, to the first caller only. `None` for a slow consumer, since the
+    /// result would expire before its next fetch.
     pub(crate) fn claim_read_ahead(&self) -> Option<Offset> {
         self.next_offset().filter(|_| self.may_read_ahead.swap(false, Ordering::Relaxed))
     }

@@ -22,7 +22,7 @@ pub struct Offsets {
     pub start: Offset,
     /// The end of what every in-sync replica has: `replication-offset-checkpoint`.
     pub high_watermark: Offset,
-    /// Before it every key is unique: `cleaner-offset-checkpoint`.
+    /// The offset up to which the log is compacted: `cleaner-offset-checkpoint`.
     pub first_dirty: Offset,
 }
 
@@ -30,13 +30,14 @@ pub struct Offsets {
 #[derive(Debug)]
 pub(crate) struct Shared {
     view: RwLock<View>,
-    /// Set when the damage changes, until the directory has announced that.
+    /// Set when the list of damaged ranges changes, and cleared when the log directory notifies its watchers.
     pub(crate) has_damage_changed: AtomicBool,
     /// The number of damaged ranges found since the log was opened.
     pub(crate) damage_count: AtomicU64,
     /// The number of times that batches moved to a new segment.
     pub(crate) split_count: AtomicU64,
-    /// The number of copies under way that need the tombstones and markers.
+    /// The number of copies of this log in progress. While nonzero, compaction keeps tombstones and transaction
+    /// markers.
     pub(crate) tombstone_holds: AtomicU64,
 }
 
@@ -51,9 +52,9 @@ pub(crate) struct View {
     pub(crate) remote_start: Option<Offset>,
     pub(crate) end_offset: Offset,
     pub(crate) high_watermark: Offset,
-    /// Everything before it survives a crash.
+    /// The offset up to which the log is synced to disk.
     pub(crate) recovery_point: Offset,
-    /// Before it every key is unique.
+    /// The offset up to which the log is compacted.
     pub(crate) first_dirty: Offset,
     pub(crate) epochs: Epochs,
     pub(crate) transactions: Transactions,
@@ -147,12 +148,12 @@ impl View {
         }
     }
 
-    /// The damage that retention has not made irrelevant.
+    /// The damaged ranges, excluding those that retention has already deleted.
     pub(crate) fn current_damage(&self) -> DamageList {
         self.damage.within(self.start_offset..self.end_offset)
     }
 
-    /// Announces that files shrink before the offsets here reflect it.
+    /// Marks a truncation as in progress, so that readers do not mistake the shrinking files for damage.
     pub(crate) fn begin_truncation(&mut self) {
         self.generation += 1;
         self.is_truncating = true;
@@ -202,7 +203,7 @@ impl View {
 
     /// Makes `segment` the active one.
     pub(crate) fn push(&mut self, segment: Arc<Segment>) {
-        // Compaction and retention may change the closed segment.
+        // Drop cached committed records, because compaction and retention may now change the closed segment.
         self.tail_cache.release_committed();
         debug_assert!(segment.base_offset > self.active.base_offset, "two segments would have one name");
         self.older.push(std::mem::replace(&mut self.active, segment));

@@ -1,4 +1,5 @@
-//! Installs a patch where there is no room for a second copy of its segment.
+//! Installs a patch (the replacement for a hole, or damaged range) when there is no room to copy its whole
+//! segment.
 //!
 //! A split moves the batches after the hole into new segments, so that the hole ends its file. The patch then
 //! becomes a segment of its own, and the old file is truncated where the hole begins.
@@ -12,13 +13,14 @@ use crate::log::read::segment_view::first_hole;
 use crate::log::{Log, io};
 
 impl Log {
-    /// Plans the split that leaves the patch's hole at the end of its file; `None` if it is there.
+    /// Plans a segment split that leaves the damaged range at the end of its file; `None` if it is already there.
     pub(crate) fn plan_split_for(&self, patch: &Patch) -> Option<Split> {
         let has_tail = patch.hole.bytes.end < patch.old.bounds.size_bytes;
         has_tail.then(|| self.plan_split_behind_hole(patch.old.segment.base_offset, patch.hole.offsets.end))
     }
 
-    /// Makes the patch a segment of its own, after that split. False if the log has changed in another way.
+    /// Turns the patch into a separate segment, after the split from `plan_split_for`. Returns false if the log
+    /// has changed in any other way.
     pub(crate) fn detach_patch(&mut self, patch: &mut Patch) -> Result<bool, FileError> {
         let Some((old, hole)) = first_hole(&self.shared, &patch.hole.offsets)? else { return Ok(false) };
         let is_same = old.has_generation_of(&patch.old)
@@ -37,12 +39,12 @@ impl Log {
 }
 
 impl Patch {
-    /// Whether it replaces damage, and not the records that another replica has compacted away.
+    /// True if the patch repairs damage, false if it only removes records that another replica has compacted away.
     pub(crate) const fn repairs(&self) -> bool {
         self.repairs
     }
 
-    /// The size of its own batches.
+    /// The size of the replacement batches.
     pub(crate) fn size_bytes(&self) -> u64 {
         self.position - self.prefix_bytes()
     }
@@ -62,7 +64,7 @@ impl Patch {
         self.base_offset != self.old.segment.base_offset && !self.hole.bytes.is_empty()
     }
 
-    /// Moves its batches to the start of a new file.
+    /// Moves the replacement batches to the start of a new file.
     fn drop_prefix(&mut self) -> Result<(), FileError> {
         let bytes = self.prefix_bytes()..self.position;
         let new = temporary_file(self.old.segment.log.folder(), self.hole.offsets.start)?;

@@ -1,5 +1,5 @@
-//! Finds the hole that a patch is for, puts the finished patch into the log, and corrects what was derived
-//! without its records.
+//! Starts and installs patches, which replace damaged ranges, and recomputes the state that was derived without
+//! the damaged records.
 
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
@@ -22,7 +22,8 @@ use crate::log::state::producers::{Producers, SMALL_SNAPSHOT_BYTES};
 use crate::log::{Log, io};
 
 impl Log {
-    /// Starts on the first hole in `offsets`. If none is left, the range no longer counts as damaged.
+    /// Starts a patch for the first unreadable range in `offsets`. If there is none, `offsets` no longer counts as
+    /// damaged.
     pub(crate) fn begin_patch(
         &mut self,
         offsets: &Range<Offset>,
@@ -83,7 +84,8 @@ impl Log {
         let epochs = self.shared.read().epochs.clone();
         self.swap_in(patch, indexer)?;
         if patch.repairs {
-            // With other epochs, a later leader's records have replaced uncommitted ones.
+            // If the leader epochs changed, a later leader's records replaced uncommitted ones, so the producer
+            // state is stale.
             let changes_producers = patch.may_change_transactions() || self.shared.read().epochs != epochs;
             self.clear_damage(patch.hole.offsets.start..patch.next_offset, changes_producers)?;
         }
@@ -99,7 +101,8 @@ impl Log {
             old.hold_open()?;
         }
 
-        // After a crash, missing indexes are rebuilt for whichever file has the name.
+        // Remove the indexes first, so that recovery after a crash rebuilds them from whichever `.log` file is in
+        // place.
         io::remove(&Kind::OffsetIndex.path(&self.dir, base_offset))?;
         io::remove(&Kind::TimeIndex.path(&self.dir, base_offset))?;
         let mut moved = if replaces { Vec::new() } else { old.transactions.read_file()? };
@@ -133,8 +136,8 @@ impl Log {
         self.save_epochs()
     }
 
-    /// Gives the patch its name, and truncates the old segment at the hole. After a crash, opening the log
-    /// completes both.
+    /// Renames the patch file into place, and truncates the old segment where the damage begins. After a crash,
+    /// opening the log completes both steps.
     fn replace_end(&self, patch: &Patch) -> Result<(), FileError> {
         let old = &patch.old.segment;
         io::rename(patch.file.path(), &Kind::Log.path_with(&self.dir, patch.base_offset, SWAP))?;
@@ -159,7 +162,8 @@ impl Log {
             self.shared.write().transactions = transactions;
             for segment in &segments {
                 segment.transactions.invalidate();
-                // The pieces of a split have no large snapshots, for which there may be no room.
+                // Write a large producer snapshot only where one existed. Segments split on a full disk omit them
+                // to save space.
                 if snapshots.contains(&segment.base_offset)
                     || self.producers.snapshot_bytes() <= SMALL_SNAPSHOT_BYTES
                 {
@@ -168,10 +172,11 @@ impl Log {
             }
         }
 
-        // A hole at the end of a segment gets a segment of its own.
+        // Include the preceding segment, because the repair of a segment's end is installed as a separate segment.
         let before = self.shared.read().segment_at(offsets.start.plus(-1)).0;
         for segment in segments.iter().chain([&before]) {
-            // Without a snapshot, its entries were derived from a state that lacked the damaged records.
+            // Also invalidate a later segment that has no producer snapshot: its aborted transactions were derived
+            // without the damaged records.
             if !segment.transactions.aborts().is_complete
                 || segment.base_offset > offsets.start
                     && Producers::load(&self.dir, segment.base_offset)?.is_none()
@@ -193,8 +198,8 @@ impl Log {
         self.save_damage()
     }
 
-    /// These files are the evidence of aborts in later damage, so they must not keep entries from a wrong
-    /// state.
+    /// Rebuilds the `.txnindex` files from `from` on. They must be correct, because they are the only record of an
+    /// abort if its marker is damaged later.
     fn rebuild_transaction_indexes(&self, from: Offset) -> Result<(), FileError> {
         for view in self.shared.views_from(from).filter(|view| view.segment.transactions.file().is_some()) {
             if self.shared.read().damage.find(&(from..view.bounds.offsets.end)).is_some() {

@@ -1,5 +1,5 @@
-//! Replaces one hole of a log. The segment is rewritten beside the old one and renamed over it once it is
-//! synced, so no intact batch is ever at risk.
+//! Repairs one hole (damaged range) of a log. The segment is rewritten to a new file, synced, and renamed over the
+//! old one, so no intact batch is ever at risk.
 
 mod in_place;
 mod install;
@@ -41,17 +41,18 @@ const COPY_BYTES: usize = 1 << 20;
 /// A patch of a compacted log ends early after so many records, which bounds the memory for their keys.
 const RECORDS_MAX: u64 = 4 << 20;
 
-/// The replacement of one hole, while it is being written.
+/// The replacement for one damaged range of a log, while it is being written.
 #[derive(Debug)]
 pub(crate) struct Patch {
     shared: Arc<Shared>,
     config: LogConfig,
     old: SegmentView,
     hole: Hole,
-    /// The new segment's: the old one's, or the hole's first offset where whole segments are missing.
+    /// The new segment's base offset: that of the old segment, or the first damaged offset if whole segments are
+    /// missing.
     base_offset: Offset,
-    /// The first intact batch after the hole. Its epoch does not hold for a gap that compaction has left
-    /// before it.
+    /// The base offset of the first intact batch after the damage. Offsets that compaction removed just before
+    /// that batch may belong to an earlier leader epoch.
     gap_end: Offset,
     file: DiskFile,
     position: u64,
@@ -60,15 +61,15 @@ pub(crate) struct Patch {
     records: u64,
     /// The transactions that new markers abort.
     aborted: Vec<AbortedTransaction>,
-    /// Whether the source lacks offsets between its batches.
+    /// Whether the batches fetched from the source replica have offset gaps between them.
     has_gap: bool,
     /// Whether compaction has removed records from one of the source's batches.
     has_compacted_batch: bool,
     is_source_confirmed: bool,
-    /// Whether records are dropped.
+    /// Whether the patch gives up on some damaged records instead of restoring them.
     has_dropped: bool,
     has_transactional_batch: bool,
-    /// False if it only rewrites a segment, whose damage stays.
+    /// False if the patch only rewrites a segment, and leaves its damaged ranges as they are.
     repairs: bool,
     /// Set once the file is complete and synced.
     indexer: Option<Indexer>,
@@ -78,7 +79,7 @@ fn temporary_file(dir: &Path, base_offset: Offset) -> Result<DiskFile, FileError
     DiskFile::create(Kind::Log.path_with(dir, base_offset, &format!(".{:08x}.tmp", rand::random::<u32>())))
 }
 
-/// The batch with only the records that it `keeps`; `None` if those are all, or it cannot be decoded.
+/// Filters the batch's records by `keeps`. `None` if all are kept, or the batch cannot be decoded.
 fn retain(batch: &Batch, keeps: impl Fn(KeyedRecord<'_>) -> bool) -> Option<Bytes> {
     let records = batch.scan_keys(INFLATED_BYTES_MAX).ok()?;
     let mut keeps_all = true;
@@ -95,7 +96,8 @@ impl Patch {
         from..if is_full { from } else { self.hole.offsets.end }
     }
 
-    /// Whether the patch is complete, or what it lacks remains visible as missing at the end of the file.
+    /// Whether the patch covers the whole damaged range. A partial patch suffices at the end of a file, where the
+    /// remaining offsets are still detected as missing.
     pub(crate) fn is_installable(&self) -> bool {
         self.next_offset == self.hole.offsets.end
             || self.next_offset > self.hole.offsets.start && self.hole.bytes.end == self.old.bounds.size_bytes
@@ -128,7 +130,7 @@ impl Patch {
             if header.record_count == 0
                 && (header.base_offset < self.next_offset || header.next_offset() > wanted.end)
             {
-                // The other replica has dropped more than is damaged here.
+                // The other replica has discarded a wider offset range than is damaged in this log.
                 self.fill(header.next_offset().min(wanted.end), header.max_timestamp_ms)?;
                 continue;
             }
@@ -143,8 +145,9 @@ impl Patch {
         Ok(())
     }
 
-    /// Whether a gap at the source counts as compaction. The topic may have been compacted earlier, and after a
-    /// power loss a follower of Kafka would fetch that gap too.
+    /// Whether to accept offset gaps in the source replica's batches as left by compaction. Gaps are also accepted
+    /// when repairing a power loss: the topic may once have been compacted, and a Kafka follower would replicate
+    /// them too.
     fn accepts_gaps(&self) -> bool {
         let was_unsynced =
             || self.shared.read().damage.find(&self.hole.offsets).is_some_and(Damage::was_unsynced);
@@ -163,8 +166,8 @@ impl Patch {
         if self.hole.bytes.is_empty() { 0 } else { self.old.bounds.size_bytes }
     }
 
-    /// The first intact offset after the hole, and its epoch. A log that has both has the same records before
-    /// them.
+    /// The first intact offset after the damage, and its leader epoch. A replica with the same epoch at that
+    /// offset has the same earlier records.
     pub(crate) fn anchor(&self) -> Option<(Offset, LeaderEpoch)> {
         let view = self.shared.read();
         let offset = self.next_intact(&view);
@@ -180,9 +183,9 @@ impl Patch {
         self.is_source_confirmed = is_confirmed;
     }
 
-    /// Whether a batch belongs to this log's history: its leader wrote that offset or the record after the
-    /// hole, or it is committed and follows committed records. After a power loss, the epochs within the hole
-    /// and the high watermark may be unknown here.
+    /// Whether a fetched batch is consistent with this log: its leader epoch matches ours at that offset or just
+    /// after the damage, or it is committed and follows committed records. After a power loss, this log may not
+    /// know its high watermark or the epochs within the damaged range.
     fn is_ours(&self, header: &BatchHeader, committed: Offset) -> bool {
         let view = self.shared.read();
         let epoch_at = |offset| view.epochs.epoch_at(offset);
@@ -206,7 +209,7 @@ impl Patch {
             Ok(())
         })?;
         let mut aborts = aborted::recorded(&self.shared, &self.old)?;
-        // Whole segments that are missing had indexes of their own.
+        // If whole segments are missing, this segment's transaction index does not cover their aborts.
         aborts.is_complete &= !self.hole.bytes.is_empty();
         let open = outcome::interrupted(&self.shared, &self.old, &dropped, &state.producers, &aborts)?;
         Ok(Markers::plan(open, &self.open_at_end(), &dropped))
@@ -248,7 +251,8 @@ impl Patch {
                 tracing::warn!(%directory, %producer_id, %first_offset, "aborting a transaction whose outcome is lost");
             }
             if !commits {
-                // Other transactions may be open here. A reader of the index stops too early at a higher offset.
+                // Use 0, since other transactions may be open: too high a last stable offset would end a scan of
+                // the index early.
                 let last_stable_offset = Offset(0);
                 self.aborted.push(AbortedTransaction {
                     producer_id,
@@ -261,7 +265,8 @@ impl Patch {
         Ok(())
     }
 
-    /// Whether the patch has the size of the hole. Compaction only removes records, so it then has the same ones.
+    /// Whether the patch has the same size as the damaged bytes. Compaction only removes records, so equal size
+    /// implies the same records.
     pub(crate) fn is_exact(&self) -> bool {
         !self.hole.bytes.is_empty()
             && self.position == self.hole.bytes.end
@@ -383,7 +388,8 @@ fn for_each_batch(
 
 impl Drop for Patch {
     fn drop(&mut self) {
-        // An installed patch has another name. Opening the log removes a file that stays.
+        // Ignore errors: an installed patch was already renamed, and any leftover file is removed when the log is
+        // opened.
         let _ = io::remove(self.file.path());
     }
 }

@@ -1,5 +1,4 @@
-//! Holes that a power loss has left after the last sync, and the truncation of a sole replica at the first
-//! one.
+//! Detects unsynced ranges that a power loss destroyed, and truncates a partition's only replica at the first one.
 
 use std::collections::HashMap;
 use std::io::IoSlice;
@@ -54,8 +53,8 @@ impl Log {
         (view.end_offset == self.recovered.end).then_some(first)
     }
 
-    /// Truncates the log at that hole. The bytes after it are copied to another file if they are at most
-    /// `room_bytes`. Transactions that had ended after it get a marker again, in `epoch`.
+    /// Truncates the log at the first range that a power loss destroyed. The removed bytes are saved to another
+    /// file if they fit into `room_bytes`. Transactions whose markers are removed get new ones, in `epoch`.
     pub(crate) fn truncate_unsynced(
         &mut self,
         epoch: LeaderEpoch,
@@ -73,7 +72,7 @@ impl Log {
         let start = self.shared.read().start_offset;
         let mut end = self.truncate_to(offset, now_ms)?;
         if end < start {
-            // The checkpoint has the later start, and would hide new records before it.
+            // Restart at the checkpointed log start offset, because new records below it would be unreadable.
             self.truncate_fully_and_start_at(start, now_ms)?;
             end = start;
         }
@@ -127,7 +126,7 @@ impl Log {
         let ended = open.into_iter().filter_map(|transaction| {
             let commits = match transaction.outcome {
                 Outcome::Committed => true,
-                // Left open, it would take the outcome of its producer's next transaction.
+                // Abort the transaction. Left open, it would take the outcome of its producer's next transaction.
                 Outcome::Aborted(_) | Outcome::AbortedLater | Outcome::Unknown => false,
                 Outcome::Continues => *next.get(&transaction.id)?,
             };

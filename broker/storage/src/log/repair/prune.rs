@@ -1,4 +1,5 @@
-//! Removes from the records before a hole what the source of its patch has compacted away.
+//! Before a damaged range is repaired from another replica, removes the earlier records that this other replica
+//! has compacted away.
 //!
 //! A replica that compacts earlier has dropped tombstones and markers that older records here still need.
 //! Those records are removed first, segment by segment from the log's start, so that the log is sound after
@@ -74,7 +75,7 @@ impl Remaining {
         }
         let is_gone = !(header.base_offset.0..header.next_offset().0).any(|offset| self.has(Offset(offset)));
         if is_gone && is_transactional && !self.emptied.contains(&header.base_offset) {
-            // Even an empty batch would open its transaction.
+            // Use a non-transactional placeholder: even an empty transactional batch would open a transaction.
             return Some(filler::compacted(header));
         }
         retain(batch, |record| self.has(record.offset) || record.value_bytes.is_none() && !is_transactional)
@@ -97,7 +98,8 @@ impl Log {
     /// Starts to rewrite the closed segment that holds `offset`.
     pub(crate) fn begin_pruning(&mut self, offset: Offset) -> Result<Option<Patch>, FileError> {
         self.check_writable()?;
-        // The new indexes no longer show that the segment lacks its end.
+        // Persist the damage list first: the rebuilt indexes will no longer show that the segment's end is
+        // missing.
         self.save_damage()?;
         let old = {
             let view = self.shared.read();
@@ -118,8 +120,8 @@ impl Log {
 }
 
 impl Patch {
-    /// Whether the source has compacted records of the patch away, so that earlier ones may have to be
-    /// removed too.
+    /// Whether the source replica has compacted the range under repair. Tombstones may then be missing, so earlier
+    /// local records may have to be removed too.
     pub(crate) fn needs_pruning(&self) -> bool {
         // In a log that was never compacted, a gap at the source may as well be a loss.
         let was_compacted = self.config.compact || self.hole.offsets.start < self.shared.read().first_dirty;

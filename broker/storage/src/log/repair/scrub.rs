@@ -47,7 +47,7 @@ impl LogReader {
         let mut check = IndexCheck::new(segment.base_offset, &offsets, segment.times.all()?);
         let mut indexer = Indexer::new(segment.base_offset, config, 0);
         let state = aborted::derive(&self.0, &view, None, |verified| {
-            // The open file of a deleted segment would keep its space in use.
+            // Stop if the segment has left the log, since holding its file open would pin the disk space.
             if !view.is_current(&self.0.read()) {
                 return ControlFlow::Break(());
             }
@@ -57,7 +57,8 @@ impl LogReader {
             pace(batch.bytes.len())
         })?;
 
-        // Restarts shift the entries, so only an index that lacks many of them is truncated.
+        // Broker restarts change which batches are indexed, so treat the index as truncated only if over a quarter
+        // of its entries are missing.
         let is_wrong = !check.wrong(is_closed).is_empty() || offsets.len() < indexer.entries() * 3 / 4;
         let producers = state.map(|state| state.producers);
         Ok(Some(Scrubbed { indexer: is_wrong.then_some(indexer), producers, view }))
@@ -65,7 +66,8 @@ impl LogReader {
 }
 
 impl Log {
-    /// Rewrites the derived files that a scrub found wrong. Those of a damaged log stay, as evidence.
+    /// Rewrites the derived files that a scrub found wrong. A damaged log keeps its files, since they show what
+    /// was lost.
     pub(crate) fn rebuild_derived(&mut self, scrubbed: &mut Scrubbed) -> Result<(), FileError> {
         let segment = &scrubbed.view.segment;
         let end_offset = scrubbed.end_offset();

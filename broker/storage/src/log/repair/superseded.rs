@@ -1,4 +1,5 @@
-//! Removes from a patch what this log had already compacted away.
+//! Filters the batches fetched for a repair (the patch), removing records that this log had already compacted
+//! away.
 //!
 //! A replica that compacts later still has records whose tombstones or abort markers are gone here. Copying
 //! them would resurrect them permanently. So the patch is compacted against the records that follow it, here
@@ -28,7 +29,7 @@ pub(crate) struct Superseded {
     uncommitted: HashMap<ProducerId, Vec<(Bytes, Offset)>>,
     /// The base offsets of the patch's transactional batches whose marker was not read yet.
     undecided: HashMap<ProducerId, Vec<Offset>>,
-    /// For the others, the offset of the marker and whether it commits.
+    /// Maps each transactional batch whose marker has been read to the marker's offset and whether it is a commit.
     decided: HashMap<Offset, (Offset, bool)>,
     /// The markers that this log has after the hole, for the producers of the patch.
     own_markers: HashSet<Offset>,
@@ -77,8 +78,8 @@ impl Superseded {
 }
 
 impl Patch {
-    /// Begins to find the superseded records, with this log's own. `None` if nothing that the patch has can have
-    /// been compacted here. Records before `committed` are committed.
+    /// Starts the search for superseded records in the patch, by scanning this log. `None` if this log cannot have
+    /// compacted any of the patch's records. Records before `committed` are committed.
     pub(crate) fn find_superseded(&self, committed: Offset) -> Result<Option<Superseded>, FileError> {
         let cleaned_end = self.cleaned_end(committed)?;
         if cleaned_end <= self.hole.offsets.start {
@@ -112,7 +113,7 @@ impl Patch {
         Ok(Some(found))
     }
 
-    /// Feeds the patch's batches to `found`. Those of a source must follow.
+    /// Feeds the patch's batches to `found`. The caller must then feed the source replica's later batches.
     pub(crate) fn replay_into(&self, found: &mut Superseded) -> Result<(), FileError> {
         found.interrupt();
         self.for_each_batch(|batch| {
@@ -133,7 +134,7 @@ impl Patch {
                 return None;
             }
             match found.decided.get(&header.base_offset) {
-                // Even an empty batch would open its transaction.
+                // Use a non-transactional placeholder: even an empty transactional batch would open a transaction.
                 Some((marker, _)) if patch.lacks_marker(*marker, found) => {
                     return Some(filler::compacted(header));
                 }
@@ -144,7 +145,8 @@ impl Patch {
         })
     }
 
-    /// Compaction removes a marker only after all records of its transaction.
+    /// Whether this log has compacted away the marker at `offset`, and therefore all records of its transaction
+    /// too.
     fn lacks_marker(&self, offset: Offset, found: &Superseded) -> bool {
         let is_readable = self.shared.read().damage.find(&(offset..offset.plus(1))).is_none();
         is_readable && offset < found.cleaned_end && !found.own_markers.contains(&offset)
@@ -165,7 +167,7 @@ impl Patch {
         self.visit_rest(|batch| {
             let Some(Batch { header, .. }) = batch else { return next_offset = None };
             let follows_gap = next_offset.is_some_and(|next| next < header.base_offset);
-            // A gap between segments may have other causes.
+            // An offset gap at a segment boundary does not prove that the log was compacted.
             let begins_segment =
                 || self.shared.read().segment_at(header.base_offset).0.base_offset == header.base_offset;
             if filler::is_compacted(header) || header.delete_horizon_ms().is_some() {

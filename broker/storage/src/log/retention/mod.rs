@@ -76,8 +76,8 @@ impl Log {
                 self.epochs_changed = true;
                 let saved = self.save_producers(end_offset).and_then(|()| self.sync_local_start());
                 if let Err(error) = saved.and_then(|()| self.save_epochs()) {
-                    // It is tried again at the next roll. Only a crash before it costs producers their
-                    // sequences.
+                    // The write is retried at the next roll. Producer sequence numbers are lost only if the broker
+                    // crashes before then.
                     tracing::warn!(%error, "cannot write the producer snapshot or the leader epoch checkpoint");
                 }
                 return Ok(reclaimed);
@@ -124,14 +124,14 @@ impl Log {
         let Some(retention_ms) = self.config.retention_ms.filter(|_| self.config.delete) else {
             return Ok(false);
         };
-        // Remote records precede this segment, and they may be younger.
+        // Do not expire a local segment while remote records precede it: they may have later timestamps.
         if self.shared.read().offloaded_end().is_some() {
             return Ok(false);
         }
 
         let is_old = |time_ms: i64| now_ms.saturating_sub(time_ms) > retention_ms;
         match segment.latest_ms() {
-            // Its file was removed while it was not open. Its records are older than those that follow.
+            // The segment file was deleted externally, so judge its age by the first timestamp of a later segment.
             Err(error) if io::is_not_found(&error) => {
                 let later = self.shared.read().segments_from(segment.base_offset);
                 return Ok(later
@@ -149,7 +149,8 @@ impl Log {
         if view.may_be_compacted || segment.intact_end_before(end_offset)?.1 == end_offset {
             return Ok(true);
         }
-        // Its last records are missing here and may be younger. Followers would delete their copies too.
+        // The segment's last records are missing and may not have expired, so judge its age by the next segment.
+        // Deleting it early would make followers delete their intact copies.
         let next = self.shared.read().segment_at(end_offset).0;
         Ok(is_old(next.first_ms()?.map_or_else(|| next.latest_ms(), Ok)?))
     }

@@ -20,7 +20,7 @@ use crate::log::segment::listing::Listing;
 use crate::{FileError, Released};
 
 impl Missing {
-    /// A missing segment whose name another file has taken. That file is not the log's to delete.
+    /// The path of the first segment file that was replaced by another file, which the log must not delete.
     pub(crate) fn first_replaced(&self) -> Result<Option<PathBuf>, FileError> {
         for path in &self.records {
             if Identity::named(path)?.is_some() {
@@ -53,7 +53,8 @@ impl Log {
         let size_bytes = self.reader().size_bytes();
         let mut segments = deletable.min(older);
         self.drop_first(segments, missing, now_ms)?;
-        // A directory that was moved away could not be moved back once a new one has its name.
+        // Recreate the active segment only if the partition directory exists. If it was moved away, a new
+        // directory would prevent moving it back.
         if deletable > older && missing.contains(&active) && Identity::named(&self.dir)?.is_some() {
             self.give_up_removed(missing, None, now_ms)?;
             segments += 1;
@@ -132,7 +133,8 @@ impl Log {
             let view = self.shared.read();
             (view.older.first().unwrap_or(&view.active).clone(), view.end_offset)
         };
-        // The leading segments are gone already, so a missing first one is the only one.
+        // Missing leading segments were already dropped, so if the first segment is missing, it is the log's only
+        // one.
         let is_emptied = !keeps_start && missing.contains(&first);
         io::create_dir(&self.dir)?;
 
@@ -198,7 +200,8 @@ impl Segment {
         Ok(if stat.st_nlink == 0 { stat.st_blocks as u64 * 512 } else { 0 })
     }
 
-    /// Frees that space now, because a reader may keep the descriptor open. A file that was only moved stays.
+    /// Frees an unlinked segment file's space now, since a reader may keep it open. A file that was only moved is
+    /// left intact.
     fn release(&self) -> Result<(), FileError> {
         self.withdraw(0);
         if self.unlinked_bytes()? > 0 {

@@ -202,8 +202,8 @@ impl<'a> BatchIter<'a> {
         }
     }
 
-    /// A record's value may itself contain a batch. It is one of the log only if the damaged batch ends
-    /// before it.
+    /// Whether the apparent batch at `position` is really part of a record value in the `damaged` batch. It is a
+    /// real batch only if the damaged batch ends before it.
     fn is_payload_of(&mut self, damaged: Option<BatchHeader>, position: u64) -> Result<bool, FileError> {
         match damaged {
             Some(header) if position < self.position + header.size_bytes() as u64 => {

@@ -15,7 +15,7 @@ use rustix::process::{Resource, getrlimit};
 use crate::log::io::DiskFile;
 use crate::simulation;
 
-/// The files that one open may look at for one to close.
+/// The maximum number of eviction candidates examined each time a file is opened.
 const CANDIDATES_MAX: usize = 32;
 
 static POOLS: Mutex<BTreeMap<PathBuf, Weak<Pool>>> = Mutex::new(BTreeMap::new());
@@ -24,7 +24,7 @@ static POOL_COUNT: AtomicUsize = AtomicUsize::new(0);
 /// The open segment files of one log directory.
 #[derive(Debug, Default)]
 struct Pool {
-    /// The files that may be closed, in the order in which they are considered. Some are gone or retained by now.
+    /// The eviction queue. Some entries may since have been dropped or pinned open.
     queue: Mutex<VecDeque<Weak<Slot>>>,
     open: AtomicUsize,
     retained: AtomicUsize,
@@ -42,7 +42,7 @@ pub(super) struct Slot {
 struct State {
     file: Option<Arc<DiskFile>>,
     name: Name,
-    /// It stays open so that it can be restored if someone deletes it.
+    /// Whether the file is pinned open, so that it can be restored if it is deleted externally.
     is_retained: bool,
     is_queued: bool,
     was_used: bool,
@@ -60,7 +60,7 @@ pub(super) enum Name {
     Removed,
 }
 
-/// Tells a file from a later one with its name, which may have the same inode number.
+/// Distinguishes a file from a replacement at the same path, even if the inode number was reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Stamp {
     inode: (u64, u64),
@@ -86,7 +86,8 @@ fn process_limit() -> usize {
     getrlimit(Resource::Nofile).current.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
 }
 
-/// The kernel hands out the lowest free descriptor, so a high one shows that connections have taken the others.
+/// Whether the process is close to its descriptor limit. The kernel allocates the lowest free descriptor, so a
+/// high number means that all lower ones are in use.
 fn is_among_the_last(file: &DiskFile) -> bool {
     let limit = process_limit();
     file.as_fd().as_raw_fd().unsigned_abs() as usize >= limit - limit / 8
@@ -96,12 +97,14 @@ fn open_max() -> usize {
     process_limit() / 2 / POOL_COUNT.load(Ordering::Relaxed).max(1)
 }
 
-/// The files that each log directory may retain. The rest of its budget is for those that are read and written.
+/// The maximum number of files that a log directory may pin open. The rest of its descriptor budget is for reads
+/// and writes.
 fn retained_max() -> usize {
     open_max() / 4 * 3
 }
 
-/// The number of its newest segments that each log may retain, so that logs of these lengths fit together.
+/// How many of its newest segments each log may pin open within the directory's budget, given each log's segment
+/// count.
 pub(crate) fn retained_per_log(segment_counts: Vec<usize>) -> usize {
     fair_share(segment_counts, retained_max())
 }
@@ -195,7 +198,7 @@ impl Slot {
         state.name = state.name.max(name);
     }
 
-    /// How often the file had changed or was another one when it was opened again.
+    /// The number of times that reopening found the file modified or replaced.
     pub(super) fn replacements(&self) -> u64 {
         self.replacements.load(Ordering::Acquire)
     }
@@ -224,7 +227,7 @@ impl Slot {
         self.enqueue(&mut state);
         drop(state);
 
-        // Closing two for one makes the pool shrink while descriptors are scarce.
+        // Near the descriptor limit, close two files for each one opened, so that the pool shrinks.
         self.close_others(if is_among_the_last(&opened) { 2 } else { 0 });
         opened
     }
@@ -301,7 +304,7 @@ impl Slot {
 }
 
 impl State {
-    /// `file` is the caller's clone of the open file. Any further clone is in use.
+    /// Whether the file can be closed. It is still in use if anyone but this slot and the caller holds the `Arc`.
     fn is_closable(&self, file: &Arc<DiskFile>) -> bool {
         self.name != Name::Changing && !self.is_retained && Arc::strong_count(file) == 2
     }

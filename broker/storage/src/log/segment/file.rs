@@ -76,7 +76,8 @@ impl SegmentFile {
 
     /// The open file, which is created if it does not exist.
     pub(crate) fn get_or_create(&self) -> Result<Arc<DiskFile>, FileError> {
-        // A new transaction index would lack the earlier aborts, and hide the deletion from the file watcher.
+        // Never recreate a deleted transaction index: it would lack the earlier aborts, and hide the deletion from
+        // the file watcher.
         let may_create = || self.kind != Kind::TransactionIndex || !self.slot().was_closed();
         match self.get() {
             Err(error) if is_not_found(&error) && may_create() => {
@@ -120,8 +121,8 @@ impl SegmentFile {
         Ok(Arc::new(opened))
     }
 
-    /// To be called after a use of the path, which the writer may have given to another file meanwhile. Returns the
-    /// descriptor to use instead. Fails if that had to be closed.
+    /// Call after accessing the file by path, since the writer may have replaced it concurrently. Returns the
+    /// original file if it is open. Fails if the original was removed from the log and closed.
     fn after_rename(&self) -> Result<Option<Arc<DiskFile>>, FileError> {
         let file = self.opened();
         if file.is_none() && self.is_removed() {
@@ -130,14 +131,15 @@ impl SegmentFile {
         Ok(file)
     }
 
-    /// Opens the file for good, before the writer renames or replaces it. A late reader then gets this file, and
-    /// never another that has its name by then.
+    /// Pins the file open before the writer renames or replaces it, so that concurrent readers get this file and
+    /// never its replacement.
     pub(crate) fn hold_open(&self) -> Result<(), FileError> {
         self.slot().advance_name(Name::Changing);
         self.get().map(drop)
     }
 
-    /// Lets the pool close a held file that has left the log. A late reader then fails, and its client retries.
+    /// Unpins a file that was removed from the log, so that it can be closed. A later read then fails, and the
+    /// client retries.
     pub(crate) fn set_removed(&self) {
         if let Some(slot) = self.slot.get().filter(|slot| slot.peek().is_some()) {
             slot.advance_name(Name::Removed);
@@ -163,7 +165,7 @@ impl SegmentFile {
         Ok(file)
     }
 
-    /// How often the file was another one when it was opened again.
+    /// The number of times that reopening found the file modified or replaced.
     pub(crate) fn replacements(&self) -> u64 {
         self.slot.get().map_or(0, |slot| slot.replacements())
     }
@@ -173,7 +175,8 @@ impl SegmentFile {
         let slot = self.slot();
         let file = slot.may_retain().then(|| self.get()).transpose()?;
         slot.set_retained(file.is_some());
-        // An idle pool's budget shrinks when another directory comes into use.
+        // Close any excess files: this directory's descriptor budget shrinks when another directory comes into
+        // use.
         slot.close_others(0);
         Ok(())
     }

@@ -236,7 +236,7 @@ impl<E: Entry> Index<E> {
         after.checked_sub(1).map_or(Ok(None), |last| self.get(last))
     }
 
-    /// The last but one of the entries at the front for which `before` holds.
+    /// The second-to-last of the leading entries that satisfy `before`.
     pub(crate) fn last_but_one(&self, before: impl Fn(E) -> bool) -> Result<Option<E>, FileError> {
         self.partition_point(before)?.checked_sub(2).map_or(Ok(None), |number| self.get(number))
     }

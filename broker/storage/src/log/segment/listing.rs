@@ -44,7 +44,8 @@ impl Listing {
             listing = Self::read(dir)?;
         }
         for name in &listing.others {
-            // The unlinked source of this partial restore was lost when the last process exited.
+            // A restore of a deleted segment was interrupted, and its source was lost when the process exited.
+            // Keep the part that was copied.
             if let Some((offset, Kind::Log)) = name.strip_suffix(PARTIAL).and_then(Kind::parse)
                 && listing.segments.insert(offset)
             {
@@ -108,7 +109,8 @@ impl Listing {
         Ok(())
     }
 
-    /// Removes indexes without a segment, and then the temporary files that explain them.
+    /// Removes orphaned indexes, then temporary files. The latter go last because they show that the segments were
+    /// deleted on purpose.
     pub(crate) fn remove_leftovers(&self, dir: &Path) -> Result<(), FileError> {
         for (offset, kind) in self.indexes.iter().filter(|(offset, _)| !self.segments.contains(offset)) {
             io::remove(&kind.path(dir, *offset))?;

@@ -124,7 +124,8 @@ impl Segment {
         })
     }
 
-    /// Whether an index names a batch in `hole`. Compaction writes new indexes, so that batch was lost.
+    /// Whether an index entry points into `hole`. Compaction rewrites the indexes, so such an entry proves that a
+    /// batch was lost.
     pub(crate) fn is_indexed(&self, hole: &Hole) -> Result<bool, FileError> {
         Ok(names_batch_in(hole, self.base_offset, self.offsets.last()?, self.times.last()?))
     }

@@ -51,7 +51,7 @@ pub(super) struct Segment {
     cuts: AtomicU64,
     /// Held by readers of a slice. Truncation waits for them.
     reading: RwLock<()>,
-    /// The outer `None` stands for "not read yet".
+    /// The cached largest timestamp and its offset. The outer `None` means not read yet.
     latest: Mutex<Option<Option<TimeEntry>>>,
     /// The bytes that a restore has already moved to the new file.
     moved_bytes: AtomicU64,

@@ -32,7 +32,7 @@ pub struct AbortedTransaction {
 
 pub(crate) const ENTRY_BYTES: usize = 34;
 
-/// The file; a segment without aborted transactions has none.
+/// A segment's `.txnindex`. The file exists only if the segment has aborted transactions.
 #[derive(Debug)]
 pub(crate) struct TransactionIndex {
     file: SegmentFile,
@@ -53,7 +53,8 @@ struct Known {
     stable: Offset,
     /// False if markers in the segment's holes may lack their entry.
     is_complete: bool,
-    /// From the first record of each transaction whose marker may be in a hole, up to that hole.
+    /// For each transaction whose marker may be in a damaged range, the offsets from its first record up to the
+    /// damage.
     undecided: Vec<Range<Offset>>,
 }
 
@@ -113,7 +114,8 @@ impl TransactionIndex {
         *known = Known { entries: std::mem::take(&mut known.entries), ..Known::NOTHING };
     }
 
-    /// Caches what was `derived` from all batches before `end`, if those batches `are_current`.
+    /// Caches the aborted transactions `derived` from all batches before `end`, unless those batches have since
+    /// changed.
     pub(crate) fn learn(
         &self,
         derived: Aborts,
@@ -131,7 +133,8 @@ impl TransactionIndex {
         }
     }
 
-    /// The earliest range of undecided records that overlaps `offsets`. A hole follows it.
+    /// The first range overlapping `offsets` whose transaction outcome is unknown, because the marker may be in
+    /// the damage that follows.
     pub(crate) fn undecided_among(&self, offsets: &Range<Offset>) -> Option<Range<Offset>> {
         let known = self.known();
         known.undecided.iter().filter(|it| overlap(it, offsets)).min_by_key(|it| it.start).cloned()
@@ -195,7 +198,7 @@ impl TransactionIndex {
         self.rebuild_file().map(drop)
     }
 
-    /// Rewrites the file if all entries are known and it has others. True if so.
+    /// Rewrites the file if the cached entries are complete and differ from it. Returns whether it did.
     pub(crate) fn rebuild_file(&self) -> Result<bool, FileError> {
         let known = self.known().clone();
         if known.from > Offset(0) || self.content()? == encode(&known.entries) {
@@ -205,7 +208,8 @@ impl TransactionIndex {
         self.write(&known.entries).map(|()| true)
     }
 
-    /// Adds the entries of markers that a repair has written to the file, for Kafka and for later damage.
+    /// Adds entries to the file for abort markers written by a repair. Kafka reads the file, and so does this
+    /// broker if the markers are damaged later.
     pub(crate) fn insert_into_file(&self, added: &[AbortedTransaction]) -> Result<(), FileError> {
         if added.is_empty() {
             return Ok(());
@@ -215,7 +219,7 @@ impl TransactionIndex {
         self.write(&entries)
     }
 
-    /// Takes over from the index of the same segment whose file was deleted.
+    /// Takes over the entries of `old`, this segment's previous index, whose file was deleted.
     pub(crate) fn inherit(&self, old: &Self) -> Result<(), FileError> {
         let stored = old.read_file()?;
         *self.known() = old.known().clone();
@@ -280,7 +284,7 @@ pub(crate) fn decode(content: &[u8]) -> Vec<AbortedTransaction> {
 pub(crate) struct Aborts {
     /// In the order of their markers.
     pub(crate) entries: Vec<AbortedTransaction>,
-    /// Whether no abort in the segment's holes is missing.
+    /// Whether `entries` is known to include every abort whose marker is in a damaged range.
     pub(crate) is_complete: bool,
 }
 
@@ -292,7 +296,8 @@ pub(crate) fn merge(
     let mut all: BTreeMap<_, Vec<AbortedTransaction>> = BTreeMap::new();
     for entry in stored.into_iter().chain(derived) {
         let same_marker = all.entry(entry.last_offset).or_default();
-        // A marker in place of dropped records splits a transaction. Consumers need an entry for the rest.
+        // A marker that a repair inserted can split a transaction in two. Consumers need an entry for the second
+        // part too.
         if same_marker.iter().all(|known| known.first_offset < entry.first_offset) {
             for known in &mut *same_marker {
                 known.last_stable_offset = known.last_stable_offset.min(entry.first_offset);

@@ -18,7 +18,7 @@ pub(crate) fn finish_split(dir: &Path, base_offset: Offset, offset: Offset) -> R
 /// The position of the first batch or hole from `offset` on, unless a batch spans that offset.
 fn position_from(segment: &Segment, offset: Offset) -> Result<Option<u64>, FileError> {
     let bounds = segment.bounds();
-    // From the batch before, so that a hole at the offset is not passed.
+    // Start one batch earlier, so that a damaged range beginning at `offset` is not skipped.
     let records = segment.log.get()?;
     for entry in segment.batches_from(&records, &bounds, offset.plus(-1))? {
         match entry? {
@@ -44,7 +44,8 @@ pub(crate) fn truncate_segment(
     truncate_records(segment, position, end_offset)
 }
 
-/// Comes before the records' truncation: an index entry without its batch is evidence of a loss.
+/// Truncates the indexes. Call this before truncating the `.log` file, since recovery treats an index entry
+/// without its batch as data loss.
 pub(crate) fn truncate_indexes(segment: &Segment, end_offset: Offset) -> Result<(), FileError> {
     let end = segment.relative(end_offset);
     segment.offsets.truncate_where(|entry| entry.relative_offset < end)?;

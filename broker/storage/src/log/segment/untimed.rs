@@ -10,7 +10,8 @@ use crate::FileError;
 use crate::log::io::DiskFile;
 
 impl Segment {
-    /// Whether such a batch may hold a record that is not `is_old`. A file that is old itself is not read.
+    /// Whether a batch without a max timestamp may hold a record that is not `is_old`. Skips the scan if the
+    /// file's modification time is old.
     pub(crate) fn has_young_untimed(&self, is_old: impl Fn(i64) -> bool) -> Result<bool, FileError> {
         self.log.with(|file| {
             if is_old(file.modified_ms()?) {

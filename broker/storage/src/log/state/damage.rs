@@ -142,7 +142,8 @@ impl DamageList {
         self.0.last().map_or(Offset(0), |damage| damage.offsets.end)
     }
 
-    /// An unreadable list is rebuilt: readers and the scrubber find the damage again.
+    /// Loads `plimsoll.damage`. A corrupt file is ignored, since readers and the scrubber will find the damage
+    /// again.
     pub(crate) fn load(dir: &Path) -> Result<Self, FileError> {
         let path = dir.join(DAMAGE);
         let Some(content) = io::read(&path)? else { return Ok(Self::default()) };

@@ -107,7 +107,7 @@ fn a_page_that_an_own_read_has_loaded_again_is_verified() {
         let dir = in_memory();
         let mut log = backlog(&dir);
         let slice = log.reader().read(Offset(0), READ_BYTES, Offset(12)).unwrap();
-        // On tmpfs, a hole stands for the eviction and a write for the damaged page that the disk returns.
+        // On tmpfs, simulate page eviction by punching a hole, and a corrupt page from disk by writing to it.
         let file = log.shared.read().active.log.get().unwrap();
         fallocate(&file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, 2 * PAGE, PAGE).unwrap();
         reload(&log, slice);
@@ -158,7 +158,7 @@ fn pages_that_were_evicted_and_read_again_are_verified() {
     let log = backlog(&dir);
     let file = log.shared.read().active.log.get().unwrap();
     if fstatfs(&file).unwrap().filesystem_type() == TMPFS_MAGIC {
-        // It has no disk to evict pages to.
+        // Skip the test: this filesystem has no disk to evict pages to.
         return;
     }
 

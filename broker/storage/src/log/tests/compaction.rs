@@ -81,7 +81,7 @@ pub(super) fn write() -> impl Strategy<Value = Write> {
     ]
 }
 
-/// Writes, and counts the producer's records.
+/// Appends `write` to the log, and advances the producer's `sequence`.
 pub(super) fn apply(log: &mut Log, write: &Write, sequence: &mut i32) {
     let mut append = |bytes, origin| log.append_leader(bytes, EPOCH, origin, NOW_MS).unwrap();
     match write {

@@ -142,7 +142,7 @@ impl Replica {
         report
     }
 
-    /// False if the file stays as it was.
+    /// Applies `harm` to the file `name`. Returns false if that leaves the file unchanged.
     fn harm(&self, original: &Original, name: &str, harm: Harm) -> bool {
         let path = self.home.path().join(name);
         let before = fs::read(&path).unwrap();
@@ -224,8 +224,8 @@ fn a_flipped_header_byte_costs_exactly_its_batch() {
         [(0..2, true), (6..7, false), (11..12, true), (42..43, false), (47..48, true), (47..48, false)]
     {
         for byte in 0..=HEADER_BYTES {
-            // No later batch contradicts a higher epoch in the last one, nor, before a checkpoint, a higher
-            // offset.
+            // Skip undetectable corruption in the last batch: a raised leader epoch or, without a checkpoint, a
+            // raised base offset. The CRC covers neither, and no later batch contradicts them.
             if offsets.end == 48 && ((13..16).contains(&byte) || !is_synced && (5..8).contains(&byte)) {
                 continue;
             }

@@ -196,7 +196,7 @@ impl Model {
             Step::Truncate { back } => {
                 // A leader's truncation never reaches below what was acknowledged.
                 let offset = end.plus(-back).max(self.acknowledged).max(self.start);
-                // It may lie inside of a batch.
+                // The offset may be inside a batch, in which case a few earlier records are truncated too.
                 self.uncertain = offset.plus(-4);
                 let found = self.log().truncate_to(offset, NOW_MS)?;
                 assert!(found <= offset, "{found} {offset}");
@@ -263,7 +263,8 @@ impl Model {
         let mut log = Log::open_replica(&self.dir.path().join("t-0"), config(), last_stop, NOW_MS)
             .map_err(file_error)?;
         log.reader().set_high_watermark(self.acknowledged);
-        // The model saves no epochs that would confirm its start.
+        // Set the log start offset again: the test does not persist the leader epochs that recovery needs to
+        // confirm it.
         log.set_start_offset(self.start);
         assert_eq!(log.reader().damage(), [], "an interrupted operation is no damage");
         self.log = Some(log);

@@ -29,7 +29,7 @@ fn written(dir: &TempDir, writes: &[Write], compact: bool) -> Log {
     log
 }
 
-/// More than a block, with keys that are written once between those that are overwritten.
+/// Writes that fill more than one filesystem block, mixing unique keys with overwritten ones.
 fn writes() -> Vec<Write> {
     let round = |round: u8| {
         let own = 10 + 3 * round;
@@ -73,7 +73,7 @@ fn compact(log: &mut Log, plan: Compaction) -> Result<(), CompactionError> {
     }
 }
 
-/// Does what a saturated directory does, in as many rounds as that takes.
+/// Splits and compacts the log as on a full disk, until no more space can be freed.
 fn reclaim_space(log: &mut Log) -> Result<(), CompactionError> {
     for _ in 0..3 {
         match log.plan_reclamation(POLICY, NOW_MS)? {
@@ -143,7 +143,8 @@ fn a_power_loss_during_a_split_or_a_step_keeps_the_table() {
     let config = original.config();
     let batches = original.reader().read(Offset(0), usize::MAX, end_offset).unwrap().read().unwrap();
     let disk = QuotaDir::builder().quota(64 << 20).power_loss().build().unwrap();
-    // Every call would take minutes on FUSE. A prime step reaches each kind of call in some piece.
+    // Fail only every 11th system call, since trying all would take minutes on FUSE. A prime stride still hits
+    // each kind of call.
     for fail_at in (0..).step_by(11) {
         let dir = disk.path().join(format!("t-{fail_at}"));
         let mut log = Log::create(&dir, TOPIC, Offset(0), config.clone(), NOW_MS).unwrap();

@@ -99,8 +99,8 @@ fn foreign_files_with_segment_names_are_moved_aside() {
     let backup: Vec<_> = names.iter().map(|name| std::fs::read(name).unwrap()).collect();
     std::fs::remove_dir_all(log.folder()).unwrap();
     std::fs::create_dir(log.folder()).unwrap();
-    // One that was copied back, one older copy, one that was never this log's, and one where the log has
-    // none.
+    // Plant four segment files: an exact copy, an outdated copy, an unrelated file, and one at an offset where the
+    // log has no segment.
     std::fs::write(&names[0], &backup[0]).unwrap();
     std::fs::write(&names[1], &backup[1][..backup[1].len() / 2]).unwrap();
     std::fs::write(&names[2], "no records").unwrap();
@@ -124,7 +124,7 @@ fn unopened_segments_are_reported_lost_and_the_rest_is_served() {
     let names = segments(&log);
     let base = |at: usize| Kind::parse(names[at].file_name().unwrap().to_str().unwrap()).unwrap().0;
     for last_too in [false, true] {
-        // Opened again, it has no file open.
+        // Reopen the log so that it holds no segment file open.
         log = reopen(log, true);
         let victim = if last_too { names.len() - 1 } else { 2 };
         std::fs::remove_file(&names[victim]).unwrap();

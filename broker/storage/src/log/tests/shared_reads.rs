@@ -13,11 +13,12 @@ use crate::log::read::recent_appends::TRUSTED;
 const READ_BYTES: usize = 350_000;
 const END: Offset = Offset(12);
 
-/// A log of twelve batches, and a time at which they are no longer fresh.
+/// A log of twelve batches, and a time late enough that reads must verify their CRCs again.
 fn backlog(dir: &TempDir) -> (Log, Instant) {
     let mut log = create(dir, LogConfig::default());
     (0..END.0).for_each(|_| _ = append(&mut log, &[&"a".repeat(100_000)]));
-    // Otherwise they would need no verification while they are cached.
+    // Open the segment file externally to force CRC checks, which reads otherwise skip for appends still in the
+    // page cache.
     std::fs::File::open(Kind::Log.path(log.folder(), Offset(0))).unwrap();
     (log, Instant::now() + TRUSTED)
 }

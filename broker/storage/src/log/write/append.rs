@@ -194,8 +194,8 @@ impl Log {
             && (first.header.base_offset.plus(1)..first.header.next_offset()).contains(&end_offset)
             && first.header.leader_epoch <= epoch
         {
-            // The log ends inside the leader's batch: it began at the leader's start, or one of them has dropped
-            // damaged records.
+            // The log end offset is inside the leader's batch. Either this log was restarted at the leader's log
+            // start offset, or one of the two replicas has dropped damaged records.
             first.verify_crc()?;
             let base_offset = first.header.base_offset;
             if first.header.record_count == 0 {

@@ -23,8 +23,8 @@ impl Log {
         Ok(())
     }
 
-    /// Writes the damage list, or fails, if it has holes from a power loss. Once the recovery point has
-    /// passed them, only the list tells them from other damage.
+    /// Persists the damage list if it has ranges lost in a power loss, and fails rather than postponing the write.
+    /// Once the recovery point passes those ranges, only the list records their cause.
     pub(in crate::log) fn save_unsynced_damage(&mut self) -> Result<(), FileError> {
         let damage = self.shared.read().current_damage();
         if damage != self.saved_damage && damage.0.iter().any(Damage::was_unsynced) {
@@ -63,8 +63,8 @@ impl Log {
         io::replace(&self.dir.join(HOLES), offset.to_string().as_bytes())
     }
 
-    /// Called before the segment at `base_offset` is created. It allocates no block, and only the first call
-    /// allocates an inode.
+    /// Records a roll in the name of the empty `plimsoll.rolled.N` file, before the segment at `base_offset` is
+    /// created. Allocates no block, and only the first call allocates an inode.
     pub(in crate::log) fn note_roll(&mut self, base_offset: Offset) -> Result<(), FileError> {
         let path = |offset: Offset| self.dir.join(format!("{ROLLED}{offset}"));
         match self.rolled.map(|old| io::rename(&path(old), &path(base_offset))) {

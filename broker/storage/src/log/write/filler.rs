@@ -22,18 +22,19 @@ pub(crate) fn compacted(old: &BatchHeader) -> Bytes {
         .build()
 }
 
-/// The part of a batch without records from `offset` on.
+/// The remainder of the record-less batch `empty`, starting at `offset`.
 pub(crate) fn rest_of(empty: &BatchHeader, offset: Offset) -> Bytes {
     let new = header((empty.next_offset().0 - offset.0) as i32, empty.max_timestamp_ms);
     BatchBuilder::like(&BatchHeader { base_offset: offset, leader_epoch: empty.leader_epoch, ..new }).build()
 }
 
-/// Whether the batch stands for dropped records. It is no evidence that compaction has removed any.
+/// Whether the batch is a placeholder for damaged records that were dropped, as opposed to compacted away.
 pub(crate) fn is_dropped(header: &BatchHeader) -> bool {
     header.record_count == 0 && !header.has_producer() && header.max_timestamp_ms == NO_TIMESTAMP
 }
 
-/// The batches before the first one that stands for dropped records. With `takes_first`, a leading one counts too.
+/// The batches before the first placeholder for dropped records. With `takes_first`, a placeholder at the very
+/// start is included.
 pub(crate) fn without_dropped(mut batches: Bytes, takes_first: bool) -> Bytes {
     let headers = Batches::new(batches.clone()).map_while(Result::ok).map(|batch| batch.header);
     let kept =
@@ -77,14 +78,14 @@ impl Interrupted {
 pub(crate) struct Markers {
     /// Each transaction and whether it commits, by the offset of its marker.
     pub(crate) by_offset: BTreeMap<Offset, (Interrupted, bool)>,
-    /// The transactions of unknown outcome for which no offset is left.
+    /// The transactions of unknown outcome that got no marker, because the dropped range has too few offsets.
     pub(crate) without_room: Vec<Interrupted>,
 }
 
 impl Markers {
-    /// A transaction of unknown outcome is aborted. New markers take the last offsets, so that a follower whose
-    /// log ends among the dropped ones gets them too. `open` has the first offsets of the transactions that
-    /// no later marker ends.
+    /// Plans the markers to write into the `dropped` range, aborting transactions of unknown outcome. New markers
+    /// take the last offsets, so that a follower whose log ends within the range fetches them too. `open` has the
+    /// first offsets of the transactions that no later marker ends.
     pub(crate) fn plan(mut transactions: Vec<Interrupted>, open: &[Offset], dropped: &Range<Offset>) -> Self {
         // There may be too few offsets for all markers, so sort last the transactions for which a missing
         // marker exposes no record wrongly.

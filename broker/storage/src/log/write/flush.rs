@@ -38,7 +38,8 @@ impl Log {
         self.check_writable()?;
         let (segments, recovery_point, end_offset) = {
             let view = self.shared.read();
-            // A segment that ended at the recovery point had its indexes written since.
+            // Include a segment that ends exactly at the recovery point: its indexes were written later, when it
+            // was rolled.
             (view.segments_from(view.recovery_point.plus(-1)), view.recovery_point, view.end_offset)
         };
         if end_offset > recovery_point {

@@ -50,8 +50,8 @@ impl Incoming {
         self
     }
 
-    /// Marks a coordinator's batches as ones after which space can be freed. A saturated directory accepts them
-    /// for longer than others.
+    /// Marks a coordinator's batches as enabling space to be freed, as tombstones do. A full directory lets such
+    /// batches use more of its reserved space.
     #[must_use]
     pub const fn freeing_space(mut self) -> Self {
         self.frees_space = true;

@@ -44,7 +44,7 @@ impl Log {
         Ok(())
     }
 
-    /// Makes the local start file agree with the log.
+    /// Updates the `plimsoll.local-start.N` file to match the local log start offset.
     pub(in crate::log) fn save_local_start(&mut self) -> Result<(), FileError> {
         let wanted = self.shared.read().offloaded_end();
         if wanted.is_some() || self.may_have_local_start {

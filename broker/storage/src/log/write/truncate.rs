@@ -41,7 +41,8 @@ impl Log {
         self.cut_behind_damage(offset, now_ms).inspect_err(|error| self.poison_after(error))
     }
 
-    /// A replica that forgot committed records would stay in the ISR without them, and could be elected.
+    /// Truncates to `offset`, but keeps damaged committed records just before it listed as damage. Otherwise this
+    /// replica would stay in the ISR without those records, and could be elected.
     fn cut_behind_damage(&mut self, offset: Offset, now_ms: i64) -> Result<Offset, FileError> {
         let (committed, start_offset, mut epochs) = {
             let view = self.shared.read();
@@ -158,7 +159,8 @@ impl Log {
         self.drop_segments_keeping(None, offset, now_ms).inspect_err(|error| self.poison_after(error))
     }
 
-    /// The same, but one `snapshot` may stay. After an error the caller must poison the log.
+    /// Like `drop_segments`, but keeps the producer snapshot at `snapshot`, if given. After an error the caller
+    /// must poison the log.
     pub(in crate::log) fn drop_segments_keeping(
         &mut self,
         snapshot: Option<Offset>,
@@ -182,7 +184,7 @@ impl Log {
         }
         io::remove(&Kind::TransactionIndex.path(&self.dir, active.base_offset))?;
         active.withdraw(0);
-        // Indexes with entries but without their segment would be evidence of a loss.
+        // Empty the indexes first: after a crash, a non-empty orphaned index would look like a lost segment.
         active.offsets.truncate(0)?;
         active.times.truncate(0)?;
 
@@ -201,7 +203,7 @@ impl Log {
             let to = kind.path(&self.dir, offset);
             let moved = if from == to { Ok(()) } else { io::rename(&from, &to) };
             match moved {
-                // A full disk may have had no room for it.
+                // The file may never have been created, if the disk was full.
                 Err(error) if io::is_not_found(&error) => {}
                 result => result?,
             }
@@ -260,7 +262,8 @@ impl Log {
     /// # Errors
     /// When a file cannot be removed; it is tried again next time.
     pub fn remove_deleted(&mut self, before_ms: i64) -> Result<(), FileError> {
-        // A time in the future shows that the clock was set back, which must not keep the space.
+        // A deletion time in the future means that the clock was set back. Treat the file as due, so that its
+        // space is freed.
         let is_due = |deleted_ms: i64| deleted_ms <= before_ms || deleted_ms > crate::clock::now_ms();
         while let Some((path, _)) = self.deleted.first().filter(|(_, deleted_ms)| is_due(*deleted_ms)) {
             io::remove_to_free(path)?;

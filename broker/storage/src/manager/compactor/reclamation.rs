@@ -54,7 +54,8 @@ impl Compactor {
 
             let work = AssertUnwindSafe(|| self.run_reclamation(log, &place, reclamation));
             if !matches!(std::panic::catch_unwind(work), Ok(Some(()))) {
-                // Reading a large log again and again must not occupy the disk.
+                // Back off in proportion to the time spent, so that retries on a large log do not monopolize the
+                // disk.
                 deferred
                     .insert(log.topic_partition().clone(), Instant::now() + RETRY.max(4 * began.elapsed()));
             }
@@ -65,7 +66,7 @@ impl Compactor {
         false
     }
 
-    /// `None` if the work was interrupted or is incomplete. Its completed steps stay.
+    /// Runs a split or compaction to free space. `None` if it did not finish; completed steps are kept.
     fn run_reclamation(&self, log: &PartitionLog, place: &Partition, reclamation: Reclamation) -> Option<()> {
         // The records that supersede others must survive a power loss before those are removed.
         place.flush().ok()?;

@@ -15,9 +15,9 @@ use crate::log::segment::Segment;
 use crate::log::state::producers::{Producers, SMALL_SNAPSHOT_BYTES};
 use crate::log::state::replay::State;
 
-/// The records and the two indexes of a piece each end in a partly used block.
+/// The files of each new segment: the log and two indexes. Each may waste part of a block.
 const FILES_PER_PIECE: u64 = 3;
-/// The bytes of records between two large producer snapshots, per byte of snapshot.
+/// Spaces out large producer snapshots: one is written only after this many times its size in records.
 const BYTES_PER_SNAPSHOT_BYTE: u64 = 256;
 
 /// The limits of a split.
@@ -61,7 +61,8 @@ impl Split {
         stop: &AtomicBool,
     ) -> Result<bool, CompactionError> {
         let segment = self.segment()?;
-        // This saves reading a large segment again and again.
+        // Give up early if the split clearly exceeds the budget, so that a large segment is not scanned on every
+        // attempt.
         let moved_bytes = segment.size_bytes().saturating_sub(bytes_before(&segment, self.boundary)?);
         if moved_bytes.saturating_sub(budget.piece_bytes.saturating_mul(2)) > budget.moved_bytes_max() {
             return Ok(false);
@@ -77,7 +78,8 @@ impl Split {
         Ok(!self.cuts.is_empty() && self.is_affordable(budget))
     }
 
-    /// False if a single batch is larger than a piece.
+    /// Scans the segment for split points. Returns false if a single batch exceeds the size limit of a new
+    /// segment.
     fn find_cuts(
         &mut self,
         segment: &Arc<Segment>,
@@ -128,8 +130,8 @@ impl Split {
         Ok(found.is_continue())
     }
 
-    /// Whether the old file is deleted in the last step. The snapshot of the first piece then replaces its
-    /// own.
+    /// Whether the split ends by deleting the original segment. The first new segment's producer snapshot then
+    /// replaces the original's.
     fn is_front_deleted(&self) -> bool {
         self.cuts.first().is_some_and(|cut| cut.offset <= self.shared.read().start_offset)
     }
@@ -145,7 +147,7 @@ impl Split {
             return overhead_bytes <= budget.overhead_bytes && overhead_bytes < gain_bytes;
         }
 
-        // The last step is followed by the deletion at once, so only the others hold their space for long.
+        // Exclude the cost of the last step, because the original segment is deleted immediately after it.
         let held_bytes = overhead_bytes - self.cuts.first().map_or(0, cost);
         let old_snapshot = io::size_bytes(&Kind::Snapshot.path(&self.dir, self.base_offset));
         let replaced_bytes = files_bytes + budget.file_bytes(old_snapshot.unwrap_or(0));

@@ -106,7 +106,7 @@ pub enum ProducerError {
         id: ProducerId,
         /// The expected sequence.
         expected: i32,
-        /// The batch's value.
+        /// The batch's base sequence.
         found: i32,
     },
     /// The producer has a newer epoch.

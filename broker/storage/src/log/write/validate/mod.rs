@@ -19,7 +19,8 @@ pub use records::RejectedRecord;
 /// The decompressed bytes that the batches of one request share, besides [`RATIO_MAX`] times their own size.
 const REQUEST_INFLATED_BYTES_MAX: usize = 1 << 30;
 const RATIO_MAX: usize = 256;
-/// Renumbering holds several copies of the decompressed records.
+/// The decompressed size limit for a batch whose offset deltas must be rewritten, which takes several copies in
+/// memory.
 const RENUMBERED_BYTES_MAX: usize = 16 << 20;
 
 /// Checks batches by the rules of the protocol and the topic, and returns them as they are to be stored.
