@@ -9,8 +9,8 @@ use crate::MetadataImage;
 const LONG_PARTITIONS: usize = 2_000;
 const LONG_BYTES: usize = 64 << 10;
 
-/// Does work that may visit every partition of `image`. If those are many, the runtime's other tasks move to
-/// another thread first.
+/// Runs `work`, which may visit every partition of `image`. If the image is large, the runtime's other tasks are
+/// first moved to another thread.
 pub fn over_partitions<T>(image: &MetadataImage, work: impl FnOnce() -> T) -> T {
     let mut partitions = 0;
     let is_long = image.topics().any(|topic| {
@@ -26,7 +26,7 @@ pub fn over_records<T>(size_bytes: usize, work: impl FnOnce() -> T) -> T {
 }
 
 fn run<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
-    // Simulations run on one thread.
+    // Tasks can be moved only on a multi-threaded runtime. Simulation tests use a single thread.
     let has_threads =
         || Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread);
     if is_long && has_threads() { tokio::task::block_in_place(work) } else { work() }

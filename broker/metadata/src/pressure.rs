@@ -75,7 +75,7 @@ impl DirectoryLevels {
         Self(value.split(',').filter_map(parse).collect())
     }
 
-    /// The level of the directory in which a broker would create a replica.
+    /// The disk pressure level of the log directory in which the broker would create a new replica.
     pub(crate) fn best_of(image: &MetadataImage, broker: &BrokerImage) -> Level {
         let levels = Self::of(image, broker.id);
         let cordoned = broker.cordoned.as_deref().unwrap_or_default();
@@ -123,7 +123,8 @@ impl PlannedMove {
         })
     }
 
-    /// The moves to `target`, except those that a broker which is down now has not begun.
+    /// The planned replica moves to `target`. A move is skipped if it has not started and its source broker is
+    /// down.
     pub fn onto(image: &MetadataImage, target: BrokerId) -> impl Iterator<Item = Self> {
         image.brokers().filter_map(move |source| {
             let planned = Self::of(image, source.id).filter(|planned| planned.broker == target)?;

@@ -141,7 +141,8 @@ impl World {
         self.register(broker, clean, b"original").unwrap();
     }
 
-    /// The copy can register only if the original has no session. It lacks the unsynced records.
+    /// Starts a second process on a copy of the broker's directories, without the unsynced records. It can
+    /// register only if the original has no session.
     fn start_copy(&mut self, broker: i32) {
         if self.image.broker(BrokerId(broker)).is_some_and(|broker| broker.is_active()) {
             assert!(self.register(broker, false, b"copy").is_err(), "a copy has replaced a live broker");
@@ -265,11 +266,12 @@ impl World {
             let holders =
                 self.holders.entry((topic, index)).or_insert_with(|| partition.isr.iter().copied().collect());
             let had_holder = !holders.is_empty();
-            // Others may have missed what was acknowledged between two decisions.
+            // Replicas outside the ISR and the ELR may have missed records acknowledged since the last step.
             holders.retain(|broker| partition.isr.contains(broker) || partition.eligible.contains(broker));
             if holders.is_empty() {
                 assert!(!had_holder, "nobody who has every record can be elected: {what}");
-                // Every complete replica has shut down uncleanly, and these brokers report no log ends.
+                // Every replica that had all records has shut down uncleanly. The simulated brokers do not report
+                // their log end offsets, so the controller cannot elect the longest log.
                 let before = before.partition(topic, index).unwrap();
                 let last_leader = before.leader.or(before.last_eligible.first().copied());
                 let next_leader = partition.leader.or(partition.last_eligible.first().copied());

@@ -37,11 +37,11 @@ pub struct PartitionImage {
     pub adding: Vec<BrokerId>,
     /// The leader, if one could be elected.
     pub leader: Option<BrokerId>,
-    /// Grows with each election.
+    /// The leader epoch, which is bumped by each election.
     pub leader_epoch: LeaderEpoch,
-    /// Grows with each change.
+    /// The partition epoch, which is bumped by each change to the partition.
     pub partition_epoch: i32,
-    /// Elected uncleanly, and not yet recovered.
+    /// Whether the leader was elected uncleanly and has not finished recovery.
     pub recovering: bool,
 }
 

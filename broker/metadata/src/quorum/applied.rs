@@ -62,7 +62,7 @@ impl AppliedState {
         (ApplyResult::Committed(self.end.end.0), Some(batch))
     }
 
-    /// Kafka's brokers find the controllers by control records in the log.
+    /// Encodes the voter set as a control batch, from which Apache Kafka brokers learn the controllers.
     fn voters_batch(&self) -> Bytes {
         let mut batch = BatchBuilder::new(self.end.end);
         for (kind, value) in voters_records(&self.membership) {
@@ -80,7 +80,7 @@ pub(super) fn snapshot_image(snapshot: Bytes) -> MetadataImage {
     image
 }
 
-/// The metadata records of a batch. Damage was ruled out by checksums on the way here.
+/// Decodes the metadata records of a batch. Earlier checksum checks have ruled out corruption.
 pub(super) fn records(batch: &Batch) -> impl Iterator<Item = MetadataRecord> + use<> {
     let records = match batch.header.attributes.is_control() {
         true => Vec::new(),

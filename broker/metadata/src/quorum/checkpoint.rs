@@ -1,5 +1,5 @@
-//! The index of the last applied entry, kept outside the quorum's directory to expose its loss or an older
-//! copy of it.
+//! The index of the last applied Raft entry. It is stored outside the quorum's directory, to detect that the
+//! directory was lost or replaced by an older copy.
 
 use std::fs::{self, OpenOptions};
 use std::io;

@@ -30,7 +30,7 @@ pub struct QuorumConfig {
     pub seed: u64,
 }
 
-/// Optional settings, and facts about a member from outside its own files.
+/// Optional settings of a quorum member, and what is known of its history from outside the quorum's files.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct StartOptions {
@@ -38,8 +38,8 @@ pub struct StartOptions {
     pub stall_timeout: Option<Duration>,
     /// Addresses of other controllers whose ids are unknown.
     pub bootstrap_servers: Vec<Voter>,
-    /// Evidence that the cluster is not new. With it, blank files are lost state, and no quorum is
-    /// bootstrapped.
+    /// Describes data that shows the cluster has run before. If set, empty quorum files mean that the state was
+    /// lost, and no new quorum is bootstrapped.
     pub prior_state: Option<String>,
     /// The index of an entry that the member has applied before.
     pub applied_index: Option<u64>,

@@ -146,7 +146,7 @@ impl Disk for Folder {
         }
         let backup = create_backup_directory(&self.path, "damaged")?;
         let copied = names.iter().try_for_each(|name| write_sparse(&backup.join(name), &self.read(name)?));
-        // The originals still exist, and a partial copy would hold the last free space.
+        // Delete an incomplete backup: it would use up the last free space, and the original files still exist.
         copied.inspect_err(|_| drop(std::fs::remove_dir_all(&backup)))?;
         File::open(&backup)?.sync_all()?;
         Ok(Some(backup))
@@ -166,7 +166,7 @@ pub(super) fn create_backup_directory(parent: &Path, label: &str) -> io::Result<
     Ok(path)
 }
 
-/// Leaves the preallocated zeros at the end as a hole.
+/// Writes `bytes` as a sparse file, with a hole in place of the trailing zeros.
 fn write_sparse(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let used = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     let file = File::create_new(path)?;
@@ -202,7 +202,7 @@ impl NamedFile {
         if !self.is_displaced(&self.file())? {
             return Ok(false);
         }
-        // Nothing is written while the content is copied.
+        // Hold the write lock so that the file cannot change while it is copied.
         let mut file = self.file.write();
         let directory = self.path.parent().unwrap_or(Path::new("."));
         std::fs::create_dir_all(directory)?;

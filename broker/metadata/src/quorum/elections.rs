@@ -43,7 +43,8 @@ impl<T: Transport> Supervisor<T> {
                 && self.wins_pre_vote(instance, &membership).await
                 && self.due_election(instance, timeout).await.is_some_and(|(now, _)| now == vote)
             {
-                // The pause starts once the vote is on disk, so that a slow disk does not use it up.
+                // Wait until the vote is on disk before starting the election timeout, so that a slow write does
+                // not count against the timeout.
                 if instance.raft.trigger().elect().await.is_err()
                     || instance.raft.with_raft_state(|_| ()).await.is_err()
                 {
@@ -65,7 +66,7 @@ impl<T: Transport> Supervisor<T> {
             let may_campaign = matches!(state.server_state, ServerState::Follower | ServerState::Candidate);
             may_campaign.then(|| (*state.vote_ref(), state.membership_state.effective().membership().into()))
         });
-        // openraft may have been busy writing a vote or entries, which count as contact.
+        // Check again for recent contact: openraft may have been writing a peer's vote or entries meanwhile.
         due.await.ok()?.filter(|_| !instance.had_contact_within(timeout))
     }
 

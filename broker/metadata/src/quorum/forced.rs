@@ -47,7 +47,7 @@ pub fn forced_quorum(directory: &Path) -> Option<ProducerId> {
     directory.join(FILE).exists().then(|| ProducerId(i64::try_from(now.as_micros()).unwrap_or(i64::MAX / 2)))
 }
 
-/// Withdraws the permission, so that a later loss of the metadata is an error again.
+/// Removes the `force-new-quorum` marker file, so that a later loss of the metadata is an error again.
 ///
 /// # Errors
 /// When the directory cannot be written.

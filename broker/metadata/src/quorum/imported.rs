@@ -15,7 +15,8 @@ use super::supervisor::{REPORT_INTERVAL, Supervisor};
 use super::{StartError, Transport, Voter};
 
 impl<T: Transport> Supervisor<T> {
-    /// Starts an instance once the import is confirmed; `None` if the others have begun without this member.
+    /// Starts Raft once a majority reports the same imported snapshot. Returns `None` if the other voters have
+    /// already formed a quorum without this member.
     pub(super) async fn confirm_import(
         &self,
         own: LogId,

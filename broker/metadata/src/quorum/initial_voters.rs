@@ -16,7 +16,7 @@ use super::voter_records::control_records;
 use super::{Folder, Voter};
 use crate::image::MetadataImage;
 
-/// The snapshot before the first record.
+/// The file name of the bootstrap snapshot, at offset 0.
 pub(super) const FILE: &str = "00000000000000000000-0000000000.checkpoint";
 
 /// Records the initial voters; none for a controller that waits to be added to a quorum.

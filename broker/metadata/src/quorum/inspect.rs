@@ -62,7 +62,7 @@ pub(super) struct Inspection {
 type Fault = (String, String);
 
 impl Inspection {
-    /// `applied` is the index of an entry that this member is known to have had.
+    /// Reads and checks the files. `applied` is the index of an entry that this member is known to have applied.
     pub(super) fn read(disk: &dyn Disk, applied: Option<u64>) -> Result<Self, SlotError> {
         let mut found = Self {
             vote_files: read_pair(disk, Kind::Vote)?,
@@ -97,7 +97,7 @@ impl Inspection {
         Ok(found)
     }
 
-    /// Turns damage into an error.
+    /// Returns an error if any file is damaged.
     pub(super) fn intact(self) -> Result<Self, SlotError> {
         self.damage.first().cloned().map_or(Ok(self), |problem| Err(problem.into()))
     }
@@ -189,7 +189,7 @@ fn read_pair(disk: &dyn Disk, kind: Kind) -> Result<Pair, SlotError> {
     Ok(Pair::parse(kind, [read(kind.file(0))?.into(), read(kind.file(1))?.into()]))
 }
 
-/// An empty value, which a repair writes, stands for none.
+/// Decodes the value stored in a file pair. An empty value, which a repair writes, decodes as `None`.
 fn decode_value<T>(pair: &Pair, decode: impl Fn(&[u8]) -> Option<T>) -> Result<Option<T>, Fault> {
     let unknown = || (pair.kind.file(pair.generation()), "holds a record of an unknown format".to_owned());
     let value = pair.value.as_ref().filter(|value| !value.bytes.is_empty());

@@ -33,7 +33,8 @@ pub(super) struct Instance {
     /// The voters that this member does not accept as its leader, because it cannot connect to them.
     refused: Mutex<BTreeSet<u64>>,
     pub(super) reversions: Arc<Reversions>,
-    /// Ends the requests that wait for this instance, whose disk may never respond.
+    /// Cancelled to abort the requests that wait for this instance, because a stalled disk could block them
+    /// forever.
     pub(super) closed: CancellationToken,
 }
 
@@ -52,7 +53,8 @@ impl Instance {
         let raft = Raft::new(raft_id(config.id), settings, network, store.clone(), machine.clone()).await;
         let raft = raft.map_err(Box::new)?;
         reversions.metrics.get_or_init(|| raft.metrics());
-        // openraft grants the last known leader a lease from the start.
+        // Count start-up as contact with the last known leader, because openraft grants that leader a lease at
+        // start-up.
         let contact = Mutex::new(vote.is_some_and(|stored| stored.vote.elected).then(Instant::now));
         let floor = vote.and_then(|stored| stored.floor);
         Ok(Self {
@@ -92,8 +94,8 @@ impl Instance {
         *self.refused.lock() = voters;
     }
 
-    /// Whether a request with this vote gets no response. One of an earlier term does, so that its sender
-    /// steps down.
+    /// Whether to ignore a request because this member cannot connect to its sender. A request from an earlier
+    /// term is still answered, so that the stale leader steps down.
     pub(super) fn refuses(&self, vote: records::Vote) -> bool {
         vote.voted_for.is_some_and(|sender| self.refused.lock().contains(&sender))
             && vote.term >= self.raft.metrics().borrow().current_term
@@ -120,7 +122,8 @@ impl Instance {
         let logged_bytes = self.store.used_bytes();
         match unblock(is_disk_slow, move || machine.reserve(logged_bytes)).await {
             Ok(Ok(snapshot_bytes)) => {
-                // When a broker is fenced, every partition on it changes at once.
+                // Reserve log space in proportion to the metadata, because fencing a broker writes a record for
+                // each of its partitions at once.
                 self.store.reserve(2 * snapshot_bytes).await;
                 // Fails only when openraft has stopped, which the next iteration sees.
                 drop(self.raft.trigger().snapshot().await);

@@ -24,7 +24,7 @@ pub(super) enum Opened {
     },
     /// The member has no usable state, and must poll the others first.
     Stateless {
-        /// The evidence that it had state; `None` if it may be new.
+        /// Describes how the member is known to have lost its state; `None` if it may be a new member.
         loss: Option<String>,
         /// The last known members.
         members: BTreeMap<u64, Voter>,
@@ -157,7 +157,8 @@ fn reset(disk: &dyn Disk, file_bytes: u64, found: &Inspection, vote: StoredVote)
             Err(error) => tracing::warn!(%error, "cannot keep a copy of the damaged metadata files"),
         }
     }
-    // The vote comes first: after a crash, the files are either still damaged or protected by its floor.
+    // Reset the vote files first. After a crash, either the damage is detected again, or the vote's `floor` stops
+    // this voter from electing a candidate that lacks the lost entries.
     Slots::reset(disk, &found.vote_files, VOTE_BYTES, &encode(&vote))?;
     Slots::reset(disk, &found.log_files, file_bytes, &encode(&None::<LogId>))?;
     Slots::reset(disk, &found.snapshot_files, file_bytes, &[])

@@ -23,8 +23,8 @@ impl Poll {
             .any(|status| status.vote.elected || status.last.is_some_and(|last| last.term > 0))
     }
 
-    /// Whether a majority of `voters` is new. A controller that has lost state vetoes, unless the operator
-    /// overrules it.
+    /// Whether a new quorum may be bootstrapped: a majority of `voters` must be new and, unless `is_forced`, no
+    /// controller may report lost state.
     pub(super) fn permits_bootstrap(&self, voters: &BTreeSet<u64>, is_forced: bool) -> bool {
         let new = self.responses.iter().filter(|status| !status.is_repairing).map(|status| status.id);
         let new = new.chain([self.own_id]).collect();
@@ -32,7 +32,7 @@ impl Poll {
         !self.shows_history() && !is_vetoed && 2 * voters.intersection(&new).count() > voters.len()
     }
 
-    /// Whether a majority of `voters`, with this member, has the import that ends at `last`.
+    /// Whether a majority of `voters`, counting this member, has imported the snapshot that ends at `last`.
     pub(super) fn confirms_import(&self, last: LogId, voters: &BTreeSet<u64>) -> bool {
         let same = self.intact().filter(|status| status.last == Some(last)).map(|status| status.id);
         2 * voters.intersection(&same.chain([self.own_id]).collect()).count() > voters.len()
@@ -48,8 +48,8 @@ impl Poll {
         self.responses.iter().any(|status| status.vote.elected) || self.intact().any(has_other_log)
     }
 
-    /// The vote for a member that discards its `import`. It has never voted or acknowledged an entry, so it
-    /// has no promises to recover, and one voter with a log is enough.
+    /// The initial vote of a member that discards its imported snapshot to join an existing quorum. The member has
+    /// never voted or acknowledged an entry, so a response from one voter with a log is enough.
     pub(super) fn late_import_vote(&self, import: LogId) -> Option<StoredVote> {
         let running = || self.intact().filter(|status| !status.membership.voter_sets.is_empty());
         let term = running().map(|status| status.vote.term).max()?;
@@ -91,13 +91,15 @@ impl Poll {
             .find(|status| status.vote == Vote { term, voted_for: Some(status.id), elected: true });
         // Every past majority must include a voter that responded.
         let covers_past = sets.iter().all(|set| 2 * set.difference(&intact).count() <= set.len());
-        // A majority that is still forming is known only to its leader or candidate.
+        // An election or commit in progress may count on this member's lost state, and only its candidate or
+        // leader knows. So require responses from all voters, or from the leader once old requests have expired.
         let all_responded = sets.iter().flatten().all(|id| *id == self.own_id || intact.contains(id));
         let covers_present = all_responded || (leader.is_some() && old_requests_expired);
-        // A leader of version 1 cannot handle a follower whose log went back. A higher term forces an
-        // election.
+        // A leader on format version 1 cannot handle a follower that has lost entries, so bump the term to force
+        // an election.
         let term = term + u64::from(leader.is_some_and(|leader| leader.version == 1));
-        // A vote for itself excludes every other candidate of that term, but not its leader.
+        // Record a vote for itself: the member then cannot vote again in this term, but can still follow its
+        // leader.
         let vote = Vote { term, voted_for: Some(self.own_id), elected: false };
         let floor = self.intact().filter_map(|status| status.last).max();
         (self.shows_history() && covers_past && covers_present).then_some(StoredVote { vote, floor })

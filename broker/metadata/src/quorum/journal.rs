@@ -11,7 +11,8 @@ use super::{Entry, Vote};
 
 pub(super) const VOTE_BYTES: u64 = 512;
 
-/// The log files and the vote files. Each pair holds a copy of the other's mark.
+/// The pair of log files and the pair of vote files. Each pair also records the other's synced position, so that
+/// the loss of a whole pair is detected.
 pub(super) struct Journal {
     log: Slots,
     votes: Slots,
@@ -25,8 +26,8 @@ impl Journal {
         let log = Slots::open(disk, &found.log_files, capacity_bytes)?;
         let floor = found.vote.and_then(|stored| stored.floor);
         let mut journal = Self { log, votes, end: End::start(0), floor };
-        // After a failed sync, what was read may not be on the disk. No entry may be acknowledged that could
-        // still be lost.
+        // Rewrite the log before acknowledging any entry: after a failed fsync, the entries just read may exist
+        // only in the page cache.
         journal.rewrite(found.purged, found.entries.iter().cloned())?;
         journal.log.witness(&journal.votes)?;
         Ok(journal)
@@ -55,8 +56,8 @@ impl Journal {
         self.log.write_mark()
     }
 
-    /// Replaces the log by `entries`, which follow `purged`. Truncation does this too, so that a mark never
-    /// goes back.
+    /// Replaces the log with `entries`, which follow `purged`. Truncation also rewrites the log, so that the
+    /// recorded synced position never decreases.
     pub(super) fn rewrite(
         &mut self,
         purged: Option<LogId>,

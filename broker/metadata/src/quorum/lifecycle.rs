@@ -18,8 +18,8 @@ use super::{
     Disk as _, Leadership, Member, QuorumConfig, StartError, StartOptions, StorageState, Transport, Voter,
 };
 
-/// The backoff after a failure, at first and at most. It doubles while failures repeat, because each return
-/// can cost the others an election.
+/// The minimum and maximum delay before Raft is restarted after a failure. The delay doubles on repeated failures,
+/// because each rejoin can trigger an election.
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// An instance that has run this long resets the backoff.
@@ -172,7 +172,7 @@ impl<T: Transport> Supervisor<T> {
             self.member.set_instance(None);
             self.member.leadership.send_replace(Leadership::default());
             instance.closed.cancel();
-            // It ends in an error only if openraft panicked; there is nothing left to stop then.
+            // Shutdown fails only if openraft has panicked, in which case it is already stopped.
             let _ = instance.raft.shutdown().await;
         }
         self.member.disk.fence().await;

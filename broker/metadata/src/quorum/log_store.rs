@@ -24,7 +24,7 @@ use super::{Entry, Types, Vote};
 
 /// The capacity of the writer's queue. openraft has only a few writes in flight.
 const JOBS_MAX: usize = 1024;
-/// Purged entries that are kept for replications under way.
+/// The number of purged entries to keep for replication requests in progress.
 const RECENTLY_PURGED_MAX: usize = 1024;
 /// An append request takes no further entry beyond this size, so that it crosses a slow link within its
 /// timeout.
@@ -45,8 +45,8 @@ struct Log {
     vote: Option<Vote>,
     purged: Option<LogId<u64>>,
     entries: BTreeMap<u64, Entry>,
-    /// The newest purged entries. A replication that was delayed may still ask for them, and would wait
-    /// forever.
+    /// The most recently purged entries. A delayed replication task may still read them, and would hang if they
+    /// were missing.
     recently_purged: BTreeMap<u64, Entry>,
 }
 
@@ -199,7 +199,8 @@ struct Worker {
     journal: Journal,
     /// Appends that wait for a sync.
     flushed: Vec<LogFlushed<Types>>,
-    /// After an error everything is refused: what is on disk is unknown until the journal is opened again.
+    /// The first write error. Once it is set, all writes fail, because the on-disk state is unknown until the
+    /// journal is reopened.
     failure: Option<String>,
     size: Arc<Size>,
 }
@@ -217,7 +218,7 @@ impl Worker {
         while let Some(job) = next {
             next = match job {
                 Job::Append(entries, callback) => {
-                    // A waiter gets any error from the sync.
+                    // Ignore the result: the following sync reports any error to the callback.
                     let _ = self.attempt(|journal| journal.append(&entries));
                     self.flushed.push(callback);
                     more()

@@ -25,7 +25,7 @@ impl Member {
         let mut image = MetadataImage::clone(&start.image);
         let mut end = start.end.0;
         for entry in entries {
-            // A proposal for an earlier offset is void, or is in the snapshot.
+            // Skip proposals below the end offset: they are either stale or already in the snapshot.
             if let EntryPayload::Normal(mut proposal) = entry.payload
                 && proposal.base_offset >= end
                 && let Ok(batch) = Batch::split_from(&mut proposal.batch)

@@ -22,9 +22,9 @@ use super::{ApplyResult, Proposal, Types, Voter};
 /// The state of a member's storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StorageState {
-    /// It is in use.
+    /// The storage is healthy and in use.
     Online,
-    /// It is blank, and the member waits for a majority of the initial voters.
+    /// The storage is empty, and the member is waiting for a majority of the initial voters.
     Bootstrapping,
     /// State was lost, and the member has not caught up with the other voters yet.
     Repairing,
@@ -64,16 +64,17 @@ pub struct Member {
     pub(super) leadership: watch::Sender<Leadership>,
     pub(super) storage: watch::Sender<StorageState>,
     pub(super) applied_index: watch::Sender<Option<u64>>,
-    /// See [`StartOptions::first_producer_id`]. It spreads with status responses, since any initial voter may
-    /// lead.
+    /// See [`StartOptions::first_producer_id`]. Voters share the value in status responses, because any initial
+    /// voter may become the first leader.
     pub(super) first_producer_id: AtomicI64,
-    /// The last entry of its imported snapshot, while it waits for the others to confirm that.
+    /// The last entry of the imported snapshot. Set only until a majority confirms that it imported the same
+    /// snapshot.
     pub(super) import: Mutex<Option<LogId>>,
-    /// None while the member is out of the quorum.
+    /// The running Raft instance; `None` while the member is out of the quorum.
     instance: Mutex<Option<Arc<Instance>>>,
     /// Held while the voters are changed, which takes several entries of the log.
     pub(super) changing: tokio::sync::Mutex<()>,
-    /// Makes it give up leadership, and leave the next election to the others.
+    /// Signals the member to resign as leader and not to run in the next election.
     pub(super) resign: Notify,
     pub(super) stop: CancellationToken,
     pub(super) task: TaskTracker,

@@ -108,7 +108,8 @@ impl MetadataLog {
     #[must_use]
     pub fn read(&self, from: Offset, last: LeaderEpoch, bytes_max: usize) -> Read {
         let parts = self.parts();
-        // Only an import lets a broker have an older epoch at or after the start.
+        // Also send the snapshot if the broker's last epoch precedes the log's first. At or after the log start
+        // offset, that happens only after `plimsoll migrate import`.
         if from < parts.start.end || (LeaderEpoch(0)..parts.start.epoch).contains(&last) {
             return Read::Snapshot(parts.snapshot.id);
         }
@@ -188,7 +189,7 @@ impl Parts {
 }
 
 impl Snapshot {
-    /// Writes an image as a snapshot. It begins with control records, those of the voters among them.
+    /// Encodes an image as a snapshot. The snapshot begins with control records, which include `voters`.
     #[must_use]
     pub fn new(id: SnapshotId, image: &MetadataImage, voters: &[(ControlType, Bytes)], now_ms: i64) -> Self {
         let mut bytes = BytesMut::new();

@@ -11,8 +11,8 @@ use super::ids::broker_id;
 use super::instance::{Instance, leads_majority};
 use super::member::{Leadership, Member, StorageState};
 
-/// A leader steps down after this many heartbeats without a majority. By then the others may have elected
-/// another, which brokers that reach only this one must find.
+/// A leader steps down after this many heartbeats without contact with a majority, so that its brokers look for
+/// the new leader that may have been elected.
 const CHECK_QUORUM_HEARTBEATS: u32 = 20;
 
 impl Instance {
@@ -30,7 +30,7 @@ impl Instance {
             let can_be_replaced = leadership.active && seen.membership_config.voter_ids().count() > 1;
             member.leadership.send_if_modified(|last| std::mem::replace(last, leadership) != *last);
             self.publish_progress(member, seen.last_applied.map(|applied| applied.index));
-            // While openraft waits for the disk, it neither sends heartbeats nor learns of its successor.
+            // Resign if openraft is blocked on the disk: it can neither send heartbeats nor learn of a new leader.
             if can_be_replaced && timeout(check_quorum_timeout, metrics.clone().changed()).await.is_err() {
                 tracing::warn!(waited = ?check_quorum_timeout, "giving up leadership of the quorum: a metadata write has not completed");
                 member.leadership.send_modify(|last| (last.leader, last.active) = (None, false));

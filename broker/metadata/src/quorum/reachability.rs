@@ -15,11 +15,12 @@ use super::supervisor::Supervisor;
 use super::{Transport, Vote};
 
 const PROBE_INTERVAL_HEARTBEATS: u32 = 5;
-/// Long enough for a slow link to connect, and well below a broker's session timeout.
+/// A leader counts as unreachable after this many heartbeats: long enough for a slow link to connect, and well
+/// below the broker session timeout.
 const UNREACHABLE_HEARTBEATS: u32 = 30;
 
 impl<T: Transport> Supervisor<T> {
-    /// Keeps the instance's set of refused leaders current. Runs until openraft stops.
+    /// Probes the leader, and maintains the set of leaders to ignore as unreachable. Runs until openraft stops.
     pub(super) async fn probe_leader(&self, instance: &Instance) {
         let heartbeat = self.member.config.heartbeat;
         let mut silent_since = BTreeMap::<u64, Instant>::new();
@@ -31,7 +32,8 @@ impl<T: Transport> Supervisor<T> {
             let Ok((vote, membership)) = state.await else { return };
             let leader = vote.leader_id.voted_for.filter(|id| vote.committed && *id != self.id());
 
-            // A refused leader stays refused as a candidate until it is reached again.
+            // Also probe the former leaders that were unreachable: their vote requests are ignored until a probe
+            // succeeds.
             let mut probed = instance.refused();
             probed.extend(leader);
             let began = Instant::now();

@@ -19,18 +19,18 @@ struct Slot {
     capacity_bytes: u64,
 }
 
-/// The two files.
+/// A pair of files that take turns holding the current value.
 pub(super) struct Slots {
     current: Slot,
     other: Slot,
     mark: Mark,
-    /// The current value's length, without what was added to it.
+    /// The current value's length, excluding the bytes appended after it.
     value_bytes: u64,
 }
 
 impl Slots {
-    /// Opens or creates an undamaged pair, with room for `capacity_bytes` in each file. The value is written
-    /// again: after a failed sync, what a file reads as may not be on the disk.
+    /// Opens or creates an undamaged pair of files, each with room for `capacity_bytes`. The value is rewritten,
+    /// because after a failed fsync it may exist only in the page cache.
     pub(super) fn open(disk: &dyn Disk, found: &Pair, capacity_bytes: u64) -> Result<Self, SlotError> {
         let mut slots = Self::allocate(disk, found, capacity_bytes)?;
         if let Some(value) = &found.value {
@@ -53,7 +53,8 @@ impl Slots {
         value: &[u8],
     ) -> Result<(), SlotError> {
         let mut slots = Self::allocate(disk, found, capacity_bytes)?;
-        // The zeros hide old additions, whose generation may be used again if its header was lost.
+        // Write zeros after the value to invalidate old appended entries. They could otherwise look valid, because
+        // a generation number may be reused after its header was lost.
         (0..2).try_for_each(|_| slots.replace_with_additions(value, &[0; 64], 0))
     }
 
@@ -88,7 +89,7 @@ impl Slots {
         self.current.write(HEADER_BYTES + self.value_bytes + at, bytes)
     }
 
-    /// Makes the first `appended_bytes` of the additions durable, and records that in the other file.
+    /// Syncs the first `appended_bytes` after the value, and records the synced length in the spare file.
     pub(super) fn sync(&mut self, appended_bytes: u64) -> Result<(), SlotError> {
         debug_assert!(appended_bytes >= self.mark.appended_bytes, "the mark never goes back in a generation");
         debug_assert!(
@@ -105,7 +106,8 @@ impl Slots {
         self.other.sync()
     }
 
-    /// Stores a copy of another pair's mark. It is a second line of defence, and not worth a sync.
+    /// Stores a copy of another file pair's synced position, to detect the loss of that pair. The copy is only an
+    /// extra check, so it is not synced.
     pub(super) fn witness(&self, pair: &Self) -> Result<(), SlotError> {
         self.other.write(WITNESS_AT, &pair.mark.encode())
     }
@@ -115,7 +117,8 @@ impl Slots {
         self.replace_with_additions(value, &[], 0)
     }
 
-    /// Like [`Self::replace`], atomically with `additions`, of which the mark covers `appended_bytes`.
+    /// Like [`Self::replace`], but atomically appends `additions` too. Their first `appended_bytes` are recorded
+    /// as synced.
     pub(super) fn replace_with_additions(
         &mut self,
         value: &[u8],
@@ -127,7 +130,7 @@ impl Slots {
         self.other.ensure(length + additions.len() as u64)?;
         self.other.write(HEADER_BYTES, value)?;
         if !additions.is_empty() {
-            // The header's checksum does not cover them: it must not reach the disk before they have.
+            // Sync `additions` before writing the header, because the header's checksum does not cover them.
             self.other.write(HEADER_BYTES + length, additions)?;
             self.other.sync()?;
         }
@@ -202,7 +205,7 @@ mod tests {
             slots.replace(value).unwrap();
             assert_eq!(read().value.unwrap().bytes, value);
         }
-        // A torn write leaves the value before it, and is no damage.
+        // After a torn write, the previous value is read and no damage is reported.
         slots.other.write(0, &header(slots.generation() + 1, b"four")).unwrap();
         assert_eq!((read().value.unwrap().bytes, read().damage()), ("three".into(), None));
     }

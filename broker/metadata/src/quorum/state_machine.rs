@@ -108,12 +108,14 @@ impl StateMachine {
         drop(slots);
         reserved.map(|()| needed).or_else(|error| {
             let snapshot_bytes = self.snapshot_bytes();
-            // A little more may be logged until the snapshot is taken.
+            // Require an eighth of the space to stay free, because the metadata may grow before the snapshot is
+            // taken.
             if snapshot_bytes <= room_bytes - room_bytes / 8 { Ok(snapshot_bytes) } else { Err(error) }
         })
     }
 
-    /// The current size of a snapshot. A clone of the state machine does not follow the log.
+    /// The size that a snapshot would have now. The image comes from the shared log, because `self` may be a stale
+    /// clone.
     fn snapshot_bytes(&self) -> u64 {
         let committed = self.log.committed().borrow().clone();
         Snapshot::new(self.state.end, &committed.image, &voters_records(&self.state.membership), 0)

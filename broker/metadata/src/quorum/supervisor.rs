@@ -64,7 +64,7 @@ impl<T: Transport> Supervisor<T> {
     pub(super) async fn poll(&self, members: &mut BTreeMap<u64, Voter>) -> Poll {
         let known = members.iter().map(|(id, voter)| (broker_id(*id), voter));
         let servers = self.options.bootstrap_servers.iter().map(|server| (BrokerId::NONE, server));
-        // The first request also has to connect.
+        // Double the RPC timeout, because the first request also has to open the connection.
         let responses = self.request_status(known.chain(servers), 2 * self.rpc_timeout()).join_all().await;
         let poll = Poll { own_id: self.id(), responses: responses.into_iter().flatten().collect() };
         members.extend(poll.membership().map(|membership| membership.nodes.clone()).unwrap_or_default());

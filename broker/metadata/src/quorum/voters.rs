@@ -135,8 +135,8 @@ impl Member {
     /// See [`MembershipError`].
     pub async fn update_voter(&self, id: BrokerId, voter: Voter) -> Result<(), MembershipError> {
         if self.voter(id, voter.directory)? != voter {
-            // Only the endpoint changes, not the vote. The leader may need this change to reach a majority
-            // again.
+            // Change only the endpoint, not the voter set. The leader may need the new endpoint to reach a
+            // majority.
             let nodes = ChangeMembers::SetNodes([(raft_id(id), voter)].into());
             self.raft().ok_or(MembershipError::NotLeading)?.change_membership(nodes, true).await?;
         }
@@ -221,7 +221,7 @@ impl Member {
 fn unfinished(seen: &RaftMetrics<u64, Voter>) -> Option<ChangeMembers<u64, Voter>> {
     let members = seen.membership_config.membership();
     if let [old, new] = members.get_joint_config().as_slice() {
-        // No leader removes itself.
+        // Revert to the old voter set if the new one would remove this leader.
         let voters = if new.contains(&seen.id) { new } else { old };
         return Some(ChangeMembers::ReplaceAllVoters(voters.clone()));
     }

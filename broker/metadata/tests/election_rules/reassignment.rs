@@ -4,7 +4,8 @@ use kafka_protocol::ResponseError;
 
 use super::cluster::{Cluster, TOPIC, ids};
 
-/// The partition moves from broker 1 to 2 and 3, and only 2 is complete.
+/// A cluster whose partition is being reassigned from broker 1 to brokers 2 and 3. Broker 2 has caught up, and 3
+/// has not.
 fn half_moved() -> Cluster {
     let mut cluster = Cluster::new(&[1]);
     cluster.reassign(Some(&[2, 3]), true).unwrap();

@@ -69,7 +69,7 @@ async fn await_leader(cluster: &mut Cluster, firewalled: &BTreeSet<i32>) -> bool
     false
 }
 
-/// Prints each step on standard error.
+/// Runs the simulation for one seed, and prints each step to stderr.
 async fn run(seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
     let voters = if random.random_bool(0.75) { 3 } else { 5 };
@@ -100,8 +100,8 @@ async fn run(seed: u64) {
         cluster.network.set_firewalled(firewalled.clone());
         sleep(Duration::from_millis(random.random_range(0..2_000))).await;
 
-        // A new voter without files cannot be told from one that has lost them, so it counts only once it has
-        // joined. An imported voter has files from the start.
+        // A voter with an empty disk counts towards the majority only once it has joined, because it looks like
+        // one that lost its files. A voter with imported files counts from the start.
         let counts = |id: &i32| {
             let state = cluster.storage_state(*id).filter(|_| !firewalled.contains(id));
             state.is_some_and(|state| is_imported || state == StorageState::Online)

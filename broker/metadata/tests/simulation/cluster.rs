@@ -22,7 +22,7 @@ pub(crate) const IDS: RangeInclusive<i32> = 1..=5;
 /// Small enough that the log is replaced by snapshots now and then.
 pub(crate) const FILE_BYTES: u64 = 32 << 10;
 const HEARTBEAT: Duration = Duration::from_millis(100);
-/// A controller may wait half a minute before it tries its disk again.
+/// This timeout is long because a controller may back off for 30 seconds after a disk failure.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 struct NoRules;
@@ -75,7 +75,7 @@ pub(crate) struct Cluster {
     written: Vec<String>,
     /// The leader of each epoch, and its last observed log end.
     leaders_by_epoch: BTreeMap<LeaderEpoch, (i32, Offset)>,
-    /// The content that any controller has had at these offsets.
+    /// The metadata image seen at each offset, on any controller.
     images: BTreeMap<Offset, Arc<MetadataImage>>,
 }
 

@@ -2,7 +2,7 @@
 
 const BLOCK_BYTES: usize = 4096;
 
-/// Positions are taken modulo the used part of the file.
+/// A way to corrupt a file. Byte positions are taken modulo the file's used length.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Damage {
     Missing,
@@ -28,7 +28,7 @@ impl Damage {
         ]
     }
 
-    /// Every kind, in the header, the mark, the value and the entries.
+    /// Every kind of damage, at positions in each part of a quorum file.
     pub(crate) fn matrix() -> impl Iterator<Item = Self> {
         let flips = [7, 8, 16, 520, 1032, 4096, 4300].map(Self::FlippedByte);
         let others =

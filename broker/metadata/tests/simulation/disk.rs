@@ -28,10 +28,10 @@ struct SimFile {
 #[derive(Default)]
 struct State {
     files: BTreeMap<String, SimFile>,
-    /// Counts crashes: files opened before the last one are of a dead process.
+    /// The number of crashes so far. A file handle opened before the last crash is invalid.
     incarnation: u64,
     older: Files,
-    /// Lost files have given their space back, so the disk is not full again.
+    /// Whether a file was deleted or truncated. That frees space, so `full` is ignored from then on.
     has_lost_files: bool,
     full: bool,
     broken: bool,

@@ -102,7 +102,7 @@ fn change_voter(cluster: &Cluster, id: BrokerId) {
     });
 }
 
-/// Prints each step on standard error.
+/// Runs the simulation for one seed, and prints each step to stderr.
 async fn run(seed: u64) {
     let (mut random, began) = (StdRng::seed_from_u64(seed), Instant::now());
     let mut cluster = Cluster::start(random.random(), [1, 3, 3, 5][random.random_range(0..4)]).await;

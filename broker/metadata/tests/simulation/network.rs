@@ -84,7 +84,7 @@ impl SimNetwork {
         self.0.lock().unwrap().status_only = status_only;
     }
 
-    /// One direction from `from` to `to`. A lost message gets no response.
+    /// Simulates the delay or loss of one message from `from` to `to`. A lost message gets no response.
     async fn pass(&self, from: i32, to: i32) {
         let (delay, lost) = {
             let mut state = self.0.lock().unwrap();

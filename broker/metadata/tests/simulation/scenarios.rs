@@ -21,7 +21,7 @@ async fn write(cluster: &mut Cluster, prefix: &str, count: usize) {
     }
 }
 
-/// A quorum in which all files have changed since the disks' older copies were taken.
+/// A quorum whose disks each have a backup, and whose files have all changed since that backup.
 async fn aged(voters: i32) -> Cluster {
     let mut cluster = Cluster::start(1, voters).await;
     write(&mut cluster, "old", PAST_SNAPSHOT).await;
@@ -96,7 +96,7 @@ async fn a_reformatted_voter_elects_nobody_who_lacks_what_it_acknowledged() {
     sleep(LONG).await;
     assert!(cluster.leader().is_none(), "{cluster}");
 
-    // The victim learns its floor, but the only complete log is gone again before the victim has copied it.
+    // Let the damaged voter learn the leader's log end, but not replicate the log before the leader is down again.
     cluster.network.set_status_only(true);
     cluster.revive(leader).await;
     sleep(LONG).await;

@@ -7,8 +7,8 @@ const PREFIX_BYTES: usize = 8;
 /// The size of an empty record batch.
 const BATCH_BYTES_MIN: usize = 61;
 
-/// The end of a run of frames. Each checksum covers the one before it, so that leftovers of an older
-/// generation are never taken for entries of this one.
+/// The end of the framed entries in a log file. Each frame's checksum covers the previous checksum, so stale
+/// frames from before the file was rewritten are never read as valid entries.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct End {
     pub(crate) at: u64,
@@ -45,7 +45,7 @@ pub(crate) fn write(entries: impl Iterator<Item = Entry>, mut end: End) -> (Vec<
 pub(crate) struct Scan {
     pub(crate) entries: Vec<Entry>,
     pub(crate) valid_bytes: u64,
-    /// The entries end because of damage, not at a torn write or the real end.
+    /// Whether the scan stopped at corruption, rather than at a torn write or the end of the log.
     pub(crate) is_damaged: bool,
 }
 
@@ -87,14 +87,14 @@ fn has_later_entry(tail: &[u8], last: Option<LogId>) -> bool {
     if let Some((prefix, body)) = tail.split_first_chunk::<PREFIX_BYTES>()
         && postcard::from_bytes::<LogId>(body).is_ok_and(|id| next > 0 && id.index == next && id.term >= term)
     {
-        // Version 1 truncated its log by zeroing one prefix.
+        // A zeroed frame prefix is not corruption: format version 1 truncated the log that way.
         return *prefix != [0; PREFIX_BYTES];
     }
     let used = tail.iter().rposition(|byte| *byte != 0).unwrap_or_default();
     let mut entries = (0..used).filter_map(|at| {
         let (_, body, _) = split_frame(tail.get(at..)?)?;
-        // Only batches are distinctive enough not to occur by chance. The borrowed form avoids copying
-        // candidates.
+        // Look only for record batch entries, because random bytes could decode as a shorter entry. Parse into a
+        // borrowed slice first to avoid copying each candidate.
         let (_, rest) = postcard::take_from_bytes::<(LogId, u8, i64, &[u8])>(body).ok()?;
         (rest.is_empty() && body.len() > BATCH_BYTES_MIN).then(|| decode::<Entry>(body))?
     });

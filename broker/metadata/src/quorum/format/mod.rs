@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 pub const FORMAT_VERSION: u8 = 2;
 
 pub(super) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    // Writing into a Vec fails for no type that is used here: all know their lengths.
+    // Serializing into a `Vec` fails only for sequences of unknown length, which these types do not have.
     postcard::to_allocvec(value).unwrap_or_default()
 }
 

@@ -10,16 +10,17 @@ use super::{FORMAT_VERSION, checksum};
 
 /// The header fills a page, so that it is never written together with the value.
 pub(crate) const HEADER_BYTES: u64 = 4096;
-/// The position of the pair's own mark. Each mark has its own sector.
+/// The file offset of the `Mark`, which records how much of this file pair is synced. It has its own sector.
 pub(crate) const MARK_AT: u64 = 512;
-/// The position of a copy of another pair's mark, which exposes the loss of both files of that pair.
+/// The file offset of a copy of another file pair's `Mark` (its synced position). The copy detects the loss of
+/// both files of that pair.
 pub(crate) const WITNESS_AT: u64 = 1024;
 const MAGIC: &[u8; 7] = b"plimsol";
 const BLOCK_BYTES: usize = 32;
 /// The value's header has not changed since this version.
 const HEADER_VERSION: u8 = 1;
 
-/// The three pairs of a member.
+/// What a pair of files stores: the vote, the log or the snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Vote,
@@ -43,7 +44,7 @@ impl Kind {
     }
 }
 
-/// A lower bound on the durable content of a pair.
+/// Records how much of a file pair is known to be synced to disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Mark {
     pub(crate) generation: u64,
@@ -68,7 +69,7 @@ pub(crate) fn header(generation: u64, value: &[u8]) -> Vec<u8> {
     Block { version: HEADER_VERSION, generation, length: value.len() as u64 }.encode(value)
 }
 
-/// The layout that headers and marks share.
+/// The on-disk layout of both a file header and a `Mark`.
 struct Block {
     version: u8,
     generation: u64,
@@ -85,7 +86,7 @@ impl Block {
         bytes
     }
 
-    /// Does not verify the checksum.
+    /// Parses the block at offset `at`, without verifying its checksum.
     fn parse(file: &[u8], at: u64) -> Option<Self> {
         let (digit, fields) = file.get(at as usize..)?.strip_prefix(MAGIC)?.split_first()?;
         let (generation, fields) = fields.split_first_chunk()?;
@@ -123,7 +124,7 @@ pub(crate) struct Pair {
     files: [Bytes; 2],
     /// The newest valid value.
     pub(crate) value: Option<Value>,
-    /// The highest mark; `None` for new files and for those of version 1.
+    /// The highest synced position recorded in either file; `None` for new files and for format version 1.
     pub(crate) mark: Option<Mark>,
 }
 
@@ -137,7 +138,7 @@ impl Pair {
         Self { kind, files, value, mark }
     }
 
-    /// Raises the mark to the copy that `other` holds.
+    /// Advances this pair's synced position (`mark`) to the backup copy stored in `other`, if that is higher.
     pub(crate) fn add_witness(&mut self, other: &Self) {
         self.mark = other.files.iter().filter_map(|file| Mark::read(file, WITNESS_AT)).chain(self.mark).max();
     }
@@ -173,19 +174,20 @@ impl Pair {
         Some((self.kind.file(lost), self.describe(lost).to_owned()))
     }
 
-    /// Files that have lost their mark, which loses no state as long as there is no [`Self::damage`].
+    /// The names of the files whose `Mark` is missing. This is harmless unless there is also [`Self::damage`].
     pub(crate) fn unmarked_files(&self) -> impl Iterator<Item = String> {
         let is_unmarked =
             |index: &u64| self.mark.is_some() && Mark::read(self.file(*index), MARK_AT).is_none();
         (0..2).filter(is_unmarked).map(|index| self.kind.file(index))
     }
 
-    /// Without marks, only the other file's header can show that it held no newer value.
+    /// Whether the spare file's header proves that it held no newer value than the current file. Used when neither
+    /// file has a `Mark`.
     fn is_spare_older(&self) -> bool {
         let spare = self.file(self.generation() + 1);
         let is_unused = spare.iter().take(HEADER_BYTES as usize + BLOCK_BYTES).all(|byte| *byte == 0);
         match self.generation() {
-            // The loss of a snapshot that matters shows as a gap before the log.
+            // Snapshots need no check here: losing a needed one is detected as a gap before the log start.
             _ if self.kind == Kind::Snapshot => true,
             0 => is_unused,
             1 => is_unused && spare.len() as u64 > HEADER_BYTES,

@@ -56,13 +56,13 @@ impl From<Vote> for quorum::Vote {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredVote {
     pub(crate) vote: Vote,
-    /// An upper bound of the log that this voter lost. It supports no candidate with a shorter log, itself
-    /// included.
+    /// If this voter has lost its log, an upper bound on that log's last entry. The voter does not vote for a
+    /// candidate with a shorter log, including itself.
     pub(crate) floor: Option<LogId>,
 }
 
 impl StoredVote {
-    /// Version 1 has no floor.
+    /// Decodes a stored vote. Format version 1 lacks the `floor` field.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         super::decode(bytes).or_else(|| Some(Self { vote: super::decode(bytes)?, floor: None }))
     }

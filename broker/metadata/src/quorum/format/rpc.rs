@@ -43,12 +43,12 @@ pub(crate) enum Request {
         last: Option<LogId>,
     },
     Snapshot(SnapshotChunk),
-    /// Since version 2.
+    /// Requests the receiver's status. Added in format version 2.
     Status,
 }
 
 impl Request {
-    /// The vote of the leader or candidate that sends it.
+    /// The vote of the leader or candidate that sent this request.
     pub(crate) const fn vote(&self) -> Option<Vote> {
         match self {
             Self::Append(Append { vote, .. })
@@ -185,13 +185,15 @@ pub(crate) struct Status {
     /// The newest format version that it supports.
     pub(crate) version: u8,
     pub(crate) vote: Vote,
-    /// Its last entry, or the upper bound of the log that it lost if that is higher.
+    /// The controller's last log entry. If it has lost a log that may have been longer, an upper bound on that
+    /// log's last entry.
     pub(crate) last: Option<LogId>,
-    /// Empty if unknown.
+    /// The quorum's membership, or an empty one if the controller does not know it.
     pub(crate) membership: Membership,
-    /// It has heard from a leader, or as the leader from a majority, within the election timeout.
+    /// Whether the controller has heard from a leader within the election timeout. A leader must have heard from a
+    /// majority.
     pub(crate) has_leader: bool,
-    /// It has lost state and has not caught up yet.
+    /// Whether the controller has lost its Raft state and has not caught up yet.
     pub(crate) is_repairing: bool,
     /// The lowest producer id that a forced new quorum may issue; otherwise 0.
     pub(crate) first_producer_id: i64,

@@ -1,4 +1,4 @@
-//! Chooses the log that a quorum continues with, and writes it for the other program.
+//! Chooses the metadata log to migrate, and writes it in the target's format: Plimsoll's or Apache Kafka's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -17,8 +17,8 @@ use crate::image::MetadataImage;
 use crate::quorum::voter_records::control_records;
 use crate::quorum::{Snapshot, SnapshotId, Voter};
 
-/// Brokers ignore a leader whose epoch is below one that they have seen, and a lost voter may have raised its
-/// epoch once a second for a day.
+/// The epoch bump when a voter's log is unavailable. Brokers ignore a leader with a lower epoch than they have
+/// seen, and that voter may have bumped its epoch once a second for a day.
 const LOST_VOTER_EPOCHS: i32 = 100_000;
 
 /// The metadata that every voter continues with. The same saved logs give the same handover on each node.
@@ -82,8 +82,8 @@ impl Handover {
     }
 
     fn of(log: &SavedLog) -> Self {
-        // No broker has this offset in this epoch, so each loads the snapshot. That also ends a metadata
-        // transaction which a broker has seen begin.
+        // Use an offset and epoch that no broker has, to force every broker to load the snapshot. That also ends
+        // any metadata transaction that is open on a broker.
         let id = SnapshotId {
             end: Offset(log.end_offset.saturating_add(1)),
             epoch: LeaderEpoch(log.last_epoch.saturating_add(1)),
@@ -191,7 +191,8 @@ impl Handover {
         })
     }
 
-    /// A voter that began in a static quorum has no directory id, which Kafka's dynamic quorum needs.
+    /// The voters with their directory ids filled in. Kafka's dynamic quorum requires the ids, but voters from a
+    /// static quorum have none.
     fn identified_voters(&self) -> Result<BTreeMap<BrokerId, Voter>, MigrationError> {
         let identify = |(id, voter): (&BrokerId, &Voter)| {
             let known = [Some(&voter.directory), self.directories.get(id)];

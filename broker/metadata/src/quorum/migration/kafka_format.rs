@@ -24,7 +24,7 @@ pub fn kafkas_first_records(metadata_dir: &Path) -> impl Iterator<Item = Metadat
             }
         }
     }
-    // Kafka leaves out the features that are off.
+    // Emit a level for every supported feature, because Kafka writes no record for a disabled one.
     let levels =
         SUPPORTED_FEATURES.iter().filter(|_| image.features().next().is_some()).map(|(name, levels)| {
             let feature_level = image.feature(name).clamp(*levels.start(), *levels.end());

@@ -138,7 +138,8 @@ impl Replay {
         for batch in Batches::new(fs::read(path).map_err(MigrationError::io("read", path))?.into()) {
             let batch = batch.and_then(|batch| batch.verify_crc().map(|()| batch));
             let batch = batch.map_err(|error| damaged(error.to_string()))?;
-            // The records in the snapshot of `format` are not part of the log until a leader appends them.
+            // Skip the metadata records of the bootstrap snapshot (offset 0): they take effect only when a leader
+            // appends them to the log.
             if id.end > Offset(0) || batch.header.attributes.is_control() {
                 self.apply(&batch, path)?;
             }
@@ -235,8 +236,8 @@ fn intact_batch(mut bytes: Bytes) -> Option<Batch> {
     Batch::split_from(&mut bytes).ok().filter(|batch| batch.verify_crc().is_ok())
 }
 
-/// Whether the bytes from `position` on are a write that did not finish, which no follower or leader has
-/// acknowledged. A complete batch that fails its CRC is damage, and so is anything before an intact batch.
+/// Whether the bytes from `position` on are a torn write, which was never acknowledged. A complete batch with a
+/// bad CRC, or invalid bytes followed by a valid batch, are corruption instead.
 fn is_torn_tail(file: &File, position: u64, size_bytes: u64) -> io::Result<bool> {
     let Some(length) = usize::try_from(size_bytes - position).ok().filter(|it| *it <= BATCH_BYTES_MAX) else {
         return Ok(false);

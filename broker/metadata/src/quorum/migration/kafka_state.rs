@@ -16,7 +16,7 @@ pub(super) const FILE: &str = "quorum-state";
 #[serde(rename_all = "camelCase")]
 pub(super) struct QuorumState {
     pub(super) leader_epoch: i32,
-    /// Only a static quorum lists them.
+    /// The voters. Kafka lists them here only for a static quorum.
     current_voters: Option<Vec<ListedVoter>>,
 }
 

@@ -24,7 +24,7 @@ const VERSION: u8 = b'1';
 
 /// A controller's whole log, replayed. Its end may be uncommitted.
 pub(super) struct Replayed {
-    /// Orders the logs of one quorum, as an election does.
+    /// The position of the last entry, used to find the most up-to-date log as in a Raft election.
     pub(super) position: LogId,
     /// The highest epoch that the controller has seen.
     pub(super) quorum_epoch: i32,

@@ -39,7 +39,7 @@ pub(super) struct Seed<'a> {
 }
 
 impl Seed<'_> {
-    /// The entry that the snapshot stands for. Voters with different imports have different ids.
+    /// The Raft log id at which the imported snapshot ends. Different imports get different ids.
     fn last(&self) -> LogId {
         let id = self.snapshot.id;
         LogId { term: id.epoch.0.unsigned_abs().into(), index: id.end.0.unsigned_abs() }
@@ -58,7 +58,8 @@ impl Seed<'_> {
         encode(&StoredSnapshot { meta: (&meta).into(), end: id.end.0, epoch: id.epoch.0, bytes })
     }
 
-    /// A broker's registration can change every partition, and a snapshot grows with it.
+    /// The space needed for the log and snapshot files. It includes headroom, because one broker registration can
+    /// write a record for every partition and enlarge the snapshot.
     pub(super) fn footprint(&self) -> Footprint {
         let bytes = self.stored_snapshot().len() as u64;
         Footprint { log_bytes: bytes + bytes / 2, snapshot_bytes: bytes + bytes / 4 + 1024 }

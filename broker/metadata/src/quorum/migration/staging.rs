@@ -88,7 +88,7 @@ impl<'a> Replacement<'a> {
         self.advance("part", "ready")
     }
 
-    /// Completes a replacement that was staged, and discards one that was not.
+    /// Installs the new files if they were written completely, and discards them otherwise.
     fn finish(&self) -> io::Result<()> {
         let backup = self.backup();
         let install = self.staged("install");
