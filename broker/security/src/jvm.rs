@@ -27,9 +27,9 @@ const VARIABLES: [&str; 10] = [
     "_JAVA_OPTIONS",
 ];
 
-/// The beginnings of the options that name a file with further options or security properties.
+/// Prefixes of the JVM options that name a file with further options or security properties.
 const INDIRECT: [&str; 3] = ["@", "-XX:VMOptionsFile", "-Djava.security.properties"];
-/// The beginnings of the options that narrow which peers Java's TLS accepts.
+/// Prefixes of the JVM options that restrict which peers Java's TLS accepts.
 const TLS_RESTRICTIONS: [&str; 10] = [
     "-Dcom.redhat.fips",
     "-Dcom.sun.net.ssl.checkRevocation",
@@ -42,7 +42,8 @@ const TLS_RESTRICTIONS: [&str; 10] = [
     "-Djdk.tls.server.",
     "-Docsp.",
 ];
-/// The ends of those among them that do not. Kafka overrides the protocols with `ssl.enabled.protocols`.
+/// Suffixes of the options that match `TLS_RESTRICTIONS` but restrict no peer. `.protocols` is listed because
+/// Kafka overrides it with `ssl.enabled.protocols`.
 const HARMLESS: [&str; 5] = [
     ".protocols",
     "disableExtensions",
@@ -51,7 +52,7 @@ const HARMLESS: [&str; 5] = [
     "enableStatusRequestExtension",
 ];
 
-/// The options that restrict TLS with one value.
+/// JVM options that restrict TLS only when set to the value given here.
 const RESTRICTING_VALUES: [(&str, &str); 2] =
     [("-Djavax.net.ssl.trustStoreType", "PKCS11"), ("-Djdk.tls.allowLegacyMasterSecret", "false")];
 
@@ -91,8 +92,9 @@ pub fn settings(variable: impl Fn(&str) -> Option<String>) -> Result<Settings, O
     Ok(settings)
 }
 
-/// The start scripts split at white space and keep quotes, so a quote can be part of a password. The JVM removes
-/// quotes. So does this where Kafka could not start otherwise: around an option, or around the JAAS file's path.
+/// Splits a variable into options. The JVM removes quotes, but Kafka's start scripts keep them, so a quote can be
+/// part of a password. In the scripts' variables, quotes are removed only where Kafka could not start with them:
+/// around an option or the JAAS file's path.
 fn split(variable: &str, text: &str) -> Option<Vec<String>> {
     const QUOTES: [char; 2] = ['"', '\''];
     let is_quoted =
@@ -142,7 +144,7 @@ pub(crate) fn property<'a>(settings: &'a Settings, name: &str) -> Option<&'a str
     settings.get(&format!("-D{name}")).map(String::as_str)
 }
 
-/// Whether a property that lists items has `item`, if it is set.
+/// Whether the list-valued system property `name` contains `item`; `None` if the property is not set.
 pub(crate) fn lists(settings: &Settings, name: &str, item: &str) -> Option<bool> {
     property(settings, name).map(|list| list.split(',').any(|listed| listed.trim() == item))
 }
@@ -153,7 +155,7 @@ pub(crate) fn expand<'a>(settings: &Settings, text: &'a str) -> Result<String, &
     let mut expanded = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("${") {
-        // Java keeps `${{name}}`, and a placeholder without an end.
+        // Java leaves `${{name}}` and an unterminated placeholder unexpanded.
         let is_kept = after.starts_with('{');
         let Some((name, after)) = after.split_once(if is_kept { "}}" } else { "}" }) else { break };
         expanded.push_str(before);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 /// The identity of a connection's client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Principal {
-    /// `User`, for all that Kafka itself knows.
+    /// The principal type. Kafka's built-in principals all have the type `User`.
     pub kind: Arc<str>,
     /// The name within its kind.
     pub name: Arc<str>,

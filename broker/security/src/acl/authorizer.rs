@@ -13,7 +13,7 @@ use crate::Principal;
 
 /// The principal of an ACL that applies to every client, of whichever principal type.
 const EVERYONE: &str = "User:*";
-/// The name with which Kafka finds out whether a client may use resources that no ACL names.
+/// The dummy resource name that Kafka authorizes to test whether a client may use resources that no ACL names.
 const PROBE_NAME: &str = "hardcode";
 
 /// The sender of a request.
@@ -71,7 +71,7 @@ impl Authorizer {
         Self { super_users: super_users.into_iter().collect(), allows_unprotected, by_type: HashMap::new() }
     }
 
-    /// Adds an ACL. One with a number from a later Kafka release applies to no request here, and is skipped.
+    /// Adds an ACL. An ACL with an enum code from a later Kafka release can match no request, and is skipped.
     pub fn insert(&mut self, acl: &AccessControlEntryRecord) {
         let Some((kind, pattern, principal, rule)) = parse(acl) else { return };
         let acls = self.by_type.entry(kind).or_default();

@@ -12,19 +12,19 @@ const TEXT_BYTES_MAX: usize = i16::MAX as usize;
 /// The reason why an ACL cannot be created.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidAcl {
-    /// A number is unknown, or is only valid in a filter.
+    /// An enum code is unknown, or is valid only in a filter.
     #[error("{1} is not a valid {0} for an ACL")]
     Code(&'static str, i8),
-    /// A text is empty or too long.
+    /// A string field is empty or too long.
     #[error("the {0} must have 1 to {TEXT_BYTES_MAX} bytes")]
     Length(&'static str),
-    /// The cluster resource has another name.
+    /// The cluster resource is not named `kafka-cluster`.
     #[error("the name of the cluster resource must be kafka-cluster")]
     ClusterName,
     /// The principal has no type.
     #[error("`{0}` is not a principal: write TYPE:NAME, such as User:alice")]
     Principal(String),
-    /// The host has a slash, but is no network.
+    /// The host contains a slash, but is not valid CIDR notation.
     #[error("`{0}` is not a network in CIDR notation, such as 10.1.0.0/16 or 2001:db8::/32")]
     Network(String),
 }

@@ -9,7 +9,7 @@ macro_rules! codes {
         }
 
         impl $name {
-            /// The value with this number. The numbers that only filters use have none.
+            /// The variant with this protocol code; `None` for unknown codes and filter-only codes such as `ANY`.
             #[must_use]
             pub const fn from_code(code: i8) -> Option<Self> {
                 match code {
@@ -48,7 +48,7 @@ codes! {
     enum PatternType {
         /// The resource of that name, or all resources for `*`.
         Literal = 3,
-        /// All resources whose names begin with it.
+        /// All resources whose names begin with the ACL's resource name.
         Prefixed = 4,
     }
 

@@ -5,7 +5,7 @@ use wire::records::metadata::AccessControlEntryRecord;
 use super::patterns::WILDCARD;
 use super::{Operation, PatternType, Permission, ResourceType};
 
-/// A filter with the numbers of the protocol. A missing text matches every text.
+/// An ACL filter, with enums as protocol codes. A string field that is `None` matches any value.
 #[derive(Clone, Copy, Debug)]
 pub struct AclFilter<'a> {
     /// A [`ResourceType`], or [`ANY`](Self::ANY).
@@ -30,7 +30,7 @@ impl AclFilter<'_> {
     /// The pattern type that selects the ACLs which apply to the named resource.
     pub const MATCH: i8 = 2;
 
-    /// Whether all its numbers are known.
+    /// Whether all of the filter's enum codes are known.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         (self.resource_type == Self::ANY || ResourceType::from_code(self.resource_type).is_some())

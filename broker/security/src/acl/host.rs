@@ -11,7 +11,8 @@ pub(super) enum HostPattern {
         address: IpAddr,
         bits: u32,
     },
-    /// Kafka stores any text, such as a host name, but compares it only with addresses.
+    /// Matches no client. Kafka accepts any string as the host, such as a host name, but compares it only with IP
+    /// addresses.
     Nothing,
 }
 
@@ -70,7 +71,8 @@ const fn width(address: IpAddr) -> u32 {
     if address.is_ipv4() { 32 } else { 128 }
 }
 
-/// The only spelling that matches in Kafka: IPv6 has all eight groups, without `::` or leading zeros.
+/// Formats an address as Java does, which is the only form that matches in a Kafka ACL: IPv6 has all eight groups,
+/// without `::` or leading zeros.
 fn java_text(address: IpAddr) -> String {
     match address {
         IpAddr::V4(address) => address.to_string(),

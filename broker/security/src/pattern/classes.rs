@@ -1,4 +1,4 @@
-//! Java's named sets of characters, and the text of a set for the engine.
+//! Java's predefined character classes, and the formatting of a class for the Rust regex engine.
 
 use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, HirKind};
 
@@ -6,7 +6,7 @@ use super::PatternError;
 
 pub(super) type Set = ClassUnicode;
 
-/// Each POSIX class in ASCII, and under the flag `U`.
+/// Each POSIX character class, with its ASCII definition and its Unicode definition (Java's flag `U`).
 const POSIX: &[(&str, &str, &str)] = &[
     ("ASCII", "[[:ascii:]]", "[[:ascii:]]"),
     ("Alnum", "[[:alnum:]]", r"[\p{Alphabetic}\d]"),
@@ -94,7 +94,8 @@ pub(super) fn add_cases(set: &mut Set, is_unicode: bool) {
     set.union(&letters);
 }
 
-/// The text of a set. A hyphen goes first, because the engine drops the backslash before one.
+/// Formats a set as a regex character class. A hyphen goes first, because the regex engine drops the backslash of
+/// an escaped hyphen.
 pub(super) fn text(set: &Set) -> String {
     let mut others = set.clone();
     others.difference(&range('-', '-'));

@@ -19,17 +19,17 @@ pub(crate) enum PatternError {
     Engine(Box<fancy_regex::Error>),
 }
 
-/// Java throws an exception here, or the match takes too long. The client must be refused: a later rule might give it
-/// a name that this one was to withhold.
+/// The match took too long, or Java would throw an exception. The client must be refused, because falling through
+/// to a later mapping rule could give it the wrong principal.
 #[derive(Debug)]
 pub(crate) struct MatchError;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Pattern {
     general: Compiled,
-    /// For text without a line terminator. `$` then needs no look-around, with which the engine would backtrack.
+    /// The regex for input without line terminators. Its `$` needs no look-around, which avoids backtracking.
     one_line: Compiled,
-    /// Whether it matches as in Java only on ASCII text.
+    /// Whether the translated regex is equivalent to Java's only for ASCII input.
     needs_ascii: bool,
 }
 

@@ -4,7 +4,7 @@
 use super::PatternError::{self, Expected, Unsupported};
 use super::classes::{self, Set};
 
-/// It bounds the recursion.
+/// The maximum nesting depth of a pattern, which bounds the parser's recursion.
 const NESTING_MAX: usize = 50;
 pub(super) const LINE_TERMINATORS: [char; 5] = ['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'];
 const DOT: &str = r"[^\n\r\x85\u2028\u2029]";
@@ -39,7 +39,8 @@ struct Translator<'a> {
 
 pub(super) struct Translated {
     pub(super) text: String,
-    /// Whether a back-reference ignores case. The engine folds other letters than Java, except in ASCII.
+    /// Whether the pattern has a case-insensitive back-reference. The Rust engine's case folding agrees with
+    /// Java's only for ASCII.
     pub(super) needs_ascii: bool,
 }
 
@@ -101,7 +102,7 @@ impl<'a> Translator<'a> {
         }
     }
 
-    /// There is none if a group only sets flags.
+    /// Translates one atom. Returns `None` for a group that only sets flags, such as `(?i)`.
     fn atom(&mut self, depth: usize) -> Result<Option<String>, PatternError> {
         Ok(Some(match self.next()? {
             '(' => return self.group(depth + 1),
@@ -213,7 +214,8 @@ impl<'a> Translator<'a> {
         Ok(format!(r"(?{}:\{group})", if self.flags.ignores_case { "i" } else { "" }))
     }
 
-    /// A further digit belongs to a back-reference only if a group with that number has begun.
+    /// Parses a back-reference's group number. Another digit is consumed only if a group with the resulting number
+    /// has been opened.
     fn group_number(&mut self) -> usize {
         let mut number = 0;
         while let Some(digit) = self.rest.chars().next().and_then(|digit| digit.to_digit(10)) {
@@ -260,7 +262,7 @@ impl<'a> Translator<'a> {
             self.next()?.into()
         };
         let mut set = classes::property(&name, self.flags.has_unicode_classes)?;
-        // Java widens only the properties that name a letter case.
+        // In Java, case-insensitive matching affects only the properties that name a letter case, such as `Lower`.
         if self.flags.ignores_case
             && ["Lower", "Upper", "Ll", "Lu", "Lt"].iter().any(|cased| name.contains(cased))
         {
@@ -273,7 +275,7 @@ impl<'a> Translator<'a> {
         Ok(set)
     }
 
-    /// A character by its code, which has `least` to `most` digits.
+    /// Parses a character code of `least` to `most` digits.
     fn code(&mut self, radix: u32, least: usize, most: usize) -> Result<char, PatternError> {
         let length = self.rest.chars().take(most).take_while(|digit| digit.is_digit(radix)).count();
         let (digits, rest) = self.rest.split_at(length);
@@ -374,7 +376,8 @@ impl<'a> Translator<'a> {
     }
 }
 
-/// Java ends `(.*)*` with an empty iteration, which the engine leaves out, so the group would have another text.
+/// Rejects a repeated capturing group that can be empty, such as `(.*)*`. Java runs a final empty iteration and
+/// the Rust engine does not, so they would capture different text.
 fn check_repetition(atom: &str, quantifier: &str) -> Result<(), PatternError> {
     let may_capture_nothing = || {
         regex_syntax::parse(atom).is_ok_and(|parsed| {

@@ -24,8 +24,8 @@ pub struct SaslClient {
 }
 
 impl SaslClient {
-    /// Reads the login for the mechanism that `mechanism_key` names. A node passes the `listener` that it
-    /// connects to, and a command passes none.
+    /// Reads the login for the mechanism that `mechanism_key` names. A broker or controller passes the `listener`
+    /// that it connects to; a CLI command passes `None`.
     ///
     /// # Errors
     /// When the settings give no usable login.

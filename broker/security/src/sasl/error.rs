@@ -32,7 +32,7 @@ impl AuthenticationError {
         Self::new("a message arrived after the exchange had ended")
     }
 
-    /// Sets the client's message, unless there is one already.
+    /// Sets the error message that is sent to the client, unless one is already set.
     pub(super) fn telling(mut self, message: impl Into<String>) -> Self {
         if self.client_message.is_empty() {
             self.client_message = message.into();

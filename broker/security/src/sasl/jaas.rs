@@ -106,8 +106,8 @@ impl Parser<'_> {
         }
         let end = self.rest.find(|letter: char| letter <= ' ' || "=;{}\"'".contains(letter));
         let (mut word, mut rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
-        // To Java a slash begins a comment. It is taken literally only where that comment would hide the entry's end,
-        // so that Kafka could not have started.
+        // In Java, an unquoted slash starts a comment. Treat the slash as literal only if the comment would
+        // swallow the end of the entry, which Kafka would reject anyway.
         if let Some(slash) = word.find('/') {
             let (before, comment) = self.rest.split_at(slash);
             let after_line = comment.split_once(LINE_ENDS).map_or("", |(_, rest)| rest);

@@ -16,7 +16,7 @@ pub(super) const BUILT_IN: [&str; 4] = [PLAIN, SCRAM, OAUTH, KERBEROS];
 /// The options of a mechanism's login module.
 #[derive(Debug)]
 pub(super) struct LoginModule {
-    /// The key that the options came from, or that would give them.
+    /// The config key that the options came from or, if there are none, the key to set.
     key: String,
     options: BTreeMap<String, Secret>,
     /// The `user_NAME` options of all `PlainLoginModule` entries.
@@ -24,7 +24,8 @@ pub(super) struct LoginModule {
 }
 
 impl LoginModule {
-    /// Without any JAAS configuration there are no options. Each mechanism names those that it misses.
+    /// Finds the mechanism's login module. Without a JAAS configuration its options are empty, and the mechanism
+    /// reports any that it requires.
     pub(super) fn find(settings: &Settings<'_>, mechanism: Mechanism) -> Result<Self, SettingError> {
         if let Some(option) = jvm::indirect(settings.properties) {
             let reason = "this JVM option names a file that is not read, and that may have security settings";
@@ -84,7 +85,7 @@ fn with_prefix(options: &BTreeMap<String, Secret>, prefix: &str) -> impl Iterato
         .filter_map(move |(name, value)| Some((name.strip_prefix(prefix)?.to_owned(), value.clone())))
 }
 
-/// The first entry that has a user gives the password.
+/// Collects the PLAIN users and passwords. If several JAAS entries define a user, the first wins.
 fn plain_users(entries: &[Entry]) -> BTreeMap<String, Secret> {
     let entries = entries.iter().rev().filter(|entry| entry.class == PLAIN);
     entries.flat_map(|entry| with_prefix(&entry.options, "user_")).collect()

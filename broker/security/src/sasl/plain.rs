@@ -33,10 +33,10 @@ impl ServerState for Server {
             return Err(AuthenticationError::malformed("PLAIN message"));
         };
         let known = self.users.get(user);
-        // An unknown user takes as long as a wrong password.
+        // Compare the password even for an unknown user, so that timing does not reveal which users exist.
         let matches = known.unwrap_or(&Secret::default()).matches(password);
         if !matches || user.is_empty() || password.is_empty() {
-            // An unknown name may be a password that was typed into the wrong field.
+            // Do not log an unknown user name: it may be a password that was typed into the wrong field.
             let cause =
                 known.map_or("unknown user".to_owned(), |_| format!("wrong password for {}", quoted(user)));
             return Err(AuthenticationError::new(cause)

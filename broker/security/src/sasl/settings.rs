@@ -76,7 +76,8 @@ pub fn foreign_class(key: &str, value: &str) -> Option<String> {
 /// The reason for refusing a secret that [`is_unresolved`].
 pub(super) const UNRESOLVED: &str = "a ${provider:...} variable was not resolved, and its text must not serve as a secret. Add the provider to config.providers";
 
-/// Whether a whole value is a config provider's variable. Anybody who has seen the template knows such a secret.
+/// Whether the value is an unresolved config provider variable, `${provider:...}`. That text is not secret, so it
+/// must not be used as a password or key.
 pub(super) fn is_unresolved(value: &str) -> bool {
     value.strip_prefix("${").and_then(|rest| rest.strip_suffix('}')).is_some_and(|inner| inner.contains(':'))
 }
@@ -88,9 +89,9 @@ fn is_among(class: &str, known: &[&str]) -> bool {
 /// The properties as one listener, or one of its mechanisms, sees them.
 pub(super) struct Settings<'a> {
     pub(super) properties: &'a Properties,
-    /// The listener's name in lower case. A command's client has none.
+    /// The listener's name in lower case; `None` for a CLI client.
     pub(super) listener: Option<String>,
-    /// The most specific comes first, and the last is empty.
+    /// The key prefixes to try, most specific first. The last is the empty prefix.
     prefixes: Vec<String>,
 }
 
@@ -127,7 +128,7 @@ impl<'a> Settings<'a> {
         self.prefixes.iter().find_map(|prefix| self.properties.get_key_value(&format!("{prefix}{key}")))
     }
 
-    /// Whether the key is set, if only to a blank.
+    /// Whether the key is set, even to a blank value.
     pub(super) fn has(&self, key: &str) -> bool {
         self.find(key).is_some()
     }

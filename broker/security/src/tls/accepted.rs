@@ -10,10 +10,10 @@ use rustls::pki_types::{CertificateDer, ServerName};
 
 use super::profile::Role;
 
-/// About half a MiB. Only trusted peers can add entries.
+/// The maximum number of cached chains, which take about 0.5 MiB. Only trusted peers can add entries.
 const ENTRIES_MAX: usize = 4096;
 
-/// A digest of everything but the time that a verdict depends on.
+/// The cache key: a digest of all inputs to chain validation except the current time.
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(super) struct Fingerprint(Box<[u8]>);
 
@@ -35,7 +35,7 @@ impl Fingerprint {
     }
 }
 
-/// Each chain has the Unix times, in seconds, at which all of its path is valid.
+/// Maps each accepted chain to the period, in Unix seconds, in which all certificates on its path are valid.
 #[derive(Debug, Default)]
 pub(super) struct AcceptedChains(Mutex<HashMap<Fingerprint, Range<i64>>>);
 

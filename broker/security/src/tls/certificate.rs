@@ -62,7 +62,7 @@ pub(super) fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
     (is_complete(parsed.subject()) && is_complete(parsed.issuer())).then_some(parsed)
 }
 
-/// As in Java, a malformed extension has no names.
+/// The subject alternative names. As in Java, a malformed extension counts as empty.
 pub(super) fn alternative_names<'a>(certificate: &'a X509Certificate<'a>) -> &'a [GeneralName<'a>] {
     certificate
         .subject_alternative_name()
@@ -71,7 +71,7 @@ pub(super) fn alternative_names<'a>(certificate: &'a X509Certificate<'a>) -> &'a
         .map_or(&[], |extension| &extension.value.general_names)
 }
 
-/// The most specific common name. Of several in one part of the subject, Java takes the first.
+/// The subject's most specific common name. If one RDN has several, the first is used, as in Java.
 pub(super) fn common_name(certificate: &X509Certificate<'_>) -> Option<String> {
     let parts = certificate.subject().iter();
     let names = parts.filter_map(|part| part.iter().find(|it| *it.attr_type() == OID_X509_COMMON_NAME));

@@ -1,5 +1,5 @@
-//! The points in which Java applies name constraints more strictly than AWS-LC: a common name stands in for a
-//! missing DNS name or address, directory names are compared differently, and a subtree may have no distances.
+//! The name constraint checks in which Java is stricter than AWS-LC: the common name is checked if there is no DNS
+//! name or IP address, directory names are compared differently, and a subtree must not set a minimum or maximum.
 
 use std::net::IpAddr;
 

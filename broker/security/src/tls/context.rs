@@ -253,7 +253,7 @@ impl TlsContext {
     }
 }
 
-/// Refuses the settings with which Java would apply further rules to a peer.
+/// Refuses settings that would make Java apply peer checks which are not implemented here.
 fn check_enforced(settings: &Settings) -> Result<(), TlsError> {
     const KEY: &str = "ssl.trustmanager.algorithm";
     let is_known = |name: &&str| TRUST_MANAGERS.iter().any(|known| known.eq_ignore_ascii_case(name));

@@ -8,15 +8,15 @@ use rustls::{AlertDescription, CertificateError, Error, OtherError};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{origin}: {cause}. {remedy}")]
 pub struct TlsError {
-    /// The key, followed by the file if it names one.
+    /// The config key, followed by the file's path if the key names a file.
     pub origin: String,
     /// The fault.
     pub cause: String,
-    /// The action that removes it.
+    /// How to fix the problem.
     pub remedy: String,
 }
 
-/// A [`TlsError`] whose origin the caller knows.
+/// A [`TlsError`] without its config key and file, which the caller adds.
 #[derive(Debug)]
 pub(super) struct Fault {
     cause: String,

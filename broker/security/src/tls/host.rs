@@ -9,7 +9,8 @@ use x509_parser::extensions::GeneralName;
 use super::certificate::{address, alternative_names, common_name};
 use super::constraints;
 
-/// `issuers` are those of the validated path. `is_public` tells that it ends at one of the system's authorities.
+/// Whether the certificate is valid for the host. `issuers` come from the validated path, and `is_public` is set
+/// if that path ends at a system CA.
 pub(super) fn matches(
     own: &X509Certificate<'_>,
     issuers: &[X509Certificate<'_>],
@@ -35,7 +36,8 @@ pub(super) fn matches(
     if templates.is_empty() {
         templates.extend(common_name(own));
     }
-    // The validator takes a common name and a partial wildcard literally, so either could evade name constraints.
+    // Also check the host itself against the name constraints. Path validation treats a common name or a partial
+    // wildcard literally, so either could bypass them.
     templates.iter().any(|template| matches_template(&host, &template.to_ascii_lowercase(), is_public))
         && issuers.iter().all(|issuer| constraints::allow_host(issuer, &host))
 }
@@ -51,7 +53,7 @@ fn matches_template(host: &str, template: &str, is_public: bool) -> bool {
         return host == template;
     };
     let Some((prefix, pattern)) = pattern.split_once('*') else { return host == template };
-    // Nobody owns all of a public top-level domain.
+    // Under a public CA, reject a wildcard for a whole top-level domain, such as `*.com`.
     if domain != wanted || (is_public && !domain.contains('.')) {
         return false;
     }

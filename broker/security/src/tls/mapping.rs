@@ -65,8 +65,8 @@ fn take_rule<'a>(rest: &mut &'a str) -> Result<Rule, Fault> {
     Ok(Rule::Replace { pattern: pattern.into(), replacement, case })
 }
 
-/// Kafka takes a reference to a missing group as text, but only one, and only if the pattern has groups. Any other
-/// makes the rule refuse the names that it matches.
+/// Escapes a reference to a nonexistent capture group, so that it is literal text. Like Kafka, this escapes only
+/// one, and only if the pattern has groups. Any remaining one makes the rule fail when it matches.
 fn escape_missing_groups(replacement: &str, group_count: usize) -> String {
     let is_missing = |(position, _): &(usize, &str)| {
         let digit = replacement.get(position + 1..).and_then(|rest| rest.chars().next()?.to_digit(10));

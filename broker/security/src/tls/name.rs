@@ -20,8 +20,8 @@ const KEYWORDS: &[(&str, &str)] = &[
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
 
-/// Whether the parser has read all of a name. It stops without an error at an empty or malformed part, and the
-/// remaining parts could be another user's whole name.
+/// Whether the whole distinguished name was parsed. The parser stops silently at an empty or malformed RDN, and
+/// the truncated name could equal another user's.
 pub(super) fn is_complete(name: &X509Name<'_>) -> bool {
     let sizes = || {
         let parts = der::contents(der::contents(name.as_raw())?.first()?)?;
@@ -54,7 +54,7 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
     )
 }
 
-/// The value of a string type. Invalid text has none, so that two names never print alike.
+/// Decodes an ASN.1 string. Returns `None` for invalid text, because lossy decoding could make two names equal.
 pub(super) fn text(tag: Tag, bytes: &[u8]) -> Option<String> {
     match tag {
         Tag::Utf8String | Tag::PrintableString | Tag::Ia5String | Tag::GeneralString => {
@@ -123,8 +123,8 @@ impl Canonical {
         self.0.starts_with(&base.0)
     }
 
-    /// Whether Java may take it to be within `base`. Java also normalizes Unicode, so a part with other than
-    /// printable ASCII may equal any that has the same attribute types.
+    /// Whether Java might consider this name to be in the subtree `base`. Java normalizes Unicode, so an RDN that
+    /// is not printable ASCII is assumed to match any RDN with the same attribute types.
     pub(super) fn may_be_within(&self, base: &Self) -> bool {
         let may_equal = |(own, other): (&BTreeSet<CanonicalAttribute>, &BTreeSet<CanonicalAttribute>)| {
             let mut bytes = own.iter().chain(other).flat_map(|attribute| &attribute.value);

@@ -32,7 +32,7 @@ const PSS_DIGESTS: [Oid<'static>; 3] =
 const CURVES: [Oid<'static>; 3] = [oids::OID_EC_P256, oids::OID_NIST_EC_P384, oids::OID_NIST_EC_P521];
 const RSA_BITS: std::ops::RangeInclusive<u64> = 2048..=8192;
 
-/// The end of a connection that a certificate stands for.
+/// Whether a certificate identifies the client or the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Client,
@@ -60,7 +60,8 @@ pub(super) fn check(path: &[X509Certificate<'_>], role: Role) -> Result<(), Erro
     check_purpose(leaf, role)
 }
 
-/// AWS-LC does not apply the path length of a self-issued authority, such as a root or the bridge to a new key.
+/// Checks the path length constraints of self-issued CAs, such as a root or a key rollover certificate. AWS-LC
+/// ignores those constraints.
 fn check_self_issued_limits(path: &[X509Certificate<'_>]) -> Result<(), Error> {
     let mut authorities_below = 0;
     for issuer in path.iter().skip(1) {
@@ -112,12 +113,12 @@ fn check_signature(certificate: &X509Certificate<'_>) -> Result<(), &'static str
     if is_strong { Ok(()) } else { Err("is signed with neither SHA-256, SHA-384, SHA-512 nor Ed25519") }
 }
 
-/// `issuers` exclude the anchor.
+/// Rejects duplicate extensions and unacceptable critical ones. `issuers` excludes the trust anchor.
 fn check_extensions(
     certificate: &X509Certificate<'_>,
     issuers: &[X509Certificate<'_>],
 ) -> Result<(), &'static str> {
-    // Policies are no longer processed after a certificate without any.
+    // Certificate policy processing stops at the first issuer without a policies extension.
     let has_policies = |issuer: &X509Certificate<'_>| {
         issuer.iter_extensions().any(|extension| extension.oid == oids::OID_X509_EXT_CERTIFICATE_POLICIES)
     };
@@ -144,7 +145,7 @@ fn check_extensions(
     Ok(())
 }
 
-/// `issuers` exclude the anchor, whose name constraints Java does not apply.
+/// Checks a certificate's names. `issuers` excludes the trust anchor, whose name constraints Java does not apply.
 fn check_names(
     certificate: &X509Certificate<'_>,
     issuers: &[X509Certificate<'_>],

@@ -26,11 +26,11 @@ pub(super) struct Trust {
     pub(super) origin: String,
     /// Whether no store is configured, so that the system's certificate authorities are trusted.
     pub(super) is_default: bool,
-    /// The subjects of all certificates, from which a client chooses its own.
+    /// The subjects of all trusted certificates. They are sent to a client so that it can choose its certificate.
     pub(super) subjects: Vec<DistinguishedName>,
-    /// Each of these vouches for itself.
+    /// All certificates in the store. A peer that presents one as its own is trusted directly.
     certificates: Vec<CertificateDer<'static>>,
-    /// Only these vouch for others.
+    /// The CA certificates in the store, which alone can be trust anchors.
     authorities: Vec<X509>,
     accepted: AcceptedChains,
 }
@@ -74,7 +74,7 @@ impl Trust {
         Ok(())
     }
 
-    /// Returns the times at which the path that was found is valid.
+    /// Validates a certificate path to a trusted CA, and returns the path's validity period.
     fn check_issued(
         &self,
         own: &CertificateDer<'_>,
@@ -160,8 +160,8 @@ fn path<'a>(
     now_s: i64,
 ) -> Result<Vec<&'a X509>, Error> {
     match x509::validate(leaf, issuers, anchor, now_s) {
-        // A leaf that was given the subject of its authority looks self-signed to AWS-LC. It is then validated alone,
-        // which would leave out the authority's name constraints and its own policy constraints.
+        // AWS-LC treats a leaf with the same subject as its CA as self-signed. Validate such a leaf on its own,
+        // unless that would skip the CA's name constraints or the leaf's policy constraints.
         Err(PathError(sys::X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT))
             if leaf.names_issuer(anchor)
                 && leaf.is_signed_by(anchor)
@@ -217,7 +217,7 @@ fn with_dates(
     dated.map_or(error, Error::from)
 }
 
-/// Whether an attempt only chose the wrong issuer, so that the error of another attempt says more.
+/// Whether the error only means that validation tried the wrong issuer, so another attempt's error is more useful.
 fn is_about_issuer(error: &Error) -> bool {
     matches!(
         error,

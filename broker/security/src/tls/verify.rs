@@ -12,7 +12,7 @@ use super::profile::Role;
 use super::signatures;
 use super::trust::Trust;
 
-/// The verifier of either end.
+/// Verifies the peer's certificate, on both clients and servers.
 #[derive(Debug)]
 pub(super) struct Verifier {
     pub(super) trust: Arc<Trust>,

@@ -43,7 +43,7 @@ enum Peer {
         chain: Vec<usize>,
         key: usize,
         version: String,
-        /// The peer is a server of this name, and otherwise a client.
+        /// The peer's host name if it is a server; `None` if it is a client.
         host: Option<String>,
         /// Whether the verdict also has the chain that the listener serves.
         #[serde(default)]
@@ -51,7 +51,7 @@ enum Peer {
     },
 }
 
-/// Each has the cause.
+/// The ways in which a test case is refused. Each variant holds the cause.
 #[derive(Debug)]
 pub(super) enum Refusal {
     DoesNotStart(String),
@@ -67,7 +67,7 @@ fn refused(error: impl ToString) -> Refusal {
 }
 
 impl Cases {
-    /// An admitted peer is described as in Kafka's verdicts.
+    /// Runs a case. If the peer is accepted, describes it in the format of the results recorded from Kafka.
     pub(super) fn run(&self, case: &Case) -> Result<String, Refusal> {
         let directory = tempfile::tempdir().unwrap();
         for (name, index) in &case.files {

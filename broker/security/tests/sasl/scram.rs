@@ -43,7 +43,8 @@ fn only_the_right_password_logs_in() {
     }
 }
 
-/// Logs in with a right proof over a last message that `without_proof` makes from the server's nonce.
+/// Whether the server accepts a login with a valid proof. `without_proof` builds the client-final message from the
+/// server's nonce.
 fn accepts(first_header: &str, without_proof: impl Fn(&str) -> String) -> bool {
     let mut exchange = server(ENABLED).unwrap().begin("SCRAM-SHA-256").unwrap();
     let bare = "n=alice,r=own,unknown=extension";

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 pub(crate) const NEW_KEY: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
 
-/// Returns the first error of either end.
+/// Runs a TLS handshake in memory, and returns the first error of the client or the server.
 pub(crate) fn shake_hands<'a>(
     mut from: &'a mut Connection,
     mut to: &'a mut Connection,

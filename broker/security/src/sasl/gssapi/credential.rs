@@ -61,7 +61,7 @@ pub(super) struct CredentialSource {
 }
 
 impl CredentialSource {
-    /// May ask the KDC for a ticket.
+    /// Acquires the credential, which may request a ticket from the KDC.
     pub(super) fn acquire(&self) -> Result<Credential, String> {
         let library = self.library;
         let name = match &self.principal {

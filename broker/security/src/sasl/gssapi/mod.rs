@@ -14,7 +14,8 @@ pub(super) use client::client;
 pub use rules::NameRules;
 pub(super) use server::server;
 
-/// The offer and the choice of "no security layer", without a buffer size. Kafka uses no other layer.
+/// The negotiation message that both sides send: "no security layer", with a buffer size of 0. Kafka uses no other
+/// layer.
 const NO_SECURITY_LAYER: [u8; 4] = [1, 0, 0, 0];
 
 /// Whether an unwrapped offer or choice includes "no security layer".
@@ -22,7 +23,8 @@ fn allows_no_layer(message: &[u8]) -> bool {
     matches!(message, [layers, _, _, _, ..] if layers & 1 == 1)
 }
 
-/// Refuses a Kerberos configuration that only Java would read. The default realm decides who gets a short name.
+/// Refuses Kerberos settings in JVM options that MIT Kerberos would not see. Ignoring them could change the
+/// default realm, and so the mapping of principals to user names.
 fn check_jvm_options(settings: &Settings<'_>) -> Result<(), SettingError> {
     const FILE: &str = "-Djava.security.krb5.conf";
     let used = std::env::var("KRB5_CONFIG").unwrap_or_else(|_| "/etc/krb5.conf".to_owned());

@@ -12,7 +12,8 @@ const RETENTION: Duration = Duration::from_secs(10 * 60);
 /// Only clients with a valid ticket add entries. Beyond this number the oldest are dropped.
 const ENTRIES_MAX: usize = 1 << 20;
 
-/// The digest of an encrypted authenticator. The rest of a token can be changed without the session key.
+/// The replay cache key: a digest of the encrypted authenticator only, because an attacker can change the rest of
+/// a token without the session key.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Fingerprint([u8; 16]);
 

@@ -52,7 +52,7 @@ impl NameRules {
     /// The user name of `name[/host]@REALM`, if a rule gives one that has neither `/` nor `@`.
     #[must_use]
     pub fn short_name(&self, principal: &str) -> Option<String> {
-        // An escaped separator would be taken for a real one.
+        // Reject a principal with a backslash, because an escaped `@` or `/` would be parsed as a separator.
         let (name, realm) = principal.split_once('@').filter(|_| !principal.contains('\\'))?;
         let parts: Vec<&str> = std::iter::once(realm).chain(name.split('/')).collect();
         if parts.len() > 3 || realm.contains(['/', '@']) {

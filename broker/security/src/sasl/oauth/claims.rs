@@ -11,7 +11,8 @@ use crate::sasl::{Identity, SettingError};
 /// Kafka refuses a token whose remaining lifetime does not fit into 64 bits as nanoseconds: about 292 years.
 const LIFETIME_SECONDS_MAX: i64 = i64::MAX / 1_000_000_000;
 
-/// The reason why a token is refused. It completes "the token ...", and does not quote it.
+/// The reason why a token is refused. The message continues the sentence "the token ...", and never includes the
+/// token.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ClaimError<'a> {
     #[error("has no valid `{0}` claim")]
@@ -29,7 +30,7 @@ pub(super) enum ClaimError<'a> {
 }
 
 pub(super) struct ClaimRules {
-    /// None if any audience is accepted.
+    /// The accepted audiences. Empty if any audience is accepted.
     audiences: Vec<String>,
     issuer: Option<String>,
     skew_s: i64,
@@ -134,7 +135,8 @@ fn check_waived(settings: &Settings<'_>, name: &str) -> Result<(), SettingError>
     Ok(())
 }
 
-/// A blank name is an error, since the default claim may name another user than the one that was meant.
+/// The claim name configured at `key`. A blank value is an error, because falling back to the default claim could
+/// identify the wrong user.
 fn claim_name(settings: &Settings<'_>, key: &str, default: &str) -> Result<String, SettingError> {
     match settings.get(key) {
         None if settings.has(key) => Err(settings.error(key, "the name of a claim is expected")),
@@ -153,7 +155,8 @@ fn seconds(claims: &Object, name: &'static str) -> Result<Option<i64>, ClaimErro
     }
 }
 
-/// Java's `trim`. Rust's also removes Unicode spaces, which would make another subject into `admin`.
+/// Trims like Java's `String.trim`. Rust's `trim` also removes Unicode spaces, so a subject padded with them could
+/// impersonate `admin`.
 fn trim(text: &str) -> &str {
     text.trim_matches(|letter| letter <= ' ')
 }

@@ -25,7 +25,7 @@ pub(in crate::sasl) fn client(
 
 struct Client {
     login: Arc<Login>,
-    /// None once the token has been sent.
+    /// The SASL extensions to send with the token; `None` once the token has been sent.
     extensions: Option<String>,
 }
 

@@ -14,7 +14,7 @@ pub(super) type Object = Map<String, Value>;
 
 const BASE64: GeneralPurpose = GeneralPurpose::new(&URL_SAFE, NO_PAD.with_decode_allow_trailing_bits(true));
 
-/// Decodes either alphabet, with or without padding and line breaks.
+/// Decodes standard or URL-safe Base64, with or without padding and line breaks.
 pub(super) fn base64(text: &str) -> Option<Vec<u8>> {
     let url_safe = |letter| match letter {
         '+' => '-',
@@ -31,7 +31,7 @@ pub(super) fn object(json: &[u8]) -> Option<Object> {
     serde_json::from_slice(json).ok()
 }
 
-/// A member of the wrong type.
+/// The error for a JSON field of the wrong type.
 pub(super) struct WrongType;
 
 /// A member that must be a string if it is present. `null` counts as absent.

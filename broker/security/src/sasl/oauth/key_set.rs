@@ -18,7 +18,8 @@ struct Key {
     curve: Option<String>,
     algorithm: Option<String>,
     thumbprints: [Option<String>; 2],
-    /// The key as a certificate has it. A key that cannot be used here has none, but still takes part in the choice.
+    /// The public key, encoded as in an X.509 certificate. `None` for an unsupported key, which still takes part
+    /// in key selection.
     public: Option<Vec<u8>>,
 }
 
@@ -40,7 +41,7 @@ impl KeySet {
         self.0.iter().any(|key| key.id.as_deref() == Some(id))
     }
 
-    /// The one key that Kafka tries for a token. A key's `alg` and curve only decide between several.
+    /// Selects the key to verify a token with, as Kafka does. A key's `alg` and curve are used only to break ties.
     pub(super) fn choose(&self, token: &Token<'_>) -> Option<&[u8]> {
         let algorithm = &token.algorithm;
         let is_named = |key: &&Key| {
@@ -110,7 +111,8 @@ impl Key {
     }
 }
 
-/// Providers that encode a Java `BigInteger` add a sign byte, or leave out leading zeros.
+/// Strips leading zeros from a big-endian integer. Providers that encode a Java `BigInteger` may add a sign byte
+/// or omit the padding.
 fn magnitude(number: &[u8]) -> Vec<u8> {
     number.iter().copied().skip_while(|byte| *byte == 0).collect()
 }

@@ -35,7 +35,7 @@ struct State {
 struct Token {
     text: Secret,
     refresh_ms: i64,
-    /// The same on the monotonic clock, in case the wall clock is set back.
+    /// The refresh time on the monotonic clock, in case the wall clock is set back.
     refresh_at: Option<Instant>,
     expires_ms: i64,
 }
@@ -78,7 +78,7 @@ impl Login {
         }
     }
 
-    /// Has the token replaced: the provider may have withdrawn its key.
+    /// Marks the token for refresh after a server has refused it: the provider may have revoked the signing key.
     pub(super) fn note_refusal(&self) {
         if let Some(token) = &mut self.state.lock().token {
             token.refresh_ms = 0;
@@ -89,7 +89,7 @@ impl Login {
         let response: Value = serde_json::from_slice(&self.endpoint.fetch()?).unwrap_or_default();
         let text = ["access_token", "id_token"].into_iter().find_map(|name| response.get(name)?.as_str());
         let text = text.ok_or("the provider's response has no access_token")?;
-        // The server verifies the token. Its expiry only schedules the next request.
+        // Read the claims without verifying them: the client needs the expiry only to schedule the refresh.
         let claims: Value = unverified_claims(text).map(Value::Object).unwrap_or_default();
         let now = now_ms() as f64;
         let milliseconds =

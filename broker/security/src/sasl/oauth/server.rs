@@ -13,7 +13,7 @@ use crate::sasl::settings::Settings;
 use crate::sasl::{AuthenticationError, ServerStep, SettingError};
 
 const INVALID_TOKEN: &str = r#"{"status":"invalid_token"}"#;
-/// The longest token. Its header is parsed before the signature is checked.
+/// The maximum token size. It bounds the parsing that is done before the signature is checked.
 const TOKEN_BYTES_MAX: usize = 128 << 10;
 
 pub(in crate::sasl) fn server(

@@ -14,7 +14,7 @@ pub(super) struct Algorithm {
 }
 
 impl Algorithm {
-    /// There is neither `none` nor an algorithm with a shared key.
+    /// Looks up an algorithm by its `alg` name. `none` and the shared-key algorithms are not accepted.
     fn named(name: &str) -> Option<Self> {
         let new = |name, key_type, curve, verification| Self { name, key_type, curve, verification };
         let all = [
@@ -46,7 +46,7 @@ pub(super) struct Token<'a> {
 }
 
 impl<'a> Token<'a> {
-    /// The error completes "the token ...", and does not quote it.
+    /// Parses a token. An error message continues the sentence "the token ...", and never includes the token.
     pub(super) fn parse(text: &'a str) -> Result<Self, &'static str> {
         const MALFORMED: &str = "is not a signed JWT with a supported algorithm";
         let (signed, signature) = text.rsplit_once('.').ok_or(MALFORMED)?;
@@ -80,7 +80,7 @@ impl<'a> Token<'a> {
     }
 }
 
-/// The claims of a token that this side only passes on.
+/// Decodes a token's claims without checking its signature. For clients, which only pass the token to a server.
 pub(super) fn unverified_claims(token: &str) -> Option<Object> {
     part(token, 1)
 }

@@ -51,7 +51,8 @@ struct Challenge {
 }
 
 impl ServerState for Server {
-    /// A token's password is salted when it is used.
+    /// The first step may be slow if delegation tokens are enabled, because a token's salted password is derived
+    /// at each login.
     fn is_slow(&self) -> bool {
         self.sent.is_none() && self.token_key.is_some()
     }
@@ -119,7 +120,7 @@ impl Challenge {
     fn verify(self, hash: ScramHash, message: &str) -> Result<ServerStep, AuthenticationError> {
         let last = ClientFinal::parse(message)
             .ok_or_else(|| AuthenticationError::malformed("last SCRAM message"))?;
-        // librdkafka before 2.6.1 puts its own nonce before the whole nonce.
+        // librdkafka before 2.6.1 prepends the client nonce to the combined nonce, so accept that form too.
         if last.nonce != self.nonce && last.nonce.strip_prefix(&self.client_nonce) != Some(&self.nonce) {
             return Err(AuthenticationError::new("the SCRAM nonce is not the one of this exchange"));
         }

@@ -107,7 +107,7 @@ pub(in crate::tls) fn validate<'a>(
     anchor: &'a X509,
     now_s: i64,
 ) -> Result<Vec<&'a X509>, PathError> {
-    // The context refers to these three, so it is declared after them and dropped before them.
+    // The `X509_STORE_CTX` below borrows both stacks and the store, so they are declared first and dropped last.
     let untrusted = Stack::new(issuers).ok_or(PathError::OUT_OF_MEMORY)?;
     let trusted = Stack::new(&[anchor]).ok_or(PathError::OUT_OF_MEMORY)?;
     // SAFETY: the function has no preconditions.
@@ -154,7 +154,8 @@ pub(in crate::tls) fn validate<'a>(
 fn configure(context: &Owned<sys::X509_STORE_CTX>, now_s: i64) -> Result<(), PathError> {
     // As in Java, an anchor need not be self-signed.
     const FLAGS: c_ulong = (sys::X509_V_FLAG_PARTIAL_CHAIN | sys::X509_V_FLAG_POLICY_CHECK) as c_ulong;
-    // Java has another rule for common names under name constraints, which `constraints` applies.
+    // Do not let AWS-LC check the common name against name constraints: the `constraints` module applies Java's
+    // rule instead.
     const HOST_FLAGS: c_uint = sys::X509_CHECK_FLAG_NEVER_CHECK_SUBJECT as c_uint;
 
     // SAFETY: the context is initialized.

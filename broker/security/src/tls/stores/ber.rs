@@ -2,7 +2,7 @@
 
 use x509_parser::asn1_rs::{Any, FromBer as _, Oid, Tag};
 
-/// Real stores split a string once. The limit bounds the recursion.
+/// The maximum nesting of constructed strings, which bounds the recursion. Real key stores use one level.
 const STRING_DEPTH_MAX: usize = 8;
 
 /// One element. Each accessor returns `None` if it has another type or is malformed.
@@ -40,7 +40,7 @@ impl<'a> Element<'a> {
         self.children()?.into_iter().next()
     }
 
-    /// A sequence that begins with an object identifier: that in dotted form, and the other elements.
+    /// Splits a sequence that begins with an OID into the OID, in dotted form, and the remaining elements.
     pub(super) fn identified(&self) -> Option<(String, Vec<Self>)> {
         let mut children = self.children()?.into_iter();
         let identifier = children.next().filter(|first| first.0.tag() == Tag::Oid)?;

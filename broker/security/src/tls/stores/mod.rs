@@ -23,14 +23,14 @@ const SYSTEM_BUNDLES: [&str; 3] =
 
 pub(super) type Chain = Vec<CertificateDer<'static>>;
 
-/// A private key and its chain, with the key and file that they came from.
+/// A private key and its certificate chain, with the config key and file that they came from.
 pub(super) struct KeyEntry {
     pub(super) origin: String,
     pub(super) key: PrivateKeyDer<'static>,
     pub(super) chain: Chain,
 }
 
-/// The content of a trust store, with the key and file that it came from.
+/// The content of a trust store, with the config key and file that it came from.
 pub(super) struct Trusted {
     pub(super) origin: String,
     /// Whether no store is configured, so that these are the system's certificate authorities.
@@ -44,7 +44,7 @@ enum Format {
     Pkcs12,
 }
 
-/// The entries of the configured key store; none only if there is no store.
+/// The entries of the configured key store. Empty only if no key store is configured.
 pub(super) fn keys(settings: &Settings) -> Result<Vec<KeyEntry>, TlsError> {
     let get = |key| setting(settings, key);
     let key_password = get("ssl.key.password");
@@ -98,7 +98,8 @@ pub(super) fn trusted(settings: &Settings) -> Result<Trusted, TlsError> {
             );
         }
         (None, None) => {
-            // A store was meant, as when a template's variable is not set. Other authorities must not replace it.
+            // Do not fall back to the default CAs if any trust store setting is present. The operator intended a
+            // specific store, and a template variable may be unset.
             if let Some(key) =
                 [LOCATION, CERTIFICATES, PASSWORD].into_iter().find(|key| settings.contains_key(*key))
             {
@@ -107,7 +108,8 @@ pub(super) fn trusted(settings: &Settings) -> Result<Trusted, TlsError> {
                 return Err(Fault::new("the key is set, but no trust store is named", remedy).at(key));
             }
             let Some(path) = settings.get(jvm::TRUST_STORE) else { return Ok(system_bundle()) };
-            // These name no file. A listener without client authentication needs none.
+            // An empty path or `NONE` gives an empty trust store, which is enough for a listener without client
+            // authentication.
             if ["", "NONE"].contains(&path.as_str()) {
                 let origin = format!("{}={path}", jvm::TRUST_STORE);
                 return Ok(Trusted { origin, is_default: true, certificates: Vec::new() });
@@ -199,7 +201,7 @@ fn keys_of(
             let password = password.unwrap_or_default();
             let store =
                 pkcs12::Store::read(bytes, Some(password)).map_err(|failure| failure.explain(PASSWORD))?;
-            // keytool ignores `-keypass` for this format, so a configured key password is often not the key's.
+            // Also try the store password, because keytool ignores `-keypass` for PKCS12.
             let passwords = Vec::from_iter(key_password.into_iter().chain([password]));
             store.keys(&passwords).map_err(|failure| failure.explain("ssl.key.password"))
         }

@@ -7,7 +7,7 @@ use super::ber::Element;
 use crate::tls::aws_lc::ciphers::{Cipher, Digest, scrypt};
 use crate::tls::error::Fault;
 
-/// Java's limit.
+/// The maximum iteration count of a key derivation, as in Java.
 const ITERATIONS_MAX: u32 = 5_000_000;
 const SCRYPT_PARALLELISM_MAX: u32 = 16;
 
@@ -53,7 +53,7 @@ const DIGESTS: &[(&str, Digest)] = &[
 #[derive(Debug)]
 pub(super) enum Failure {
     Malformed,
-    /// The object identifier of an algorithm.
+    /// The algorithm with this OID is not supported.
     Unsupported(String),
     WrongPassword,
 }
@@ -121,7 +121,8 @@ pub(super) fn decrypt(algorithm: &Element<'_>, data: &[u8], password: &str) -> R
     plain.ok_or(Failure::WrongPassword)
 }
 
-/// A wrong password can give valid padding, and a stream cipher has none.
+/// Whether the plaintext is an ASN.1 sequence. This detects a wrong password where padding cannot: padding may be
+/// valid by chance, and a stream cipher has none.
 fn is_sequence(plain: &[u8]) -> bool {
     let whole = Element::split(plain).filter(|(_, rest)| rest.is_empty());
     plain.starts_with(&[crate::der::SEQUENCE])

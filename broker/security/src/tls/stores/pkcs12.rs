@@ -109,7 +109,7 @@ impl Store {
         failure.filter(|_| keys.is_empty()).map_or(Ok(keys), Err)
     }
 
-    /// The certificates that are marked as trusted, and those of the keys without their issuers.
+    /// The certificates marked as trusted, plus the leaf certificate of each private key.
     pub(super) fn trusted(&self) -> Chain {
         let marked = self.certificates.iter().filter(|bag| bag.is_trusted).map(|bag| (bag, bag));
         let keys = self.keys.iter().filter(|key| key.is_encrypted);
@@ -134,7 +134,7 @@ impl Store {
             .or_else(|| candidates().next().filter(|first| is_only_key && first.key_id.is_none()))
     }
 
-    /// A certificate and its issuers, which a store has in any order.
+    /// Builds the chain from `own` through its issuers, which the store may hold in any order.
     fn chain(&self, own: &Bag) -> Chain {
         let mut unused = Vec::from_iter(self.certificates.iter().filter(|bag| bag.content != own.content));
         let mut chain = vec![CertificateDer::from(own.content.clone())];
@@ -177,7 +177,8 @@ fn private_key(bag: &Bag, passwords: &[&str]) -> Result<PrivateKeyDer<'static>, 
         .unwrap_or(Err(Failure::WrongPassword))
 }
 
-/// Compares names and key identifiers. The peer verifies the signatures.
+/// Whether `issuer` issued `subject`, judging only by names and key identifiers. The TLS peer verifies the
+/// signatures.
 fn has_issued(issuer: &X509Certificate<'_>, subject: &X509Certificate<'_>) -> bool {
     let own = issuer.iter_extensions().find_map(|extension| match extension.parsed_extension() {
         ParsedExtension::SubjectKeyIdentifier(identifier) => Some(identifier.0),
