@@ -13,7 +13,7 @@ use wire::records::metadata::AccessControlEntryRecord;
 
 use super::policy::Authorization;
 
-/// A longer name is not looked up by each of its prefixes, which takes quadratic time.
+/// The longest resource name for which each prefix is looked up, since that takes quadratic time.
 const PREFIXES_MAX: usize = 256;
 
 pub(super) fn security_disabled() -> ApiError {
@@ -50,7 +50,7 @@ pub(super) fn describe(
     DescribeAclsResponse::default().with_error_code(refusal.error.code()).with_error_message(refusal.text())
 }
 
-/// The ACLs that match. Only a filter that no index serves visits all of them.
+/// The ACLs that match a filter. All ACLs are scanned only if no index applies to the filter.
 pub(super) fn select<'a>(
     image: &'a MetadataImage,
     filter: &AclFilter<'_>,

@@ -27,8 +27,8 @@ use crate::log_levels;
 const LOGGER_SOURCE: i8 = 6;
 /// The source of a value that a client metrics subscription sets.
 const CLIENT_METRICS_SOURCE: i8 = 7;
-/// The resources that one request may describe in addition to every topic. A result is a thousand times as
-/// large as its name, and a group need not exist to have configs.
+/// The maximum number of resources in a request, not counting each topic once. It bounds the response: each
+/// result is about 1,000 times the size of its name, and any group name gets one.
 const EXTRA_RESOURCES_MAX: usize = 2_000;
 
 /// Describes resources as the node with this id and these static properties sees them.
@@ -72,7 +72,7 @@ struct View<'a> {
 }
 
 impl View<'_> {
-    /// `admit` is called once the resource is known to exist.
+    /// Describes one resource. `admit` is called once the resource is known to exist.
     fn resource(
         &self,
         requested: &DescribeConfigsResource,
@@ -112,7 +112,7 @@ impl View<'_> {
         })
     }
 
-    /// `None` stands for this node's loggers.
+    /// Looks up a config resource by type and name. Returns `None` for this node's `BROKER_LOGGER` resource.
     fn find(&self, kind: i8, name: &str) -> Result<Option<ConfigResource>, ApiError> {
         if kind == BROKER_LOGGER {
             return check_node(self.node_id, name).map(|()| None);
@@ -191,7 +191,7 @@ fn with_own_default(key: &TopicKey, mut entry: Entry) -> Entry {
     entry
 }
 
-/// A subscription's levels are those of a group, under another source.
+/// Relabels the config source for a client metrics subscription, whose configs are resolved like a group's.
 fn as_subscription(mut results: Vec<DescribeConfigsResourceResult>) -> Vec<DescribeConfigsResourceResult> {
     for result in &mut results {
         let synonyms = result.synonyms.iter_mut().map(|synonym| &mut synonym.source);

@@ -16,7 +16,7 @@ pub(super) const CONTROLLERS: i8 = 2;
 /// The authorized cluster operations without an authorizer: one bit each for CREATE, ALTER, DESCRIBE,
 /// CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and IDEMPOTENT_WRITE.
 const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
-/// Stands for "not requested".
+/// The value of an authorized operations field when the client did not request it.
 pub(super) const OPERATIONS_OMITTED: i32 = i32::MIN;
 
 /// The nodes behind one kind of listener.

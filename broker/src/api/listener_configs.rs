@@ -16,15 +16,15 @@ use crate::network::NodeSecurity;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
-/// The refusals among a request's broker resources, by their names.
+/// The validation errors of a request's broker resources, by resource name.
 #[derive(Default)]
 pub(super) struct Refusals(HashMap<StrBytes, String>);
 
-/// The node that a request came to.
+/// Validates TLS and SASL config changes on the node that received the request.
 pub(super) struct Validator<'a, L> {
     pub(super) node_id: BrokerId,
     pub(super) security: &'a NodeSecurity,
-    /// Returns its present configs.
+    /// Returns the node's current configs.
     pub(super) levels: L,
 }
 

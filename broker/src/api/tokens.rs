@@ -45,13 +45,14 @@ impl TokenChange for ExpireDelegationTokenRequest {
     }
 }
 
-/// Refuses anonymous clients, and those that could extend their access by means of a token.
+/// Refuses anonymous clients, and clients that authenticated with a delegation token and could otherwise prolong
+/// their own access.
 pub(super) fn check_sender(context: &RequestContext) -> Result<(), ResponseError> {
     let is_allowed = context.authentication.is_authenticated && !context.authentication.by_token;
     if is_allowed { Ok(()) } else { Err(ResponseError::DelegationTokenRequestNotAllowed) }
 }
 
-/// The settings, which start-up has validated, if they enable tokens.
+/// The delegation token key and settings, or an error if tokens are disabled. They were validated at start-up.
 pub(super) fn enabled(properties: &Properties) -> Result<(TokenKey, TokenSettings), ResponseError> {
     let settings = TokenSettings::read(properties).ok();
     settings

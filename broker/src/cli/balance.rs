@@ -28,7 +28,8 @@ impl Rebalance {
     }
 }
 
-/// Takes a directory's room from its broker's pressure report, as the moves under disk pressure do.
+/// Gets a directory's space for new replicas from its broker's disk pressure report, as automatic replica moves
+/// do.
 pub(super) struct ReportedWatermarks;
 
 impl Watermarks for ReportedWatermarks {

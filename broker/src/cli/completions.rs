@@ -11,7 +11,7 @@ pub(super) struct Completions {
 
 impl Completions {
     pub(super) fn run(self) -> anyhow::Result<()> {
-        // The generator panics if it cannot write, as into a closed pipe.
+        // Generate into a buffer, because `clap_complete` panics on a write error such as a closed pipe.
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut super::command(), "plimsoll", &mut script);
         print!("{}", String::from_utf8(script)?);

@@ -74,7 +74,8 @@ impl Dev {
         format(directory)?;
         let kept = self.data_dir.as_deref();
         let result = run_node(properties, |node| greet(node, self.advertise.as_ref(), kept)).await;
-        // The general advice needs a server.properties, which this command does not have.
+        // Replace the error's usual recovery advice, which assumes a server.properties file that `plimsoll dev`
+        // does not have.
         if let Some(StartError::Quorum(quorum::StartError::Lost(loss))) =
             result.as_ref().err().and_then(|error| error.downcast_ref())
         {
@@ -84,7 +85,7 @@ impl Dev {
     }
 
     fn properties(&self, directory: &Path) -> anyhow::Result<Properties> {
-        // An empty file, so that overrides mean the same as for `plimsoll server`.
+        // Apply the overrides to an empty config file, so that they are parsed exactly as in `plimsoll server`.
         let overrides = config::load(Path::new("/dev/null"), &self.overrides)?;
         if let Some(key) = FIXED.iter().find(|key| overrides.contains_key(**key)) {
             bail!(
@@ -96,7 +97,8 @@ impl Dev {
             ("node.id", NODE.to_string().as_str()),
             ("log.dirs", &directory.display().to_string()),
             ("log.dir.ballast.bytes", "4194304"),
-            // A workstation's disk is often nearly full, and other programs write to it in bursts.
+            // Use small free-space thresholds: a workstation's disk is often nearly full, and other programs write
+            // to it in bursts.
             ("log.dir.watermark.low.max.free.bytes", "2147483648"),
             ("log.dir.watermark.high.max.free.bytes", "1073741824"),
             ("log.dir.watermark.critical.max.free.bytes", "536870912"),

@@ -94,7 +94,8 @@ impl Format {
             .map(|directory| Ok((self.identity(&directory, node_id)?, directory)));
         let identities = identities.collect::<anyhow::Result<Vec<_>>>()?;
         let quorum = quorum_path(&config);
-        // Containers format at every start, and the disk may be full.
+        // If Apache Kafka has already formatted every directory, succeed without writing: containers run `format`
+        // at every start, and the disk may be full.
         let is_kafkas = Owner::of(&quorum) == Some(Owner::Kafka) && !self.force_new_quorum;
         if is_kafkas && identities.iter().all(|(found, _)| found.is_some()) {
             println!("{} holds Apache Kafka's metadata, and is left as it is", quorum.display());
@@ -246,8 +247,8 @@ pub(super) fn lost_metadata(
     }
 }
 
-/// Refuses to prepare a sole voter whose cluster is not new. One of several voters fetches the metadata
-/// instead.
+/// Refuses to format the only voter of an existing cluster that has lost its metadata. With several voters, this
+/// one can fetch the metadata from the others.
 fn check_bootstrap(directories: &[PathBuf], quorum: &Path, is_alone: bool) -> anyhow::Result<()> {
     match lost_metadata(directories, quorum)? {
         Some(loss) if is_alone => bail!(
@@ -276,7 +277,7 @@ pub(super) fn bound_controller_address(node: &NodeConfig) -> Option<String> {
         .find(|address| TcpListener::bind(address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse))
 }
 
-/// Carries out `--force-new-quorum`, unless the metadata is not lost but Apache Kafka's or in another
+/// Carries out `--force-new-quorum`. Refuses if the metadata still exists, in Apache Kafka's format or in another
 /// directory.
 pub(super) fn force(directories: &[PathBuf], quorum: &Path) -> anyhow::Result<()> {
     match PriorState::find(directories, quorum) {

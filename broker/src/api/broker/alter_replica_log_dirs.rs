@@ -49,7 +49,8 @@ pub(super) async fn handle(
     AlterReplicaLogDirsResponse::default().with_results(results)
 }
 
-/// Kafka's tool reports a move as failed if DescribeLogDirs shows neither a future log nor the new directory.
+/// Waits for the future logs to be created. `kafka-reassign-partitions` reports a move as failed if
+/// DescribeLogDirs shows neither a future log nor the new directory.
 async fn wait_for_futures(broker: &Broker, moving: &HashSet<TopicPartition>) {
     let deadline = Instant::now() + TIMEOUT;
     while broker.logs.relocations_without_future().iter().any(|partition| moving.contains(partition))
@@ -64,8 +65,8 @@ fn find_directory(broker: &Broker, path: &Path) -> Result<DirectoryId, ResponseE
     found.ok_or(ResponseError::LogDirNotFound)?.id.ok_or(ResponseError::KafkaStorageError)
 }
 
-/// A running move continues if it has the same target, and is cancelled otherwise. So the replica's current
-/// directory only cancels it, which is how Kafka's tool does that.
+/// Moves a replica to the directory `to`, and cancels any running move to another directory. Passing the replica's
+/// current directory only cancels, which is how `kafka-reassign-partitions` cancels a move.
 async fn relocate(broker: &Broker, partition: &TopicPartition, to: DirectoryId) -> Result<(), ResponseError> {
     let is_copy = |log: &PartitionLog| log.topic_partition() == partition && log.directory() == to;
     if broker.logs.futures().iter().any(is_copy) {

@@ -37,7 +37,7 @@ pub struct Broker {
     pub metadata: watch::Receiver<Metadata>,
     /// The client of the active controller.
     pub controllers: Arc<Controllers>,
-    /// This process's claim to its id.
+    /// Tracks whether this process holds its broker id, or conflicts with another process.
     pub(crate) identity: Arc<Identity>,
     /// Lists the node's problems that need an operator.
     pub(crate) problems: Box<dyn Fn() -> Vec<String> + Send + Sync>,
@@ -57,7 +57,7 @@ pub struct Broker {
     pub(crate) quotas: Quotas,
     /// The metrics that clients push.
     pub(crate) telemetry: Telemetry,
-    /// The forecasts and watermarks of the log directories.
+    /// The disk usage forecasts and disk watermarks of the log directories.
     pub(crate) pressure: Arc<Pressure>,
     /// Absent without `remote.log.storage.system.enable`.
     pub(crate) tiering: Option<Arc<Tiering>>,
@@ -83,7 +83,8 @@ impl Broker {
         Arc::clone(&self.metadata.borrow().image)
     }
 
-    /// Waits until the ACLs are loaded. A broker with only full directories serves before it is unfenced.
+    /// Waits until the ACLs are loaded. A broker whose log directories are all full accepts requests while still
+    /// fenced, so it may not have them yet.
     pub(crate) async fn await_acls(&self) {
         let mut metadata = self.metadata.clone();
         while !self.authorization.is_loaded() && metadata.changed().await.is_ok() {}

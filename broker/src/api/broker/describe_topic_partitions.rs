@@ -72,7 +72,7 @@ pub(super) async fn handle(
     response
 }
 
-/// Removes the topics that the client may not describe. Those that it named get an error.
+/// Removes the topics that the client may not describe. Topics that were requested by name get an error.
 fn remove_denied(
     access: &Access,
     names: &mut BTreeSet<String>,

@@ -91,7 +91,7 @@ pub(super) async fn handle(
 /// Removes the partitions that the client may not read, and returns their errors.
 fn remove_denied(access: &Access, reader: Reader, wanted: &mut Vec<Wanted>) -> Responses {
     let mut refused = Responses::new();
-    // A broker repairs a damaged log by reading from another replica in this way.
+    // Brokers fetch with the debugging replica id to repair a damaged log from another replica.
     let is_repair = reader == Reader::Debugging && access.allows_quietly(ClusterAction, Resource::CLUSTER);
     if access.image().is_none() || is_repair {
         return refused;

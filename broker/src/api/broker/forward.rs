@@ -67,7 +67,7 @@ async fn forward<R: Request>(
         correlation_id: context.correlation_id,
         client_id: context.client_id.clone(),
     };
-    // An envelope holds a message without its length.
+    // Strip the 4-byte size prefix, which an Envelope's request data does not include.
     let envelope = EnvelopeRequest::default()
         .with_request_data(encode(&header, request)?.slice(4..))
         .with_request_principal(Some(serialize(&context.principal, context.authentication.by_token)?))

@@ -17,7 +17,7 @@ use crate::api::broker::Broker;
 use crate::config::is_tiered;
 use crate::network::RequestContext;
 
-/// The end, for the request's isolation level.
+/// The high watermark, or the last stable offset for `read_committed`.
 const LATEST: i64 = -1;
 /// The first offset that can be read.
 const EARLIEST: i64 = -2;

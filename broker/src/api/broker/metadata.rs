@@ -84,7 +84,7 @@ pub(super) async fn handle(
         .with_topics(topics)
 }
 
-/// Topic ids came with version 10, but may be used only from version 12.
+/// The error response for a request that uses topic ids before version 12. The field exists from version 10.
 fn refused(requested: &[MetadataRequestTopic]) -> MetadataResponse {
     let topics = requested.iter().map(|topic| {
         MetadataResponseTopic::default()
@@ -109,9 +109,10 @@ fn distinct(mut requested: Vec<MetadataRequestTopic>) -> Vec<MetadataRequestTopi
 /// The topics that did not exist when a request that allows their creation arrived.
 #[derive(Default)]
 struct Missing {
-    /// As in Kafka, these are reported as unknown. Their leaders create the logs while the client backs off.
+    /// The topics that were just auto-created. As in Kafka, they are reported as unknown, and their leaders create
+    /// the logs while the client backs off.
     created: HashSet<String>,
-    /// The client may only describe these.
+    /// The missing topics that the client may describe but not create.
     uncreatable: HashSet<String>,
 }
 

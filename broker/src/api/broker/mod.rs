@@ -151,8 +151,7 @@ apis! { Broker, permits, left, meter:
     UsageRequest 0..=0 => log_dirs::usage,
 }
 
-/// A process whose broker id is held by another rejects all requests. Otherwise each request's policy
-/// authorizes it.
+/// Rejects all requests if another process holds this broker's id. ACLs are checked separately for each request.
 fn permits(broker: &Broker, _context: &RequestContext) -> bool {
     !broker.identity.is_duplicate()
 }

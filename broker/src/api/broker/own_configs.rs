@@ -32,7 +32,8 @@ pub(super) fn check<'a>(
     let added: Vec<_> = added.collect();
     let changes_listeners = added.iter().any(|(key, ..)| LISTENER_KEYS.contains(key));
     if id != broker.node_id {
-        // Kafka refuses every other id. Here a broker that is down can be configured through another.
+        // Kafka rejects configs for another broker's id. Plimsoll forwards them, so that a broker can be
+        // configured while it is down.
         let is_forwardable =
             image.broker(id).is_some() && !added.iter().any(|(key, ..)| affects_listeners(key));
         return if is_forwardable { Ok(()) } else { check_node(broker.node_id, name) };

@@ -1,6 +1,7 @@
 //! The delegation token APIs on a broker.
 
-/// Create, renew and expire. Only the broker knows how the sender's connection was authenticated.
+/// The requests that create, renew and expire a token. The broker checks them before forwarding, because only it
+/// knows how the client authenticated.
 pub(super) mod change {
     use std::sync::Arc;
 

@@ -58,8 +58,8 @@ async fn create(broker: &Broker, client: Option<&RequestContext>, names: Vec<Str
     let _ = tokio::time::timeout(WAIT_TIMEOUT, metadata.wait_for(|metadata| created(&metadata.image))).await;
 }
 
-/// An empty topic must not take the name of stray logs: its clients would not notice that records are
-/// missing.
+/// Whether a topic may be auto-created. It may not if stray logs have its name, because a new, empty topic would
+/// hide from clients that records are missing.
 fn may_create(broker: &Broker, name: &str) -> bool {
     let has_strays = !broker.logs.strays(|stray| stray.partition.topic.as_str() == name).is_empty();
     if has_strays {
@@ -93,7 +93,7 @@ fn topic(broker: &Broker, name: &str) -> CreatableTopic {
             config.share_coordinator_state_topic_replication_factor,
             Some(config.share_coordinator_state_topic_segment_bytes),
         ),
-        // The controller's defaults apply unless this broker's file has its own.
+        // Send -1, for the controller's default, unless this broker's properties file sets the key.
         _ => {
             let own = |key, value| if broker.properties.contains_key(key) { value } else { -1 };
             let replicas = own("default.replication.factor", config.default_replication_factor);
@@ -115,7 +115,8 @@ fn topic(broker: &Broker, name: &str) -> CreatableTopic {
             property("min.insync.replicas", &config.transaction_state_log_min_isr.to_string()),
             property("unclean.leader.election.enable", "false"),
         ]),
-        // Its records are deltas, so it cannot be compacted. The coordinator trims the log itself.
+        // The share state topic holds deltas, so it cannot be compacted. The share coordinator deletes old records
+        // itself.
         SHARE_STATE_TOPIC => configs.extend([
             property("cleanup.policy", "delete"),
             property("retention.ms", "-1"),
@@ -138,7 +139,7 @@ fn topic(broker: &Broker, name: &str) -> CreatableTopic {
     }
 }
 
-/// The replicas of an internal topic that needs saturated brokers.
+/// An explicit replica assignment for an internal topic that can be created only by using brokers with full disks.
 fn assignments_when_full(
     image: &MetadataImage,
     partitions: i32,

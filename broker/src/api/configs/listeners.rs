@@ -12,7 +12,7 @@ use crate::config::{Key, LISTENER, Setting, Source, is_sensitive, listener_key};
 const PASSWORD: i8 = 9;
 
 impl View<'_> {
-    /// Every general key, and those that are set for a listener.
+    /// Describes all unprefixed TLS and SASL keys, and the listener-prefixed keys that are set.
     pub(super) fn listener_keys(&self) -> Vec<DescribeConfigsResourceResult> {
         let set = self.levels.file.keys().chain(self.levels.broker.keys()).map(String::as_str);
         let names: BTreeSet<&str> = LISTENER.iter().map(|key| key.name).chain(set).collect();

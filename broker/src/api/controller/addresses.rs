@@ -24,7 +24,8 @@ pub(crate) struct AddressBook {
     added: BTreeSet<String>,
     /// The address announced by the controller at each configured address.
     aliases: BTreeMap<String, String>,
-    /// Set once a stored address has led to a cluster in which another process has this controller's id.
+    /// Whether to ignore the addresses stored in the quorum's files. Set after reaching a cluster in which another
+    /// process has this controller's id.
     distrusts_stored: bool,
 }
 
@@ -86,7 +87,8 @@ impl AddressBook {
         candidates
     }
 
-    /// A bootstrap server has no id, so it is a controller's address once that controller announces it.
+    /// The configured address of controller `id`: its `controller.quorum.voters` entry, or else the bootstrap
+    /// server that matches the address it announced.
     pub(super) fn configured(&self, id: BrokerId) -> Option<&str> {
         let announced = self.announced.get(&id).filter(|address| self.bootstrap.contains(address));
         self.voters.get(&id).or(announced).map(String::as_str)

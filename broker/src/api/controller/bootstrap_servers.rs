@@ -35,7 +35,7 @@ async fn is_own(server: &Voter, listeners: &[(String, SocketAddr)]) -> bool {
     else {
         return false;
     };
-    // Only a local address can be bound.
+    // For a wildcard listener, test whether the address belongs to this host by binding to it.
     resolved.any(|address| {
         address == *bound || (bound.ip().is_unspecified() && UdpSocket::bind((address.ip(), 0)).is_ok())
     })

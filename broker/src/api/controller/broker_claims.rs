@@ -7,20 +7,21 @@ use parking_lot::Mutex;
 use uuid::Uuid;
 use wire::ids::BrokerId;
 
-/// A heartbeat that arrives sooner after a claim may have been sent by a process that has exited since.
+/// The longest time that a heartbeat may be in flight. One that arrives within this time of a duplicate
+/// registration does not prove that the registered broker is still running.
 const IN_FLIGHT_MAX: Duration = Duration::from_secs(1);
-/// A claim that is not repeated is forgotten after this long.
+/// A refused registration is forgotten if it is not retried within this time.
 const EXPIRY: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 struct Claim {
     first: Instant,
     last: Instant,
-    /// The registered process has been seen running beside the claimant.
+    /// Whether the registered broker and the process that wants its id were seen running at the same time.
     is_conflict: bool,
 }
 
-/// The claims by broker and incarnation.
+/// The refused duplicate registrations, by broker id and incarnation id.
 #[derive(Debug, Default)]
 pub(super) struct BrokerClaims(Mutex<BTreeMap<(BrokerId, Uuid), Claim>>);
 

@@ -10,7 +10,8 @@ use tokio::task::spawn_blocking;
 
 /// The usual size. The files grow beyond it with the metadata.
 pub(crate) const FILE_BYTES: u64 = 4 << 20;
-/// The free space from which the four files may grow. It leaves room for a default ballast.
+/// The free space required before the log and snapshot files are extended. It leaves room for a default-sized
+/// ballast, the space reserved for recovery from a full disk.
 pub(super) const AMPLE_BYTES: u64 = 20 * FILE_BYTES;
 const INTERVAL: Duration = Duration::from_secs(5);
 
@@ -27,7 +28,7 @@ pub(super) fn file_bytes(directory: &Path) -> u64 {
     }
 }
 
-/// Runs until the files have their usual size.
+/// Extends the quorum's files to `FILE_BYTES` once there is enough free space, and then returns.
 pub(super) async fn grow(member: Arc<Member>, directory: PathBuf) {
     loop {
         let path = directory.clone();

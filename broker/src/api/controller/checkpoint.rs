@@ -29,7 +29,7 @@ pub(super) async fn maintain(member: Arc<Member>, checkpoint: Checkpoint) {
 /// Withdraws the permission of `--force-new-quorum` once the quorum has committed its first records.
 pub(super) async fn finish_forced(member: Arc<Member>, directory: PathBuf) {
     let mut committed = member.log().committed();
-    // The first producer id is in the same batch as the features.
+    // Wait for `metadata.version`: the batch that sets it also sets the new quorum's first producer id.
     if committed.wait_for(|log| log.image.feature(metadata::METADATA_VERSION) > 0).await.is_err() {
         return;
     }

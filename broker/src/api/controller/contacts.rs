@@ -8,10 +8,11 @@ use parking_lot::Mutex;
 
 use super::peers::address_of as address;
 
-/// Shorter failures are not logged. A controller has them while it joins the quorum.
+/// RPC failures are logged only after lasting this long. Brief ones are normal while a controller joins the
+/// quorum.
 const GRACE: Duration = Duration::from_secs(3);
 
-/// The contacts by address.
+/// When each other controller last responded, by address.
 #[derive(Debug, Default)]
 pub(super) struct Contacts(Mutex<BTreeMap<String, Contact>>);
 
@@ -31,7 +32,8 @@ impl Contacts {
         }
     }
 
-    /// Logs the loss of a controller once. One that has never responded may still be starting.
+    /// Records a failed RPC, and logs once that the controller is unreachable. A controller that has never
+    /// responded is not logged, because it may still be starting.
     pub(super) fn failed(&self, voter: &Voter, error: &CallError) {
         let address = address(voter);
         if let Some(contact) = self.0.lock().get_mut(&address)

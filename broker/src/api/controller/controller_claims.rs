@@ -21,7 +21,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(9);
 /// A conflict that is not seen again is forgotten after this long.
 const CONFLICT_EXPIRY: Duration = Duration::from_secs(10);
 
-/// The decision on a claim.
+/// The decision on whether a connecting process may use the controller id that it claims.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Decision {
     Accepted,
@@ -34,7 +34,7 @@ pub(super) enum Decision {
 /// The result of probing the addresses of a claimed id.
 enum Holder {
     Process(Process),
-    /// A controller of an earlier release, which cannot be the claimant.
+    /// A controller of an earlier release, which cannot identify itself and so is not the process claiming the id.
     Unidentified,
     /// An address that neither responds nor refuses the connection.
     Silent,
@@ -71,7 +71,8 @@ impl ControllerClaims {
                 }
                 return Decision::Duplicate;
             }
-            // A controller with a new disk is another voter, which `kafka-metadata-quorum` has to add.
+            // A different directory id means a new disk, not a duplicate. That is a separate voter, which must be
+            // added with `kafka-metadata-quorum`.
             Holder::Process(_) => return Decision::Accepted,
             Holder::Unidentified => return Decision::Undecided,
             Holder::Silent if self.first_silence(claimant, arrived_at).elapsed() < SILENCE_MAX => {
@@ -102,8 +103,8 @@ impl ControllerClaims {
     }
 }
 
-/// Probes all addresses concurrently. The result is that of the most trusted one which has a process with
-/// this id, or may have one.
+/// Finds the process that currently holds the claimant's id. Probes all addresses concurrently, and uses the most
+/// trusted address at which such a process is or may be running.
 async fn find_holder(peers: &Peers, claimant: &Process, stored: Option<&Voter>) -> Holder {
     let probe = async |address: String| {
         let verdict = async { claim(&peers.connect(&address).await?, None).await };

@@ -76,7 +76,7 @@ async fn open(
     }
     .map_err(|_| ResponseError::UnknownServerError)?;
 
-    // An envelope holds a message without its length.
+    // Strip the 4-byte size prefix, which an Envelope's response data does not include.
     match frame {
         Frame::Whole(mut message) if message.len() >= 4 => Ok(message.split_off(4)),
         _ => Err(ResponseError::UnknownServerError),

@@ -15,7 +15,7 @@ use crate::network::connector;
 const FETCH_GAP_MAX: Duration = Duration::from_millis(750);
 /// The interval between checks.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// A broker that takes longer to refuse a connection may be alive.
+/// The timeout of a connection probe. A broker that has not refused the connection by then may be alive.
 const REFUSAL_MAX: Duration = Duration::from_millis(500);
 
 /// Fences brokers that have stopped fetching and refuse connections. One that hangs or is unreachable keeps

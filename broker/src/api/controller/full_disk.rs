@@ -20,17 +20,18 @@ use super::capacity::{AMPLE_BYTES, free_bytes};
 pub(crate) const RESERVE_FILE: &str = "reserve";
 /// The reserve is released in steps of this size, because another program may take whatever is free.
 const STEP_BYTES: u64 = 256 << 10;
-/// The reserve has room for the largest log that a start rewrites, and this much more.
+/// The extra size of the reserve file, beyond the space needed to rewrite the largest log at start-up.
 const SPARE_BYTES: u64 = 1 << 20;
 
-/// ext4, XFS and tmpfs.
+/// The `statfs` magic numbers of filesystems that overwrite in place: ext4, XFS and tmpfs.
 const OVERWRITES_IN_PLACE: [FsWord; 3] = [0xEF53, 0x5846_5342, 0x0102_1994];
 const BTRFS_SUPER_MAGIC: FsWord = 0x9123_683E;
 
-/// Releases the ballast that holds space for a path, and logs the given cause. Returns whether there was any.
+/// Releases the ballast (space reserved for a full disk) on a path's filesystem, and logs the given cause. Returns
+/// whether there was any to release.
 pub(crate) type ReleaseBallast = Arc<dyn Fn(&Path, &str) -> bool + Send + Sync>;
 
-/// The quorum's directory, with writes that free space when they lack it.
+/// The quorum's directory, wrapped so that reserved space is released when a write fails on a full disk.
 #[derive(Clone)]
 pub(super) struct ReclaimingDisk {
     folder: Folder,
@@ -90,7 +91,8 @@ fn filesystem_type(path: &Path) -> Option<FsWord> {
     rustix::fs::statfs(path).ok().map(|stat| stat.f_type)
 }
 
-/// Files that are created in the directory inherit the flag. It cannot be set on a file that has content.
+/// Disables copy-on-write on the directory, so that new files inherit the flag. The flag cannot be set on a
+/// non-empty file.
 fn overwrite_in_place(directory: &Path) -> io::Result<()> {
     let directory = File::open(directory)?;
     let flags = ioctl_getflags(&directory)?;
@@ -100,8 +102,8 @@ fn overwrite_in_place(directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The bytes are random, so that no filesystem compresses them. Each step is synced and so gets an extent of its
-/// own: Btrfs frees an extent only as a whole.
+/// Extends the reserve file with random bytes, which no filesystem can compress. Each chunk is synced to give it
+/// its own extent, because Btrfs frees only whole extents.
 fn extend(path: &Path, size_bytes: u64) -> io::Result<()> {
     let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
     let mut random = rand::rngs::SmallRng::from_rng(&mut rand::rng());
@@ -165,7 +167,8 @@ impl DiskFile for ReclaimingFile {
         }
     }
 
-    /// A failed sync is not repeated. The member writes its state again when it rejoins, into the freed space.
+    /// A failed fsync is not retried. The controller rewrites its state, into the released space, when it rejoins
+    /// the quorum.
     fn sync(&self) -> io::Result<()> {
         self.file.sync().inspect_err(|error| {
             if is_full(error) {

@@ -18,10 +18,11 @@ use super::ControllerNode;
 use super::controller_claims::Decision;
 use crate::network::{Answer, RequestContext, opaque_message};
 
-/// The interval of claims while a controller has no leader, or its addresses differ from the stored ones.
+/// The interval of Identify requests while a controller has no leader, or its addresses differ from the stored
+/// ones.
 const CLAIM_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval of claims otherwise. They continue so that a copy which was accepted while its original was
-/// unresponsive learns when the original returns.
+/// The interval of Identify requests in a stable quorum. They continue so that a cloned controller, accepted while
+/// the original was unresponsive, notices when the original returns.
 const SETTLED_CLAIM_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A [`Claim`] in JSON.
@@ -48,7 +49,7 @@ pub(super) struct Process {
     pub(super) incarnation: Uuid,
     /// The `host:port` at which it expects to be reached; empty if it does not know.
     pub(super) address: String,
-    /// It has found that it is a copy, and takes no part in the quorum.
+    /// Whether the process has left the quorum after finding that it duplicates a running controller.
     pub(super) is_withdrawn: bool,
 }
 
@@ -76,11 +77,11 @@ pub(super) struct Verdict {
     pub(super) receiver: Process,
     /// Another running process has the sender's id and directory id.
     pub(super) is_duplicate: bool,
-    /// The receiver cannot tell yet.
+    /// The receiver cannot tell yet whether another process has the sender's id.
     pub(super) is_undecided: bool,
 }
 
-/// Sends a claim. A controller of an earlier release gives no verdict.
+/// Sends an Identify request. Returns `None` if the peer runs an earlier release without this API.
 pub(super) async fn claim(client: &Client, sender: Option<Process>) -> std::io::Result<Option<Verdict>> {
     match client.call(IdentifyRequest(serde_json::to_vec(&Claim { sender })?.into())).await {
         Ok(IdentifyResponse(json)) => Ok(Some(serde_json::from_slice(&json)?)),
@@ -114,7 +115,7 @@ pub(super) async fn handle(
     Answer::Now(IdentifyResponse(serde_json::json!(verdict).to_string().into()))
 }
 
-/// Repeats this controller's claim, and so learns where the others are.
+/// Periodically sends Identify requests to the other controllers, and learns their addresses from the responses.
 pub(super) async fn repeat_claims(node: Arc<ControllerNode>) {
     let mut claimed_at = Instant::now();
     loop {

@@ -119,7 +119,7 @@ apis! { ControllerNode, permits:
     UpdateRaftVoterRequest 0..=0 => voters::update,
 }
 
-/// Every request is decoded, and then authorized by its policy.
+/// Rejects no request up front: each is authorized after it is decoded.
 fn permits(_node: &ControllerNode, _context: &RequestContext) -> bool {
     true
 }
@@ -250,7 +250,7 @@ impl ControllerNode {
         let rules = ConfigRules::new(config, settings.properties.clone());
         let images = Arc::new(member.newest_images().await);
 
-        // `CredentialStore::open` has refused a damaged file.
+        // Errors can be ignored here: `CredentialStore::open` has already failed start-up if the file is damaged.
         let first_users = bootstrap::read(&metadata_dir(config)).unwrap_or_default();
         let first_levels = bootstrap::read_features(&metadata_dir(config)).unwrap_or_default();
         let first_records =
@@ -343,7 +343,7 @@ impl std::fmt::Debug for ControllerNode {
     }
 }
 
-/// Restores the quorum's files if they are deleted, and its reserve if that was used.
+/// Restores the quorum's files if they are deleted, and refills the reserve file after its space was released.
 async fn guard(folder: Folder, disk: ReclaimingDisk) {
     const INTERVAL: Duration = Duration::from_secs(1);
     let mut is_logged = false;

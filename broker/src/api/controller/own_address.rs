@@ -24,7 +24,8 @@ pub(super) async fn announce(node: Arc<ControllerNode>, id: BrokerId, own: Voter
         let (this, others): (Vec<_>, Vec<_>) = voters.into_iter().partition(|state| state.id == id);
         let is_at = |voter: &Voter| (&voter.host, voter.port) == (&own.host, own.port);
         match this.first() {
-            // An outdated log may have this address while the quorum has another.
+            // The address matches, but keep checking: the local log may be stale, and the quorum may have another
+            // address.
             Some(state) if is_at(&state.voter) => {}
             Some(_) if node.member.update_voter(id, own.clone()).await.is_ok() => {}
             // The leader cannot reach this controller yet and so may be unknown. Send the update to every
@@ -54,7 +55,7 @@ async fn request_update(node: &ControllerNode, own: &Voter, other: &VoterState) 
     let Ok(link) = node.peers.open_apart(other.id, &other.voter).await else { return };
     let Ok(response) = link.client.call(request.clone()).await else { return };
 
-    // The leader may have been added since this controller last ran.
+    // Try the leader named in the response: it may have joined the quorum while this controller was down.
     let leader = response.current_leader;
     let id = BrokerId(leader.leader_id.0);
     let is_known = node.member.voters().iter().any(|state| state.id == id);

@@ -26,7 +26,7 @@ const CLAIM_TIMEOUT: Duration = Duration::from_secs(4);
 pub(super) struct Link {
     pub(super) client: Client,
     address: String,
-    /// Unknown for a controller of an earlier release.
+    /// The peer's identity; `None` if the peer runs an earlier release that does not report it.
     pub(super) process: Option<Process>,
 }
 
@@ -50,7 +50,7 @@ pub(super) struct Peers {
     own: Process,
     connector: Connector,
     addresses: Mutex<AddressBook>,
-    /// By id and stored address. A bootstrap server has [`BrokerId::NONE`].
+    /// The connections, by controller id and stored address. A bootstrap server has the id [`BrokerId::NONE`].
     slots: Mutex<HashMap<(BrokerId, String), Arc<Slot>>>,
     is_withdrawn: AtomicBool,
 }
@@ -99,8 +99,8 @@ impl Peers {
 
         let peers = Arc::clone(self);
         let voter = voter.clone();
-        // Connecting takes several round trips. It outlives a call that times out, or a slow link would never get
-        // connected.
+        // Connect in a separate task that survives the caller's timeout. Connecting takes several round trips, and
+        // might otherwise never finish on a slow link.
         let connected = tokio::spawn(async move {
             let _connecting = connecting;
             let link = peers.open_apart(id, &voter).await?;
@@ -174,8 +174,9 @@ impl Peers {
         Ok(Link { client, address, process: Some(receiver) })
     }
 
-    /// Yields this controller's id to the process that holds it in the cluster at `address`. A cluster that
-    /// was restored at other configured addresses keeps running.
+    /// Stays out of the cluster at `address`, where another process has this controller's id. If `address` is not
+    /// configured, as after restoring a backup on other hosts, the controller keeps running with its configured
+    /// peers.
     fn give_way(&self, address: &str) {
         let mut addresses = self.addresses.lock();
         let is_news = if addresses.is_configured(address) {
@@ -224,7 +225,8 @@ impl Peers {
         self.addresses.lock().witnesses(BrokerId(claimant.id), stored.as_deref(), &claimant.address)
     }
 
-    /// Learns a claimant's address, and drops the connection to another process with its id.
+    /// Records the address of a controller that has identified itself, and drops any connection to a different
+    /// process with the same id.
     pub(super) fn accept(&self, claimant: &Process, stored: Option<&Voter>) {
         let id = BrokerId(claimant.id);
         self.addresses.lock().announce(id, &claimant.address);

@@ -6,7 +6,7 @@ use std::{fs, io};
 use metadata::quorum::{Checkpoint, has_begun, has_kafkas_log};
 use wire::ids::QUORUM_DIRECTORY;
 
-/// One piece of evidence.
+/// A sign on disk that the cluster has run before.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PriorState {
     #[error("{} holds Apache Kafka's metadata", .0.display())]
@@ -22,7 +22,8 @@ pub(crate) enum PriorState {
 }
 
 impl PriorState {
-    /// The strongest evidence in `directories`, apart from the controller's own files in `quorum`.
+    /// Finds the strongest sign in `directories` that the cluster has run before, ignoring the controller's own
+    /// files in `quorum`.
     pub(crate) fn find(directories: &[PathBuf], quorum: &Path) -> Option<Self> {
         let metadata = || directories.iter().map(|directory| directory.join(QUORUM_DIRECTORY));
         let is_own = |path: &Path| path.canonicalize().ok() == quorum.canonicalize().ok();

@@ -60,8 +60,8 @@ impl Request for QuorumCallRequest {
     type Response = QuorumCallResponse;
 }
 
-/// The destination of an RPC. A wrong address must not make a controller vote twice or accept another
-/// cluster's log, and a controller with a new disk has lost its votes (KIP-853).
+/// The intended receiver of an RPC. It is checked so that a misdirected RPC cannot make a controller vote twice,
+/// accept another cluster's log, or act as the same voter after its disk was replaced (KIP-853).
 #[derive(Debug)]
 struct Address {
     cluster_id: Bytes,

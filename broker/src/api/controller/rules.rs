@@ -130,7 +130,8 @@ impl Rules for ConfigRules {
         }
     }
 
-    /// Only conflicts of changed keys count, so that an old conflict cannot block a change that frees space.
+    /// Checks the constraints between configs. Only conflicts that involve a changed key are errors, so that an
+    /// existing conflict cannot block a change that frees disk space.
     fn check_together(
         &self,
         image: &MetadataImage,

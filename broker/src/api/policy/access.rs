@@ -49,7 +49,7 @@ impl Access {
         self.0.as_ref().is_none_or(|subject| subject.is_decidable)
     }
 
-    /// The request's version, for policies. They run only with an authorizer.
+    /// The request's API version. Only for authorization checks, which run only if an authorizer is configured.
     pub(crate) fn version(&self) -> i16 {
         self.0.as_ref().map_or(0, |subject| subject.context.api_version)
     }
@@ -67,7 +67,8 @@ impl Access {
         decision.is_allowed()
     }
 
-    /// Decides without logging: for the entries of a listing, and for the first of two alternatives.
+    /// Authorizes without logging a denial. Used to filter listings, and when another permission may still allow
+    /// the request.
     pub(crate) fn allows_quietly(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.0.as_ref().is_none_or(|subject| subject.decide(operation, resource).is_allowed())
     }

@@ -99,7 +99,8 @@ impl Authorization {
         if access.is_decidable() {
             return policy(&access);
         }
-        // A denial would be final for most clients, whereas they retry after a disconnection.
+        // Disconnect instead of denying: most clients treat an authorization error as fatal, but retry after a
+        // disconnect.
         Screening::Refuse(Answer::Disconnect(format!(
             "the ACLs are not loaded yet, and {:?} is not in super.users, as every controller must be",
             context.principal.to_string()

@@ -5,11 +5,11 @@ use wire::ids::TopicPartition;
 
 use crate::pressure::advice::{Action, Remedy, Risk};
 
-/// How commands are written.
+/// Options for formatting the suggested commands.
 pub(in crate::cli) struct Style<'a> {
-    /// The options that reach the broker which the advice is for.
+    /// The command-line options that connect to the broker being examined.
     pub(in crate::cli) connection: &'a [String],
-    /// Whether commands that would ask get `--yes`.
+    /// Whether to add `--yes` to commands that would prompt for confirmation.
     pub(in crate::cli) is_for_script: bool,
 }
 
@@ -36,7 +36,7 @@ impl Invocation {
         self.words(is_agreed).fold("plimsoll".to_owned(), |line, word| format!("{line} {}", quote(word)))
     }
 
-    /// Whether both do the same. Only `log-dirs` acts on the broker that it connects to.
+    /// Whether two commands have the same effect. The broker that they connect to matters only for `log-dirs`.
     pub(in crate::cli) fn is_like(&self, other: &Self) -> bool {
         self.name == other.name
             && self.arguments == other.arguments
@@ -136,11 +136,13 @@ pub(super) fn invocation(remedy: &Remedy, style: &Style<'_>) -> Invocation {
             configure(&["min.cleanable.dirty.ratio=0", "min.compaction.lag.ms=0"])
         }
         Action::DeleteRecords(offsets) => {
-            // The brokers of a partition may list their replicas in different orders.
+            // Sort the offsets so that the command is identical for every broker, whatever order it lists its
+            // replicas in.
             let mut offsets = offsets.clone();
             offsets.sort_unstable();
             let offsets = list(offsets.iter().map(|(partition, offset)| format!("{partition}={offset}")));
-            // The command looks for readers again when it runs, also for those that have not committed yet.
+            // With `--consumed`, the command checks the groups again when it runs, including those without
+            // committed offsets.
             let consumed = (remedy.risk == Risk::ConsumedRecords).then(|| "--consumed".to_owned());
             let options = consumed.into_iter().chain([format!("--offsets={offsets}")]);
             Invocation::new("topic trim", style, options).on(topic.clone()).asking()
@@ -148,7 +150,7 @@ pub(super) fn invocation(remedy: &Remedy, style: &Style<'_>) -> Invocation {
         Action::Retain { bytes, is_only_compacted: false } => {
             configure(&[&format!("retention.bytes={bytes}")]).asking()
         }
-        // The default retention.ms would begin to apply as well.
+        // Override `retention.ms` too: adding the `delete` policy would otherwise activate its default.
         Action::Retain { bytes, is_only_compacted: true } => configure(&[
             "cleanup.policy=compact,delete",
             "retention.ms=-1",

@@ -8,7 +8,7 @@ use admin::terminal::Failures;
 use crate::cli::connection::Connection;
 use crate::pressure::advice::groups::GroupOffsets;
 
-/// The advice does without the groups of a coordinator that does not respond in this time.
+/// A coordinator's groups are skipped if it does not respond within this time.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn fetch(client: &Connection) -> anyhow::Result<GroupOffsets> {

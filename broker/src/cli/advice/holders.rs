@@ -1,4 +1,4 @@
-//! Gathers what holds a broker's space, apart from the records of its topics.
+//! Finds what uses a broker's disk space, other than the records of its topics.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::cli::strays;
 use crate::pressure::advice::holders::{Filesystem, Holders, LogKind, Reassignment, StoredLog};
 use crate::pressure::report::PressureReport;
 
-/// The advice does without reassignments if no controller responds in this time.
+/// Reassignments are omitted from the advice if no controller responds within this time.
 const CONTROLLER_TIMEOUT_MS: i32 = 5_000;
 
 pub(super) async fn gather(

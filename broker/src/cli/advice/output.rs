@@ -29,7 +29,7 @@ pub(in crate::cli) struct DirectoryAdvice {
     state: String,
     total_bytes: u64,
     usable_bytes: u64,
-    /// The bytes to free until it is online and below the high disk watermark.
+    /// The bytes to free for the directory to be online and below the high disk watermark.
     excess_bytes: Option<u64>,
     inodes: Option<InodePressure>,
     pub(in crate::cli) options: Vec<Suggestion>,
@@ -44,14 +44,14 @@ pub(in crate::cli) struct Suggestion {
     pub(in crate::cli) command: String,
     #[serde(skip)]
     pub(in crate::cli) invocation: Invocation,
-    /// The partition that it moves.
+    /// The partition that the suggested command moves, if any.
     #[serde(skip)]
     pub(in crate::cli) moved: Option<TopicPartition>,
     #[serde(skip)]
     pub(in crate::cli) releases_hold: bool,
     pub(in crate::cli) freed_bytes: u64,
     pub(in crate::cli) freed_inodes: u64,
-    /// Whether the text shows them.
+    /// Whether the directory is short of inodes. If so, the text output shows `freed_inodes`.
     #[serde(skip)]
     are_inodes_short: bool,
     is_lower_bound: bool,
@@ -87,14 +87,14 @@ impl Suggestion {
         format!("{}{}", if self.is_lower_bound { ">" } else { "" }, bytes(self.freed_bytes))
     }
 
-    /// The lines that follow its description.
+    /// The effects of the suggested command, as lines to print below its description.
     pub(in crate::cli) fn effects(&self) -> Vec<String> {
         let mut lines = Vec::new();
         if self.are_inodes_short && self.freed_inodes > 0 {
             lines.push(format!("Frees {} inodes.", self.freed_inodes));
         }
         for Unread { group, records } in &self.unread {
-            // A group's name is any text that a client chose.
+            // Escape the group id, because a client can put any characters in it.
             let group = quote(&group.escape_debug().to_string());
             lines.push(format!("Group {group} loses up to {records} unread records."));
         }

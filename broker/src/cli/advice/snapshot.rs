@@ -23,9 +23,9 @@ use crate::pressure::advice::usage::ReplicaUsage;
 use crate::pressure::advice::{Snapshot, TOPICS_MAX, Target};
 use crate::pressure::report::PressureReport;
 
-/// The timeout of each step with another broker. The advice does without a broker that does not respond.
+/// The timeout of each step in querying another broker. A broker that does not respond is skipped.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// The most topics of a directory that are measured for their consumed records.
+/// The maximum number of topics per directory for which the size of already consumed records is measured.
 const CONSUMED_CANDIDATES_MAX: usize = 200;
 
 pub(super) async fn take(
@@ -78,7 +78,8 @@ pub(super) async fn take(
     Ok(snapshot)
 }
 
-/// The controller refuses moves to these brokers.
+/// Removes the target brokers to which `plimsoll hold` blocks reassignments, since the controller would refuse
+/// them.
 fn remove_held_targets(snapshot: &mut Snapshot, holds: &Holds) {
     let source = snapshot.targets.source;
     let now = SystemTime::now();
@@ -107,7 +108,7 @@ fn topics(described: &[DescribeLogDirsResult], report: &Report, short: &[&Direct
     topics
 }
 
-/// The further topics of a directory that have the most bytes which every group has read.
+/// Selects additional topics of a directory: those with the most bytes that every group has already consumed.
 async fn most_consumed(
     client: &Client,
     directory: &DescribeLogDirsResult,

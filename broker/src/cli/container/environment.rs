@@ -17,7 +17,7 @@ const VOLUME: &str = "/var/lib/kafka/data";
 /// them is meant for the data.
 const KAFKA_DEFAULTS: [&str; 2] = ["/tmp/kraft-combined-logs", "/tmp/kafka-logs"];
 
-/// The beginnings of the names that configure the JVM or Log4j, after `KAFKA_`.
+/// Prefixes, after `KAFKA_`, of the environment variables that configure the JVM or Log4j.
 const NOT_PROPERTIES: [&str; 8] =
     ["VERSION", "OPTS", "HEAP_OPTS", "JMX_", "JVM_", "GC_LOG_OPTS", "LOG4J_", "TOOLS_LOG4J_"];
 
@@ -30,7 +30,7 @@ const FILES: [(&str, &str); 2] = [
     ("ssl.keystore.filename", "ssl.keystore.location"),
     ("ssl.truststore.filename", "ssl.truststore.location"),
 ];
-/// The same for the keys that get the file's content.
+/// Keys that name a file in the secrets directory, each with the key that is set to the file's content.
 const CREDENTIALS: [(&str, &str); 3] = [
     ("ssl.key.credentials", "ssl.key.password"),
     ("ssl.keystore.credentials", "ssl.keystore.password"),
@@ -104,8 +104,8 @@ fn key(variable: &str) -> Option<String> {
     is_property.then(|| name.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_"))
 }
 
-/// The apache/kafka image writes values into a properties file, so its escapes apply. Unlike there, a value
-/// may have several lines, as a PEM key or a JAAS entry has.
+/// Applies Java properties escapes, because the apache/kafka image writes values into a properties file. Unlike in
+/// that image, a value such as a PEM key may span several lines.
 fn unescaped(value: &str) -> String {
     let value = value.replace("\r\n", "\n").replace("\\\n", "").replace('\n', "\\n");
     wire::properties::parse(format!("key={value}").as_bytes()).remove("key").unwrap_or_default()

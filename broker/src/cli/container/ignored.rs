@@ -8,7 +8,7 @@ use super::environment::Variables;
 use crate::config::{self, Properties};
 
 const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
-/// The beginnings of the other variables with which Bitnami's image sets up users, TLS and the quorum.
+/// Prefixes of the environment variables with which Bitnami's image sets up users, TLS and the quorum.
 const BITNAMI_VARIABLES: [&str; 13] = [
     "KAFKA_CERTIFICATE_PASSWORD",
     "KAFKA_CLIENT_LISTENER_NAME",
@@ -30,7 +30,7 @@ const OTHER_FILES: [&str; 3] = [
     "/opt/bitnami/kafka/config/server.properties",
     "/etc/kafka/docker/server.properties",
 ];
-/// The beginnings of the words that make a key one of security or of a cluster.
+/// Word prefixes that mark a config key as related to security or cluster membership.
 const CRITICAL_WORDS: [&str; 14] = [
     "acl",
     "auth",
@@ -47,7 +47,7 @@ const CRITICAL_WORDS: [&str; 14] = [
     "truststore",
     "zookeeper",
 ];
-/// The beginnings of the keys that have an effect only on a secured listener.
+/// Prefixes of the config keys that take effect only on a TLS or SASL listener.
 const LISTENER_SECURITY: [&str; 6] =
     ["-Djava.security.auth.", "-Djavax.net.ssl.", "java.security.auth.", "listener.name.", "sasl.", "ssl."];
 const CONSEQUENCE: &str = "so this node would found an open cluster of its own";
@@ -110,7 +110,7 @@ fn is_critical(key: &str) -> bool {
     key.split(['.', '_', '-']).any(|word| CRITICAL_WORDS.iter().any(|critical| word.starts_with(critical)))
 }
 
-/// Kubernetes gives every container the addresses of the namespace's services, as in `KAFKA_CONTROLLER_PORT`.
+/// Whether the key comes from a variable that Kubernetes injects for a Service, such as `KAFKA_CONTROLLER_PORT`.
 fn is_service_link(key: &str) -> bool {
     key.ends_with("service.host") || key.split('.').any(|word| word == "port")
 }

@@ -30,13 +30,13 @@ pub(super) struct Disk {
     pub(super) state: String,
     pub(super) total_bytes: u64,
     pub(super) usable_bytes: u64,
-    /// The bytes and the inodes to free until it is online and below the high disk watermark.
+    /// The bytes and inodes to free for the directory to be online and below the high disk watermark.
     pub(super) excess_bytes: u64,
     pub(super) excess_inodes: u64,
     pub(super) has_room_to_return: bool,
-    /// Whether other files keep it full even if all records are deleted.
+    /// Whether non-log files would keep the disk full even if all records were deleted.
     pub(super) is_full_without_logs: bool,
-    /// Whether `plimsoll hold` keeps it from coming back online.
+    /// Whether `plimsoll hold` keeps the directory from coming back online.
     pub(super) is_return_held: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Picks options without an operator: the least harmful first, and no more than are needed.
+//! Chooses automatically among the ways to free space: the least harmful first, and no more than are needed.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -8,14 +8,14 @@ use super::survey::{Choice, Gain, Survey};
 use crate::cli::advice::Invocation;
 use crate::pressure::advice::Risk;
 
-/// Unread records are not deleted for a smaller gain, unless it is all that the directory needs.
+/// The minimum space that deleting unread records must free, unless less is enough for the directory.
 const GAIN_BYTES_MIN: u64 = 1 << 20;
 
 pub(super) struct Policy {
     risk_max: Risk,
-    /// If no directory was full at first, the bytes and inodes that each has still to free to get below its
-    /// high disk watermark. Predictions count, because an online directory frees its space only minutes
-    /// later.
+    /// The bytes and inodes that each directory must still free to get below its high disk watermark. Used only if
+    /// no directory was full at the start. Based on estimates, because an online directory frees space only
+    /// minutes later.
     excess: HashMap<Place, (u64, u64)>,
     taken: Vec<Invocation>,
 }
@@ -38,7 +38,7 @@ impl Policy {
     pub(super) fn pick<'a>(&self, survey: &'a Survey) -> Option<&'a Choice> {
         let permitted = survey.options.iter().filter(|choice| {
             let suggestion = &choice.suggestion;
-            // A hold is another operator's decision.
+            // Never release a `plimsoll hold` automatically: an operator set it on purpose.
             suggestion.risk <= self.risk_max
                 && !suggestion.releases_hold
                 && !self.taken.iter().any(|taken| taken.is_like(&suggestion.invocation))

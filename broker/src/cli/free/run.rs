@@ -1,4 +1,4 @@
-//! Takes options until the directories have space, as an operator or a policy picks them.
+//! Runs commands that free space, chosen by the operator or automatically, until the log directories have enough.
 
 use std::time::{Duration, Instant};
 
@@ -63,7 +63,8 @@ impl Run<'_> {
         loop {
             self.wait_for_return().await?;
             let Some(choice) = policy.pick(&self.survey).cloned() else {
-                // Without the groups' offsets, the option of deleting consumed records is missing.
+                // Retry while committed offsets are unavailable: without them, deleting consumed records cannot be
+                // offered.
                 if risk_max >= Risk::ConsumedRecords && self.looks_again(&mut looked_again_since).await? {
                     continue;
                 }
@@ -148,7 +149,7 @@ impl Run<'_> {
         }
     }
 
-    /// Runs the very command that the advice prints, which shows what it deletes.
+    /// Runs the suggested command exactly as it is printed. The command itself reports what it deletes.
     async fn apply(&mut self, choice: Choice) -> anyhow::Result<()> {
         let Free { consent, output, wait, .. } = self.free;
         let suggestion = &choice.suggestion;
@@ -175,7 +176,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Once every full directory has room, only waiting helps, unless a hold keeps them saturated.
+    /// Waits for the saturated directories to come back online, if all now have enough space and none is blocked
+    /// by `plimsoll hold`.
     async fn wait_for_return(&mut self) -> anyhow::Result<()> {
         let is_returning = |disk: &Disk| disk.has_room_to_return && !disk.is_return_held;
         if self.survey.full().next().is_none() || !self.survey.full().all(is_returning) {

@@ -1,4 +1,4 @@
-//! The survey as text.
+//! Formats the state of the log directories and the ways to free space as text.
 
 use std::collections::BTreeSet;
 use std::fmt;

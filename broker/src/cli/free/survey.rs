@@ -13,20 +13,21 @@ use crate::cli::advice::{self, BrokerAdvice, Suggestion};
 use crate::cli::connection::CommandConfig;
 use crate::cli::describe;
 
-/// The advice for one broker takes several steps with the others, each of which may time out.
+/// The timeout for one broker's advice, as a multiple of the request timeout. Gathering it takes several requests
+/// in sequence, each of which may time out.
 const STEPS: u32 = 4;
 
 #[derive(Default, Serialize)]
 pub(super) struct Survey {
     pub(super) directories: Vec<Disk>,
-    /// The least harmful first.
+    /// The ways to free space, the least harmful first.
     pub(super) options: Vec<Choice>,
     pub(super) notes: Vec<Note>,
     #[serde(skip)]
     pub(super) failures: Failures,
 }
 
-/// One command, with all that it frees.
+/// A suggested command, with the space that it frees in each log directory.
 #[derive(Clone, Serialize)]
 pub(super) struct Choice {
     #[serde(flatten)]

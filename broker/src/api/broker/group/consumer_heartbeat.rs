@@ -44,12 +44,12 @@ pub(in crate::api::broker) async fn handle(
     response.unwrap_or_else(|error| refused(error, ""))
 }
 
-/// The group stores this filter, which applies the ACLs in force each time it is called.
+/// A filter for the topics that the client may describe. The group stores it, and each call uses the current ACLs.
 fn describable_topics(broker: &Broker, context: &RequestContext) -> TopicFilter {
     if !broker.authorization.is_enabled() {
         return TopicFilter::default();
     }
-    // The client id would keep the whole request in memory.
+    // Drop the client id: it points into the request buffer, and would keep the whole buffer in memory.
     let context = RequestContext { client_id: None, ..context.clone() };
     let authorization = broker.authorization.clone();
     TopicFilter::new(move |names| {

@@ -17,7 +17,7 @@ pub(in crate::api::broker) async fn handle(
     request: HeartbeatRequest,
 ) -> HeartbeatResponse {
     match heartbeat(broker, &request).await {
-        // Sessions start when loading ends, so the member has nothing to do.
+        // Report success while the coordinator is loading: session timeouts start only once loading ends.
         Err(ResponseError::CoordinatorLoadInProgress) => HeartbeatResponse::default(),
         outcome => HeartbeatResponse::default().with_error_code(error_code(outcome)),
     }

@@ -28,7 +28,7 @@ use wire::ids::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
-/// The member's client, as Kafka describes it.
+/// The client id and host of a group member, in Kafka's format.
 pub(super) fn client(context: &RequestContext) -> Client {
     let host = StrBytes::from_string(format!("/{}", context.peer.ip().to_canonical()));
     Client { id: context.client_id.clone().unwrap_or_default(), host }
@@ -52,7 +52,7 @@ pub(super) fn authorized_operations(is_requested: bool) -> i32 {
 /// The limit on duplicate ids that get a result in one request, for APIs with large results.
 const REPEATS_MAX: usize = 16;
 
-/// A filter that passes the first of each id, and a few repeats.
+/// A filter that accepts the first occurrence of each id, and a limited number of duplicates.
 pub(super) fn limit_repeats<T: Ord + Clone>() -> impl FnMut(&T) -> bool {
     let mut seen = BTreeSet::new();
     let mut repeats = 0;
@@ -166,7 +166,8 @@ impl<'a, T> Committing<'a, T> {
         committed: Result<(), ResponseError>,
     ) -> impl Iterator<Item = (T, Vec<(i32, i16)>)> {
         let code = move |(partition, added): Checked| {
-            // As in Kafka, the topic is checked before the group, and the group before the metadata.
+            // As in Kafka, a topic error takes precedence over a group error, and a group error over
+            // OFFSET_METADATA_TOO_LARGE.
             let is_too_large = added == Err(ResponseError::OffsetMetadataTooLarge);
             (partition, error_code(if is_too_large { committed.and(added) } else { added.and(committed) }))
         };

@@ -34,7 +34,7 @@ async fn delete(
     let group_id = &request.group_id;
     require_group_id(group_id)?;
 
-    // One step checks and deletes, so that no member subscribes in between.
+    // Check and delete in one coordinator operation, so that no member can subscribe in between.
     let mut topics = Vec::new();
     let step = |groups: &mut Groups, reply: Reply<_>, _| match groups.topics_in_use(group_id) {
         Ok(in_use) => {

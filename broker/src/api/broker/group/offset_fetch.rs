@@ -112,7 +112,8 @@ struct Fetcher<'a> {
     /// The request's `require_stable`: wait for in-flight writes, and reject offsets that an open transaction
     /// may change.
     stable: bool,
-    /// Limits duplicates of offsets with metadata, whose results are far larger than their requests.
+    /// Limits how often a request can repeat a partition whose offset has metadata, so that a small request cannot
+    /// cause a huge response.
     passes: Box<dyn FnMut(&OffsetKey) -> bool + Send>,
 }
 

@@ -67,7 +67,7 @@ fn create_if_allowed(broker: &Broker, context: &RequestContext, topics: Vec<Topi
 
 /// Starts to create internal topics, and returns the failures of earlier attempts.
 fn create(broker: &Broker, context: &RequestContext, topics: Vec<TopicInfo>) -> Vec<String> {
-    // An empty changelog in the place of stray logs would hide that state is missing.
+    // Do not create a topic that has stray logs on disk: a new, empty changelog would hide the loss of state.
     let has_strays = |topic: &TopicInfo| {
         !broker.logs.strays(|stray| *stray.partition.topic.as_str() == *topic.name).is_empty()
     };

@@ -64,7 +64,7 @@ pub struct Dropped {
 /// Damage to a replica on this broker.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Damaged {
-    /// `topic-0`.
+    /// The partition's name, such as `orders-0`.
     pub partition: String,
     /// `repairing`, `unrepairable`, or `offline` for a log that cannot be opened.
     pub state: String,

@@ -109,7 +109,7 @@ pub struct Directory {
     pub cordoned: bool,
     /// The number of replicas.
     pub replicas: usize,
-    /// The size of their records.
+    /// The total size of the records in the directory's replicas.
     pub records_bytes: u64,
     /// The replicas whose files were deleted or replaced.
     pub detached: Vec<Detached>,
@@ -118,7 +118,7 @@ pub struct Directory {
 /// A replica whose files were deleted or replaced.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Detached {
-    /// `topic-0`.
+    /// The partition's name, such as `orders-0`.
     pub partition: String,
     /// Which file is missing.
     pub reason: String,
@@ -149,7 +149,7 @@ pub struct RestoredDirectory {
 /// The result for one replica.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RestoredLog {
-    /// `topic-0`.
+    /// The partition's name, such as `orders-0`.
     pub partition: String,
     /// Why it could not be restored, if so.
     pub error: Option<String>,

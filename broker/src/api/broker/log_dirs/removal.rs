@@ -14,7 +14,7 @@ use super::to_json;
 use crate::api::broker::Broker;
 use crate::network::{RequestContext, opaque_message};
 
-/// The time that remote storage gets to confirm its copies.
+/// The timeout for checking which segments remote storage has.
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The name of a partition, such as `orders-0`, in JSON.
@@ -38,9 +38,9 @@ pub(crate) struct Removal {
     pub(crate) partition: String,
     pub(crate) released_bytes: u64,
     pub(crate) start_offset: i64,
-    /// The first and the last offset of each removed range that follows remaining records.
+    /// The first and last offset of each gap that the removal left after the log start offset.
     pub(crate) lost_offsets: Vec<(i64, i64)>,
-    /// Whether those ranges now count as damage, rather than as a gap that consumers skip.
+    /// Whether the ranges in `lost_offsets` are marked as damaged, rather than as gaps that consumers skip.
     pub(crate) is_damaged: bool,
 }
 
@@ -69,7 +69,8 @@ async fn confirm(broker: &Broker, request: &[u8]) -> Result<Removal, String> {
     let partition = broker.replicas.find(name.topic.as_str(), Uuid::nil(), name.partition).ok();
     let was_undamaged = broker.logs.get(&name).is_some_and(|log| log.damage().is_empty());
     let released = match partition.as_ref().and_then(|partition| broker.replicas.remote_copies(partition)) {
-        // Without a response from the store, the segments count as damaged, and are repaired from it later.
+        // If remote storage does not respond, mark the removed segments as damaged. They are repaired from it
+        // later.
         Some(remote) => {
             let confirmed = tokio::time::timeout(STORE_TIMEOUT, remote.confirmed_end()).await;
             let copied_end = confirmed.ok().and_then(Result::ok).unwrap_or_default();
@@ -80,7 +81,8 @@ async fn confirm(broker: &Broker, request: &[u8]) -> Result<Removal, String> {
     let mut released = released.map_err(|error| error.to_string())?;
 
     let mut is_damaged = !released.lost.is_empty();
-    // Drop only the confirmed records, and only if no other copy can supply them.
+    // Give up the removed records only if there is no other replica to repair them from. Skip a log with earlier
+    // damage, which the operator has not agreed to drop.
     if let Some(partition) =
         partition.filter(|_| is_damaged && was_undamaged && is_only_replica(broker, &name))
     {

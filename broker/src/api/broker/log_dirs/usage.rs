@@ -46,12 +46,12 @@ impl Request for UsageRequest {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct UsageQuery {
     pub(crate) topics: HashSet<String>,
-    /// The directories whose topics with the most segments are measured too.
+    /// Also measure the topics that have the most segments in these log directories.
     #[serde(default)]
     pub(crate) most_segments_in: Vec<PathBuf>,
-    /// The directories in which the gain of compaction is estimated.
+    /// The log directories for which to estimate the space that compaction would free.
     pub(crate) estimate_in: Vec<PathBuf>,
-    /// An offset whose position is wanted, by partition, such as `orders-0`.
+    /// Maps a partition name, such as `orders-0`, to an offset whose byte position in the log is requested.
     pub(crate) offsets: HashMap<String, i64>,
 }
 
@@ -95,7 +95,7 @@ async fn measure_all(broker: &Broker, query: &UsageQuery) -> Vec<ReplicaUsage> {
         let Some(mut replica) = measure(broker, &log, directory, query).await else { continue };
         if replica.compacts && broker.config.log_cleaner_enable && query.estimate_in.contains(&directory.path)
         {
-            // Only a saturated directory compacts the active segment.
+            // Exclude the active segment, which is compacted only when the directory is saturated (full).
             let closed = replica.segments.iter().rev().nth(1).map_or(0, |segment| segment.next_offset);
             let end = Offset(if directory.state == State::Saturated { i64::MAX } else { closed });
             replica.compaction = estimate_compaction(&log, end, &mut budget_bytes).await;
@@ -123,7 +123,8 @@ async fn open_transaction(log: &PartitionLog) -> Option<OpenTransaction> {
     Some(OpenTransaction { producer_id: id.0, first_offset: first_offset.0, age_s })
 }
 
-/// A log that cannot be measured is left out: no advice for it would work.
+/// Measures a replica's disk usage. A log that cannot be measured is omitted, because commands to free its space
+/// would fail too.
 async fn measure(
     broker: &Broker,
     log: &PartitionLog,
@@ -183,7 +184,8 @@ async fn measure(
     })
 }
 
-/// Estimates the gain from the intact records below `end` and the last stable offset, within the read budget.
+/// Estimates the space that compaction would free. Reads the intact records below `end` and the last stable
+/// offset, up to the read budget.
 async fn estimate_compaction(
     log: &PartitionLog,
     end: Offset,

@@ -82,8 +82,8 @@ impl BrokerPolicy for IncrementalAlterConfigsRequest {
     }
 }
 
-/// A broker sets its log levels and validates its configs, which may open files, before it forwards them. The
-/// controller authorizes the other resources.
+/// Authorizes broker and logger resources here, because the broker sets log levels and opens files for validation
+/// before forwarding. The controller authorizes the other resource types.
 fn check_own_configs(access: &Access, kind: i8) -> Result<(), ResponseError> {
     if [configs::BROKER, BROKER_LOGGER].contains(&kind) {
         access.check(AlterConfigs, Resource::CLUSTER)

@@ -15,7 +15,8 @@ use crate::network::Screening;
 
 const HIDDEN_TOPICS: &str = "The group uses topics that the client is not authorized to describe.";
 
-/// Each row has the request, its field of group ids, its type of description, and the topics of one.
+/// Implements authorization for the APIs that describe groups. Each row gives the request type, its group ids
+/// field, the described group type, and a function that lists a group's topics.
 macro_rules! descriptions {
     ($($request:ty: $ids:ident, $group:ty, $topics:ident;)*) => {$(
         impl BrokerPolicy for $request {
@@ -54,7 +55,7 @@ descriptions! {
     StreamsGroupDescribeRequest: group_ids, streams::DescribedGroup, streams_topics;
 }
 
-/// The assignments of a classic group are opaque.
+/// Returns no topics, because a classic group's assignments are opaque to the broker.
 fn classic_topics(_group: &describe_groups_response::DescribedGroup) -> impl Iterator<Item = &str> {
     std::iter::empty()
 }

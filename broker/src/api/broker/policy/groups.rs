@@ -88,8 +88,8 @@ impl BrokerPolicy for StreamsGroupHeartbeatRequest {
     }
 }
 
-/// Share fetches and acknowledgements need Read on their group. Their handlers check Read on each topic,
-/// because a session names it only once, and refuse a request without a group.
+/// Checks Read on the group for ShareFetch and ShareAcknowledge. The handlers reject a missing group id. They also
+/// check Read on each topic, because later requests in a session do not repeat the topics.
 fn check_share_group(access: &Access, group_id: Option<&str>) -> Result<(), ResponseError> {
     group_id.map_or(Ok(()), |group_id| access.check(Read, Resource::group(group_id)))
 }

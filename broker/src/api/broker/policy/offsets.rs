@@ -25,7 +25,7 @@ use crate::api::policy::Access;
 use crate::api::policy::refusal::{append, demand, extract, message, with_error};
 use crate::network::Screening;
 
-/// Checks a topic of a request that has topic ids from the version `by_id` on.
+/// Authorizes a topic: by `id` if the request version is at least `by_id`, and by `name` otherwise.
 fn check_topic(access: &Access, by_id: i16, name: &TopicName, id: TopicId) -> Result<(), ResponseError> {
     if access.version() >= by_id {
         access.check_topic_id(Read, id)

@@ -65,7 +65,7 @@ impl BrokerPolicy for FetchRequest {
             return Screening::Allow;
         }
         access.require(ClusterAction, Resource::CLUSTER, |_| match self.session_epoch {
-            // The follower then sends a full fetch, and gets the error for each partition.
+            // Make the follower retry with a full fetch, which gets the authorization error for each partition.
             1.. => FetchResponse::default().with_error_code(ResponseError::FetchSessionIdNotFound.code()),
             _ => refused_fetch(self, ResponseError::TopicAuthorizationFailed),
         })

@@ -49,7 +49,7 @@ impl BrokerPolicy for AddOffsetsToTxnRequest {
     }
 }
 
-/// A client's partitions are added all together or not at all. Later versions are for brokers only.
+/// If any of a client's partitions is denied, none is added. Versions 4 and later are for brokers only.
 impl BrokerPolicy for AddPartitionsToTxnRequest {
     fn screen(&mut self, access: &Access) -> Screening<AddPartitionsToTxnResponse> {
         const BATCHED: i16 = 4;

@@ -21,8 +21,8 @@ use crate::replica::Acks;
 pub(super) use write::has_transactional_batch;
 use write::{ProduceError, Topic, Write};
 
-/// The time that an error response waits for another replica to take over from a full directory, which takes
-/// milliseconds. A client that got the error sooner would find the old leader in the metadata and back off
+/// The longest time to delay an error response while leadership moves off a full log directory, which usually
+/// takes milliseconds. A client that got the error sooner would find the old leader in the metadata and back off
 /// for seconds.
 const HANDOVER_MAX: Duration = Duration::from_millis(500);
 
@@ -83,7 +83,8 @@ async fn throttle(broker: &Broker, request: &ProduceRequest, topics: &mut [Topic
     throttled.time_ms()
 }
 
-/// Gives each transactional write its guard, or replaces it with the coordinator's error.
+/// Verifies each transactional write with the transaction coordinator. A write gets either a verification guard or
+/// the coordinator's error.
 async fn verify(
     broker: &Broker,
     version: i16,

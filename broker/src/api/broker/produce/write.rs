@@ -35,7 +35,7 @@ pub(super) struct Topic<T> {
 /// The reason why a partition's batch was rejected.
 pub(super) enum ProduceError {
     Refused(ResponseError, &'static str),
-    /// A directory of its replicas is nearly full.
+    /// A log directory that holds one of the partition's replicas is nearly full.
     Throttled(String),
     Replica(ReplicaError),
 }
@@ -85,7 +85,8 @@ impl Write {
     }
 }
 
-/// Checks all that needs neither a log nor a coordinator. `acks` is `None` if the request's value is invalid.
+/// Runs the validation that needs neither a log nor a coordinator. `acks` is `None` if the request's value is
+/// invalid.
 pub(super) fn resolve(
     broker: &Broker,
     context: &RequestContext,

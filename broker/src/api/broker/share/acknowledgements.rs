@@ -4,7 +4,7 @@ use coordinator::share::{AcknowledgeType, Acknowledgement};
 use kafka_protocol::ResponseError;
 use wire::ids::Offset;
 
-/// Records from the first to the last offset, with one type for all of them or one for each.
+/// An acknowledgement batch from a request: an offset range with either one acknowledge type, or one per offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct GivenBatch {
     pub(super) first: i64,
@@ -12,7 +12,7 @@ pub(super) struct GivenBatch {
     pub(super) types: Vec<i8>,
 }
 
-/// The acknowledgements in batches that are ascending and do not overlap.
+/// Parses acknowledgement batches, which must be in ascending order and must not overlap.
 pub(super) fn acknowledgements(batches: &[GivenBatch]) -> Result<Vec<Acknowledgement>, ResponseError> {
     let mut acknowledgements = Vec::<Acknowledgement>::new();
     let mut next = 0;

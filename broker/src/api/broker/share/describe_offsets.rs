@@ -146,7 +146,8 @@ async fn progress(
         leader_epoch: summary.leader_epoch,
         ..ShareOffsetsPartition::default()
     };
-    // The count is unknown while the leader or the coordinator is of a release without it.
+    // `delivery_complete_count` is negative if the leader or the coordinator runs a release that does not track
+    // it.
     if with_lag && summary.start_offset.0 >= 0 && summary.delivery_complete_count >= 0 {
         let end = broker.coordinators.leaders().high_watermark(key.topic_id, key.partition).await?;
         progress.lag = (end.0 - summary.start_offset.0 - i64::from(summary.delivery_complete_count)).max(0);

@@ -213,7 +213,8 @@ async fn read(
     }
 }
 
-/// The next partition to read, unless an earlier one gets records first or the deadline passes.
+/// Waits for the next share partition to initialize. Gives up at the deadline, or when an already open partition
+/// gets new records.
 async fn next_open<T>(
     opening: &mut (impl Stream<Item = T> + Unpin),
     notify: &Notify,

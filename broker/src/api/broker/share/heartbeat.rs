@@ -37,7 +37,7 @@ pub(in crate::api::broker) async fn handle(
         groups.share_heartbeat(ShareHeartbeat { request, client, reply }, now);
     };
     let response = broker.coordinators.ask_groups(&group_id, step);
-    // A join can also wait for the creation of `__share_group_state`.
+    // Do not apply the write timeout to a join, which may have to wait for `__share_group_state` to be created.
     let response = if joins { response.await } else { await_write(broker, response).await };
     response.unwrap_or_else(|error| refused(error, None))
 }

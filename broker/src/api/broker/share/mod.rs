@@ -113,8 +113,8 @@ async fn abandon(broker: &Broker, member: &Member, partitions: &[Shared]) {
     }
 }
 
-/// The leader id and epoch in a partition's result. After an error that makes clients read them, -1 sends the
-/// client to Metadata.
+/// The value for both the leader id and the leader epoch in a partition's result. After a leadership error it is
+/// -1, which makes the client refresh its metadata. Otherwise clients ignore it.
 fn current_leader(error_code: i16) -> i32 {
     let has_moved = [ResponseError::NotLeaderOrFollower, ResponseError::FencedLeaderEpoch];
     if has_moved.iter().any(|error| error.code() == error_code) { -1 } else { 0 }

@@ -1,5 +1,5 @@
-//! Partitions that only remote storage still has. Each becomes a stray without local records, and is then adopted
-//! like any other.
+//! Recovers partitions that exist only in remote storage. Each is recreated as a stray log without local records,
+//! which can then be registered as a topic like any other stray log.
 
 use storage::{LogConfig, Placement, ProducerSnapshot, Stray};
 use tiered::StoredPartition;
@@ -8,7 +8,7 @@ use wire::ids::{TopicId, TopicIdPartition, TopicName, TopicPartition};
 use super::{CommandError, Stored, StrayLog};
 use crate::api::broker::Broker;
 
-/// The partitions in remote storage that the metadata neither has nor knows as deleted.
+/// Lists the partitions in remote storage that are missing from the metadata and are not recorded as deleted.
 pub(super) async fn list(broker: &Broker, only: Option<TopicId>) -> Result<Vec<StrayLog>, CommandError> {
     let Some(tier) = broker.replicas.tier() else { return Ok(Vec::new()) };
     let image = broker.image();

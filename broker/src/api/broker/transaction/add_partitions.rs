@@ -89,7 +89,7 @@ async fn add(
         known.add_partitions(id, sender, &partitions, reply, now)
     })
     .await;
-    // Here Kafka repeats the request's entries as they are.
+    // As in Kafka, the response lists the partitions in request order, including duplicates.
     let topic = |topic: &AddPartitionsToTxnTopic| {
         let results = topic.partitions.iter().map(|index| result(*index, version, added.err()));
         AddPartitionsToTxnTopicResult::default()

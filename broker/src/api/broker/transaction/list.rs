@@ -51,7 +51,8 @@ pub(in crate::api::broker) async fn handle(
     listed.map_or_else(error, |listed| response.with_transaction_states(listed))
 }
 
-/// Compiles a pattern that must match a whole id. It is checked alone first, as `a)(b` is valid in a group.
+/// Compiles a pattern that must match a whole id. It is validated before being wrapped in a group, because
+/// wrapping would make `a)(b` valid.
 fn whole_match(pattern: &str) -> Result<Regex, regex::Error> {
     let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(REGEX_BYTES_MAX).build();
     compile(pattern).and_then(|_| compile(&format!("^(?:{pattern})$")))

@@ -45,7 +45,8 @@ async fn call_coordinator(
     broker.coordinators.ask_transactions(id, step).await.map_err(not_found)?
 }
 
-/// While `__transaction_state` does not exist, the client must send FindCoordinator, which creates it.
+/// Maps COORDINATOR_NOT_AVAILABLE to NOT_COORDINATOR, so that the client sends FindCoordinator, which creates
+/// `__transaction_state` if it is missing.
 fn not_found(error: ResponseError) -> ResponseError {
     if error == ResponseError::CoordinatorNotAvailable { ResponseError::NotCoordinator } else { error }
 }

@@ -45,7 +45,8 @@ pub(in crate::api::broker) async fn verify(
     let mut sequences = BTreeMap::new();
     for (partition, header) in batches {
         let lowest = broker.coordinators.note_sequence(partition, producer, header.base_sequence);
-        // Each transaction of such a producer has a new epoch, whose sequences start at 0.
+        // With transaction version 2 (KIP-890), each transaction has a new producer epoch, so sequences start at
+        // 0.
         sequences.insert((*partition).clone(), if adds_itself { 0 } else { lowest });
     }
     let request = VerificationRequest { transactional_id: transactional_id.clone(), producer, adds_itself };

@@ -68,7 +68,7 @@ async fn write(broker: &Broker, requested: WritableTxnMarker) -> WritableTxnMark
 
 async fn write_to(broker: &Broker, to: TopicPartition, end: End) -> Result<(), ResponseError> {
     let End { producer, marker, is_of_next_epoch } = end;
-    // A later write in this transaction would leave it open forever.
+    // Stop accepting this transaction's writes first: a write after the marker would leave a hanging transaction.
     broker.coordinators.end_admission(&to, producer.id).await;
     if to.topic.as_str() == OFFSETS_TOPIC {
         // Write through the group coordinator, which must see offset commits and markers in log order.

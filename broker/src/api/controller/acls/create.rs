@@ -60,8 +60,8 @@ impl Decision for CreateAclsRequest {
     }
 }
 
-/// Ids that differ from a random one only in their lowest bits. The image orders ACLs by id, and a batch copies
-/// each tree node that it changes. With unrelated ids, that would be a node for every ACL.
+/// Generates adjacent ACL ids from a random base. The image keeps ACLs in a copy-on-write tree ordered by id, so
+/// fully random ids would copy one tree node per ACL.
 fn adjacent_ids() -> impl Iterator<Item = Uuid> {
     let base = wire::ids::random_uuid().as_u128();
     (0..).map(move |number: u128| Uuid::from_u128(base ^ number))

@@ -16,7 +16,7 @@ use crate::api::controller::ControllerNode;
 use crate::api::controller::decisions::{self, Decision};
 use crate::network::{Answer, RequestContext};
 
-/// The limit of a response, in which overlapping filters repeat ACLs.
+/// The maximum number of ACLs in a response. An ACL counts once for each filter that matches it.
 const MATCHES_MAX: usize = 10 * CHANGES_MAX;
 
 pub(in crate::api::controller) async fn handle(

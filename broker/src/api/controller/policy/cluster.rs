@@ -1,4 +1,4 @@
-//! Policies that need one operation on the cluster, and whose refusals have a form of their own.
+//! Authorization of requests that need one operation on the cluster and have an API-specific error response.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_partition_reassignments_response::{

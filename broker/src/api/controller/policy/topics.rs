@@ -44,7 +44,8 @@ impl ControllerPolicy for CreateTopicsRequest {
 }
 
 fn check_creation(access: &Access, topic: &CreatableTopic) -> Result<(), ResponseError> {
-    // An adoption chooses the topic id, and so gains the records of the stray logs that have it.
+    // Creating a topic with a chosen id gives access to the stray logs with that id, so it needs Alter on the
+    // cluster.
     if Adoption::of(topic).is_some() {
         access.check(Alter, Resource::CLUSTER)?;
     }

@@ -17,7 +17,8 @@ use crate::api::tokens::{check_sender, enabled};
 use crate::credentials::tokens::{self, TokenOperation};
 use crate::network::RequestContext;
 
-/// Removes expired tokens from the metadata while this controller is active. They are refused even before.
+/// Removes expired tokens from the metadata while this controller is active. Authentication rejects an expired
+/// token even before it is removed.
 pub(super) async fn sweep(node: Arc<ControllerNode>) {
     let Ok(settings) = TokenSettings::read(&node.properties) else { return };
     loop {
@@ -43,7 +44,8 @@ async fn change_expiry(
     change: impl FnOnce(&TokenOperation, &mut Draft<'_>, &str) -> Result<i64, ResponseError> + Send + 'static,
 ) -> Result<i64, ResponseError> {
     let (key, operation) = begin(node, context)?;
-    // The search computes an HMAC for each token, so it must not delay other decisions.
+    // Search outside the controller's event loop, because computing an HMAC for each token would delay other
+    // requests.
     let image = node.committed_image();
     let id = key.find(image.access().tokens.keys().map(String::as_str), hmac).map(str::to_owned);
     let decide = move |draft: &mut Draft<'_>| {
