@@ -48,10 +48,14 @@ impl Batch {
     pub fn scan_keys(&self, inflated_bytes_max: usize) -> Result<KeyScan<'_>, RecordError> {
         let held = match self.read_records(inflated_bytes_max.min(HELD_BYTES_MAX)) {
             Err(RecordError::Compression(CompressionError::TooLarge { .. })) => {
-                // Validate the whole batch first, so that no key is reported from a batch that consumers cannot
-                // decompress.
-                self.walk_records(inflated_bytes_max, drop)?;
-                None
+                match self.walk_records(inflated_bytes_max, drop) {
+                    Ok(_) => None,
+                    Err(error @ RecordError::Compression(CompressionError::TooLarge { .. })) => {
+                        return Err(error);
+                    }
+                    // Release 0.1.0 stored batches that the streaming decoder rejects, such as LZ4 with linked blocks.
+                    Err(_) => Some(self.read_records(inflated_bytes_max)?),
+                }
             }
             records => Some(records?),
         };

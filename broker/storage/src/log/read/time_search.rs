@@ -2,7 +2,7 @@
 
 use std::ops::{ControlFlow, Range};
 
-use wire::batch::{Batch, RecordError, RecordSummary};
+use wire::batch::{Batch, CompressionError, RecordError, RecordSummary};
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::segment_view::SegmentView;
@@ -36,16 +36,32 @@ impl TimedOffset {
             return Ok(None);
         }
 
+        let matching = |offset, timestamp_ms| {
+            let is_match = offsets.contains(&offset) && wanted(timestamp_ms);
+            is_match.then_some(Self { timestamp_ms, offset, leader_epoch: batch.header.leader_epoch })
+        };
         let mut found = None;
         let walked =
             batch.walk_records(INFLATED_BYTES_MAX, |RecordSummary { offset_delta, timestamp_ms, .. }| {
-                let offset = batch.header.base_offset.plus(offset_delta.into());
-                if found.is_none() && offsets.contains(&offset) && wanted(timestamp_ms) {
-                    found = Some(Self { timestamp_ms, offset, leader_epoch: batch.header.leader_epoch });
-                }
+                found = found
+                    .or_else(|| matching(batch.header.base_offset.plus(offset_delta.into()), timestamp_ms));
             });
-        // A fault in a later record does not change the result.
-        if found.is_some() { Ok(found) } else { walked.map(|_| None) }
+        // A malformed record after the match does not change the result.
+        if found.is_some() || walked.is_ok() {
+            return Ok(found);
+        }
+        if let Err(error @ RecordError::Compression(CompressionError::TooLarge { .. })) = walked {
+            return Err(error);
+        }
+
+        // Release 0.1.0 stored batches that the streaming decoder rejects, such as LZ4 with linked blocks.
+        for record in batch.read_records(INFLATED_BYTES_MAX)? {
+            let record = record?;
+            if let Some(found) = matching(record.offset, record.timestamp_ms) {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -116,5 +132,33 @@ impl LogReader {
             let found = TimedOffset::first_in(&verified?.1, start_offset..Offset(i64::MAX), &wanted)?;
             Ok(found.map_or(ControlFlow::Continue(()), ControlFlow::Break))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wire::batch::{BatchBuilder, Compression};
+
+    use super::*;
+
+    #[test]
+    fn a_stored_batch_that_producers_may_no_longer_send_can_be_searched_and_compacted() {
+        let mut builder = BatchBuilder::new(Offset(0)).compression(Compression::Lz4);
+        for timestamp_ms in [10, 20] {
+            builder.append(timestamp_ms, Some(b"key"), Some(&vec![0; 3 << 20]));
+        }
+        let mut batch = Batch::split_from(&mut builder.build()).unwrap();
+        // The LZ4 frame descriptor for linked blocks of up to 4 MiB, and its checksum.
+        let mut bytes = batch.bytes.to_vec();
+        bytes[wire::batch::HEADER_BYTES + 4..][..3].copy_from_slice(&[0x40, 0x70, 0xdf]);
+        batch.bytes = bytes.into();
+        assert!(batch.walk_records(INFLATED_BYTES_MAX, drop).is_err());
+
+        let found = TimedOffset::first_in(&batch, Offset(0)..Offset(2), |timestamp_ms| timestamp_ms >= 15);
+        assert_eq!(found.unwrap().unwrap().offset, Offset(1));
+
+        let keys = batch.scan_keys(INFLATED_BYTES_MAX).unwrap();
+        let mut compacted = keys.retain(None, |record| record.offset == Offset(1)).unwrap();
+        assert_eq!(Batch::split_from(&mut compacted).unwrap().header.record_count, 1);
     }
 }
