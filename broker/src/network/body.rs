@@ -29,18 +29,17 @@ pub(super) async fn read(
     admission: &Arc<Admission>,
     max_wait: Duration,
 ) -> Result<Option<(Bytes, RequestMemory)>, FrameError> {
-    let mut frame = frames.begin(length);
-    let mut memory = match frame.first_chunk().copied().map(i16::from_be_bytes) {
+    let mut deadline = Instant::now() + max_wait;
+    let Ok(start) = timeout_at(deadline, frames.peek(length.min(size_of::<i16>()))).await else {
+        return Ok(None);
+    };
+    let mut memory = match start?.first_chunk().copied().map(i16::from_be_bytes) {
         Some(ProduceRequest::KEY) | None => admission.request(),
         Some(_) => admission.non_produce_request(),
     };
+
+    let mut frame = frames.begin(length);
     memory.holds(frame.len());
-
-    if frame.len() == length {
-        return Ok(Some((frame.freeze(), memory)));
-    }
-
-    let mut deadline = Instant::now() + max_wait;
     while frame.len() < length {
         memory.wait_for_capacity().await;
         let before_bytes = frame.len();
@@ -63,6 +62,25 @@ mod tests {
 
     use super::*;
     use crate::network::Limits;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_fetch_that_arrives_byte_by_byte_does_not_wait_for_producers() {
+        let admission = Admission::new(Limits { queued_bytes_max: 1000, ..Limits::default() });
+        let mut produce = admission.request();
+        produce.holds(1000);
+        produce.wait_for_capacity().await;
+        let (mut peer, socket) = tokio::io::duplex(1);
+        let mut frames = FrameReader::new(socket, 1000);
+
+        let max_wait = Duration::from_secs(30);
+        let fetch = [0, 1, 0, 17];
+        let both = futures::future::join(
+            read(&mut frames, fetch.len(), &admission, max_wait),
+            peer.write_all(&fetch),
+        );
+        let (read, _) = tokio::time::timeout(max_wait, both).await.unwrap();
+        assert_eq!(*read.unwrap().unwrap().0, fetch);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn after_a_long_wait_for_memory_only_a_stalled_peer_fails() {

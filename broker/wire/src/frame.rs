@@ -111,6 +111,21 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Ok(frame.freeze())
     }
 
+    /// Waits for the first `bytes` bytes of the frame whose [`length`](Self::length) was just read, and returns
+    /// them without consuming them.
+    ///
+    /// # Errors
+    /// When the connection breaks or ends first.
+    pub async fn peek(&mut self, bytes: usize) -> Result<&[u8], FrameError> {
+        while self.buffer.len() < bytes {
+            self.buffer.reserve(HEAD_BYTES);
+            if self.stream.read_buf(&mut self.buffer).await? == 0 {
+                return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+            }
+        }
+        Ok(self.buffer.split_at(bytes).0)
+    }
+
     /// Returns the buffered start of the frame whose [`length`](Self::length) was just read.
     /// [`read_more`](Self::read_more) reads the rest.
     pub fn begin(&mut self, length: usize) -> BytesMut {
