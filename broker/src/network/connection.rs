@@ -68,6 +68,8 @@ pub(super) async fn serve<S: Service>(
     let backlog = Backlog::new(&server.admission);
     let in_flight = TaskQueue::new(IN_FLIGHT_MAX);
     let frames = FrameReader::new(reader, server.admission.limits().request_bytes_max);
+    // The grace period lets a failed login get its delayed response.
+    let login_overdue = session.login_overdue(peer.security.failure_delay + DRAIN_TIMEOUT);
 
     // Reading and writing share one task, so that a ready response needs no cross-thread wake-up.
     let idle_max = server.admission.limits().idle_max;
@@ -87,6 +89,7 @@ pub(super) async fn serve<S: Service>(
     let served = tokio::select! {
         biased;
         served = both => served.map(drop),
+        () = login_overdue => Err(ConnectionError::Refused(peer.failed("timed out"))),
         // Bound the drain, because some responses depend on other parties, such as the rest of a group.
         () = async { stop.cancelled().await; sleep(DRAIN_TIMEOUT).await } => Ok(()),
     };
@@ -142,10 +145,8 @@ async fn read_requests<'a, S: Service>(
 
         let Some(permit) = unless(stopped.as_mut(), backlog.admit(length)).await else { return Ok(()) };
         let max_wait = GRACE + Duration::from_secs(length as u64 / PACE_BYTES_PER_S);
-        let frame =
-            session.within_deadline(body::read(&mut frames, length, &server.admission, max_wait)).await;
-        let (mut frame, mut memory) =
-            frame.transpose()?.flatten().ok_or(ConnectionError::Stalled { length })?;
+        let frame = body::read(&mut frames, length, &server.admission, max_wait).await?;
+        let (mut frame, mut memory) = frame.ok_or(ConnectionError::Stalled { length })?;
 
         let since = Instant::now();
         let header = (!session.expects_bare_token()).then(|| RequestHeader::take(&mut frame)).transpose()?;

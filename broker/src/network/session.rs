@@ -1,6 +1,7 @@
 //! A connection's identity, and the SASL exchanges that establish and renew it (KIP-43, KIP-152, KIP-368).
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -63,6 +64,7 @@ pub(super) struct Session {
     mechanism: Option<Mechanism>,
     /// The time by which the first authentication must have finished.
     deadline: Option<Instant>,
+    has_logged_in: Arc<AtomicBool>,
 }
 
 impl Session {
@@ -77,6 +79,7 @@ impl Session {
             },
             mechanism: None,
             deadline: sasl.is_some().then(|| Instant::now() + timeout),
+            has_logged_in: Arc::default(),
             sasl,
         }
     }
@@ -86,17 +89,18 @@ impl Session {
         self.deadline.map_or(limit, |deadline| deadline.saturating_duration_since(Instant::now()).min(limit))
     }
 
-    /// Runs `work`; `None` if the time for the first authentication ends before it does.
-    pub(super) fn within_deadline<F: Future>(
-        &self,
-        work: F,
-    ) -> impl Future<Output = Option<F::Output>> + use<F> {
+    /// Completes `grace` after the authentication deadline, unless the client has authenticated by then.
+    pub(super) fn login_overdue(&self, grace: Duration) -> impl Future<Output = ()> + use<> {
         let deadline = self.deadline;
+        let has_logged_in = Arc::clone(&self.has_logged_in);
         async move {
-            match deadline {
-                Some(deadline) => tokio::time::timeout_at(deadline, work).await.ok(),
-                None => Some(work.await),
+            if let Some(deadline) = deadline {
+                tokio::time::sleep_until(deadline + grace).await;
+                if !has_logged_in.load(Ordering::Relaxed) {
+                    return;
+                }
             }
+            std::future::pending().await
         }
     }
 
@@ -304,7 +308,9 @@ impl Session {
         self.phase =
             Phase::Established { expiry: lifetime.and_then(|time| Instant::now().checked_add(time)) };
         self.authentication = Authentication { is_authenticated: true, by_token: identity.by_token };
-        (self.principal, self.deadline) = (identity.principal, None);
+        self.principal = identity.principal;
+        self.deadline = None;
+        self.has_logged_in.store(true, Ordering::Relaxed);
         Ok(lifetime)
     }
 }
