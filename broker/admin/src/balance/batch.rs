@@ -99,7 +99,7 @@ impl<'a> Rooms<'a> {
         Self { measured, taken: BTreeMap::new() }
     }
 
-    /// Returns whether the directory stays below its low watermark with `bytes` more.
+    /// Reserves `bytes` in a directory if that keeps it below its low disk watermark. Returns whether they fit.
     pub(super) fn take(&mut self, broker: BrokerId, path: &str, bytes: u64) -> bool {
         let mut directories = self.measured.get(&broker).into_iter().flatten();
         let Some(target) = directories.find(|it| it.directory.path == path) else { return false };

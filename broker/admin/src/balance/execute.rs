@@ -12,12 +12,12 @@ use super::watch::{InFlight, Remaining};
 use crate::terminal::Failures;
 
 impl Session<'_> {
-    /// Returns the moves that were refused or cancelled.
+    /// Executes the moves in batches, and returns those that were refused or cancelled.
     pub(super) async fn carry_out(&self, moves: Vec<Move>) -> anyhow::Result<Failures> {
         let mut failures = Failures::default();
         let mut later = Remaining::new(moves.len(), moves.iter().map(Move::copied_bytes).sum());
         for planned in batch::batches(moves, self.pace.throttle) {
-            // Nothing begins while reassignments are paused, or while the cluster does not respond.
+            // Delay the batch while reassignments are paused or the cluster does not respond.
             let mut admitted = None;
             let admit = async || {
                 if !self.is_held().await? {
@@ -50,7 +50,7 @@ impl Session<'_> {
         self.wait(later, async || step().await.map(|()| Remaining::default())).await
     }
 
-    /// The moves whose partitions are still as planned, and whose targets still have room.
+    /// Returns the moves that may start: the partition is unchanged since planning, and the targets have space.
     async fn admit(&self, moves: &[Move], failures: &mut Failures) -> anyhow::Result<Vec<Move>> {
         let running: BTreeSet<_> = self.admin.cluster().await?.running().collect();
         let holds = self.holds().await?;

@@ -27,7 +27,7 @@ pub(super) struct Directory {
     /// The bytes that the directory can take before it reaches its low disk watermark.
     pub(super) room_bytes: u64,
     pub(super) is_offline: bool,
-    /// Whether it is cordoned, or placement on its broker is paused.
+    /// Whether the directory is cordoned, or replica placement on its broker is paused.
     pub(super) is_closed: bool,
 }
 
@@ -40,7 +40,7 @@ impl Directory {
 #[derive(Clone, Debug)]
 pub(super) struct Partition {
     pub(super) name: TopicPartition,
-    /// The size of its largest replica.
+    /// The size of the partition's largest replica.
     pub(super) bytes: u64,
     /// The preferred leader comes first.
     pub(super) replicas: Vec<Replica>,

@@ -1,4 +1,4 @@
-//! Gives partitions to their preferred leaders.
+//! Runs preferred leader elections.
 
 use wire::ids::TopicPartition;
 

@@ -41,7 +41,7 @@ struct Change<T> {
 struct Directory {
     broker: i32,
     path: String,
-    /// Whether it can take replicas.
+    /// Whether the directory accepts new replicas.
     is_open: bool,
     bytes: Change<u64>,
     replicas: Change<usize>,

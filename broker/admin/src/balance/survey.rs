@@ -28,7 +28,7 @@ impl Session<'_> {
         Ok(Holds::parse(value.unwrap_or_default())?)
     }
 
-    /// The directories of each broker. It fails unless all respond.
+    /// Fetches each broker's log directories and their available space. Fails unless all brokers respond.
     pub(super) async fn measure(
         &self,
         brokers: impl IntoIterator<Item = BrokerId> + Clone,

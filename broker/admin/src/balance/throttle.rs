@@ -35,7 +35,7 @@ pub(super) struct Throttles {
 }
 
 impl Throttles {
-    /// Reads the configs that the throttles of these moves replace. It changes nothing.
+    /// Computes the config changes that set and later remove the throttles for `moves`, without applying them.
     pub(super) async fn prepare(admin: &Admin, moves: &[Move]) -> anyhow::Result<Self> {
         let running: BTreeSet<_> = admin.cluster().await?.running().collect();
         let mut entries = BTreeMap::<Resource, BTreeMap<&str, Vec<String>>>::new();

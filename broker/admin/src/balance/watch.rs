@@ -96,7 +96,7 @@ impl Session<'_> {
         Ok(self.holds().await?.has(Movement::Reassignment, SystemTime::now()))
     }
 
-    /// Every move in flight, whoever began it.
+    /// Polls the progress of all replica moves in the cluster, including those that other clients started.
     pub(super) async fn look_at_all(&self) -> anyhow::Result<Remaining> {
         let reassignments = self.admin.reassignments().await?;
         let running = Vec::from_iter(self.admin.cluster().await?.running());
@@ -121,7 +121,7 @@ impl Session<'_> {
         Ok(remaining)
     }
 
-    /// Takes each move of a batch a step further, and removes those that have ended.
+    /// Polls a batch's moves, sends any follow-up requests that they need, and removes the finished moves.
     pub(super) async fn look_at_batch(&self, batch: &mut InFlight<'_>) -> anyhow::Result<Remaining> {
         let reassignments = self.admin.reassignments().await?;
         let running: BTreeSet<_> = self.admin.cluster().await?.running().collect();
@@ -148,7 +148,8 @@ impl Session<'_> {
                 let current = found(broker).iter().find(|(_, replica)| !replica.is_future);
                 let copy = found(broker).iter().find(|(directory, _)| directory == path);
                 let is_in_place = copy.is_some_and(|(_, replica)| !replica.is_future);
-                // A missing replica means that the topic was deleted or an operator cancelled the move.
+                // Stop waiting for a replica that is in place or missing. A missing replica means that the topic
+                // was deleted or an operator cancelled the move.
                 if !is_reassigning && (is_in_place || current.is_none()) {
                     continue;
                 }

@@ -14,7 +14,7 @@ const FENCED_VERSION: i16 = 2;
 pub struct Cluster {
     /// The cluster id.
     pub id: String,
-    /// Sorted by id. Apache Kafka before 4.0 omits the fenced ones.
+    /// The brokers, sorted by id. Apache Kafka before 4.0 omits fenced brokers.
     pub brokers: Vec<Broker>,
 }
 
@@ -22,13 +22,13 @@ pub struct Cluster {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Broker {
-    /// Its `node.id`.
+    /// The broker's `node.id`.
     pub id: BrokerId,
     /// Its advertised `host:port`.
     pub address: String,
     /// Its `broker.rack`.
     pub rack: Option<String>,
-    /// Whether it is stopped, starting, or cut off from the controller.
+    /// Whether the broker is fenced: stopped, starting, or cut off from the controller.
     pub is_fenced: bool,
 }
 

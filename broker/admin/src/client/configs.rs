@@ -70,11 +70,11 @@ impl fmt::Display for Resource {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum ConfigSource {
-    /// On the resource that was described.
+    /// Set directly on the described resource.
     Own,
-    /// On the broker that responded.
+    /// Set as a dynamic config of the broker that responded.
     Broker,
-    /// On the cluster.
+    /// Set as a cluster-wide dynamic default.
     Cluster,
     /// In the `server.properties` of the broker that responded.
     File,
@@ -98,13 +98,13 @@ impl ConfigSource {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Config {
-    /// Absent if it is unset or sensitive.
+    /// The value; `None` if the config is unset or sensitive.
     pub value: Option<String>,
-    /// Where it was set.
+    /// Where the value was set.
     pub source: ConfigSource,
     /// Whether the broker withholds the value.
     pub is_sensitive: bool,
-    /// Whether changing it takes a restart.
+    /// Whether changing the config requires a restart.
     pub is_read_only: bool,
     /// The key and the value that would apply if the resource did not set it.
     #[serde(skip)]
@@ -141,7 +141,7 @@ impl ConfigChange {
 }
 
 impl Admin {
-    /// The configs of each resource by key: those of `keys`, or all if it is empty.
+    /// Sends DescribeConfigs for each resource. Returns the configs named in `keys`, or all if `keys` is empty.
     pub async fn configs(
         &self,
         resources: impl IntoIterator<Item = Resource>,

@@ -24,15 +24,15 @@ pub struct Moves {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct NewReplica {
-    /// Its partition.
+    /// The replica's partition.
     pub partition: TopicPartition,
-    /// Its broker.
+    /// The broker that receives the replica.
     pub broker: BrokerId,
-    /// Its directory, once the broker has created it.
+    /// The target log directory, once the broker has created the replica.
     pub directory: Option<String>,
     /// For a move within the broker, the directory that it leaves.
     pub source_directory: Option<String>,
-    /// Its size so far.
+    /// The bytes copied so far.
     pub copied_bytes: u64,
     /// The size of the partition's largest replica.
     pub total_bytes: u64,

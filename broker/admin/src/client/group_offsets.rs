@@ -24,7 +24,8 @@ const GROUPS_MAX: usize = 100;
 pub(crate) struct Committed {
     /// The next offset to read. Absent before a share group's first fetch.
     pub(crate) offset: Option<i64>,
-    /// A share group's unprocessed records. It may have processed some beyond its offset.
+    /// The lag that the broker reports for a share group. It cannot be derived from `offset`, because later
+    /// records may already be acknowledged.
     pub(crate) share_lag: Option<i64>,
 }
 
@@ -38,7 +39,7 @@ type Offsets = BTreeMap<TopicPartition, Committed>;
 type PartitionResults = Vec<(TopicPartition, Result<(), Error>)>;
 
 impl Admin {
-    /// The offsets of each group in all topics.
+    /// Fetches each group's committed offsets for all topics.
     pub(crate) async fn group_offsets(&self, groups: &[Group]) -> Results<String, Offsets> {
         let share_groups: BTreeSet<_> =
             groups.iter().filter(|group| group.kind == GroupKind::Share).map(|group| &group.name).collect();

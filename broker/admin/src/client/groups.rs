@@ -92,7 +92,8 @@ impl Admin {
         .await
     }
 
-    /// Runs `list` on every running broker. Their coordinators keep their state in `topic`.
+    /// Runs `list` on every running broker and merges the results. `topic` is the coordinators' internal topic;
+    /// its offline partitions are reported as gaps in the listing.
     pub(super) async fn list_at_coordinators<T>(
         &self,
         topic: &str,

@@ -11,13 +11,13 @@ use super::{Admin, Error, Peer, Results, check};
 pub struct LogDir {
     /// Its absolute path.
     pub path: String,
-    /// Why it is offline.
+    /// The error, if the directory is offline.
     pub error: Option<Error>,
     /// The size of its filesystem, if the broker reports it.
     pub total_bytes: Option<u64>,
     /// The free bytes of its filesystem, if the broker reports them.
     pub usable_bytes: Option<u64>,
-    /// Whether it takes no new replicas.
+    /// Whether the directory is cordoned, and so accepts no new replicas.
     pub is_cordoned: bool,
     /// Its replicas.
     pub replicas: Vec<Replica>,
@@ -27,7 +27,7 @@ pub struct LogDir {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Replica {
-    /// Its partition.
+    /// The replica's partition.
     pub partition: TopicPartition,
     /// The size of its local segments.
     pub size_bytes: u64,

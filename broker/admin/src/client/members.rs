@@ -33,7 +33,7 @@ impl Member {
         Self {
             id: id.to_owned(),
             client_id: client_id.to_owned(),
-            // Java prints an address with a slash before it.
+            // Strip the leading slash that Java puts before an IP address.
             host: host.trim_start_matches('/').to_owned(),
             partitions: partitions.into_iter().collect(),
         }
@@ -72,7 +72,8 @@ async fn classic(peer: &Peer, ids: Vec<GroupId>) -> Result<Described, Error> {
     let response = peer.call(DescribeGroupsRequest::default().with_groups(ids)).await?;
     let described = response.groups.iter().map(|group| {
         let members = group.members.iter().map(|member| {
-            // Connect and others have assignments of their own form, and a rebalancing member has none.
+            // Only decode consumer assignments: other protocols, such as Connect, have their own formats. Ignore
+            // decoding errors, because a rebalancing member's assignment is empty.
             let is_consumer = group.protocol_type.as_str() == "consumer";
             let assigned = is_consumer.then(|| classic_assignment(&member.member_assignment).ok()).flatten();
             Member::new(
@@ -143,7 +144,8 @@ async fn streams(peer: &Peer, ids: &[GroupId]) -> Result<Described, Error> {
     Ok(described.collect())
 }
 
-/// A task reads one partition of each source topic of its subtopology.
+/// Returns the input partitions of Streams tasks. A task reads one partition of each source topic of its
+/// subtopology.
 fn inputs(tasks: &TaskIds, topology: &[DescribedSubtopology]) -> Vec<TopicPartition> {
     let own = topology.iter().filter(|subtopology| subtopology.subtopology_id == tasks.subtopology_id);
     let sources = own.flat_map(|subtopology| {

@@ -89,7 +89,7 @@ impl Admin {
         &self.options
     }
 
-    /// The timeout of one request. It leaves time to try another broker.
+    /// The timeout of one request: half the overall timeout, which leaves time to try another broker.
     fn request_timeout(&self) -> Duration {
         self.options.timeout() / 2
     }

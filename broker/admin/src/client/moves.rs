@@ -108,8 +108,8 @@ impl Admin {
 
     /// Moves replicas of `broker` into the given directories. Naming a replica's current directory cancels its move.
     ///
-    /// The result is `false` where the broker has no replica yet. It then remembers the directory, until it restarts,
-    /// for the replica that a reassignment brings.
+    /// The result is `false` for a partition of which the broker has no replica yet. If a reassignment adds the
+    /// replica before the broker restarts, it is created in the requested directory.
     pub async fn move_to_directories(
         &self,
         broker: BrokerId,

@@ -24,7 +24,7 @@ pub(crate) enum Lookup {
     /// The first offset on the leader's disk. Earlier records are in remote storage.
     LocalStart,
     End(Isolation),
-    /// The first record from this time on, in milliseconds. Without one, the offset is -1.
+    /// The first record at or after this timestamp, in milliseconds. The offset is -1 if there is no such record.
     Time(i64),
 }
 
@@ -68,7 +68,8 @@ impl Admin {
         self.call_each(partitions, |name| Route::Leader(name.clone()), send).await
     }
 
-    /// The offsets that consumers can read.
+    /// Fetches each partition's readable offset range: from the log start offset to the end offset for
+    /// `isolation`.
     pub(crate) async fn bounds(
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,

@@ -7,7 +7,7 @@ use wire::ids::{BrokerId, DirectoryId};
 
 use super::{Admin, Error, Route, check, topic_name};
 
-/// A member counts as not responding after this long.
+/// A quorum member counts as unresponsive if it has not fetched for this long.
 const SILENCE_MAX_MS: i64 = 5000;
 
 /// The quorum as its leader sees it.
@@ -32,9 +32,9 @@ pub struct QuorumMember {
     pub id: BrokerId,
     /// The id of its metadata directory.
     pub directory: DirectoryId,
-    /// The committed records that it lacks.
+    /// How many records the node is behind the metadata log's high watermark.
     pub lag: i64,
-    /// Whether the leader has heard from it in the last seconds.
+    /// Whether the node has fetched from the quorum leader in the last few seconds.
     pub responds: bool,
 }
 

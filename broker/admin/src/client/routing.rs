@@ -28,7 +28,7 @@ const TRANSACTION: i8 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Route {
-    /// Any broker. Brokers forward the controller's requests.
+    /// Any broker. Also used for controller APIs, which brokers forward to the controller.
     Any,
     /// This broker.
     Broker(BrokerId),
@@ -42,7 +42,8 @@ pub enum Route {
 
 impl Route {
     fn retries(&self, error: &Error) -> bool {
-        // A new leader may not know the partition yet, and a leader with a full disk may soon be replaced.
+        // Retry these errors for requests to a partition leader: a new leader may not know the partition yet, and
+        // a leader with a full disk may soon be replaced.
         let is_leader_changing = matches!(
             error.code(),
             Some(ResponseError::UnknownTopicOrPartition | ResponseError::KafkaStorageError)
@@ -85,8 +86,8 @@ impl Admin {
         only(self.call_each([()], |()| route.clone(), send).await)
     }
 
-    /// Groups `subjects` by broker, and calls `send` for all brokers at once. Subjects with a retriable error are
-    /// routed and sent again until the timeout.
+    /// Groups `subjects` (topics, partitions, groups, ...) by destination broker, and calls `send` for all brokers
+    /// concurrently. Subjects that fail with a retriable error are rerouted and resent until the timeout.
     pub async fn call_each<K: Ord + Clone, T>(
         &self,
         subjects: impl IntoIterator<Item = K>,
@@ -186,7 +187,7 @@ impl Admin {
         }
     }
 
-    /// The broker of each route, or `None` where any will do.
+    /// Looks up the destination broker of each route. `None` means that any broker can serve the request.
     async fn resolve(&self, routes: &BTreeSet<Route>) -> Results<Route, Option<BrokerId>> {
         let mut resolved = Results::new();
         let mut partitions = Vec::new();
@@ -256,7 +257,7 @@ impl Admin {
         found
     }
 
-    /// One attempt with any broker.
+    /// Runs `exchange` once against any reachable broker, without retrying.
     pub(super) async fn once<T>(
         &self,
         exchange: impl AsyncFnOnce(&Peer) -> Result<T, Error>,

@@ -15,7 +15,7 @@ pub struct Topic {
     pub name: TopicName,
     /// Its id.
     pub id: TopicId,
-    /// Whether coordinators keep their state in it.
+    /// Whether this is an internal topic, such as `__consumer_offsets`.
     pub is_internal: bool,
     /// Sorted by index.
     pub partitions: Vec<Partition>,
@@ -27,9 +27,9 @@ pub struct Topic {
 pub struct Partition {
     /// Its topic and index.
     pub name: TopicPartition,
-    /// Absent while it is offline.
+    /// The leader; `None` while the partition is offline.
     pub leader: Option<BrokerId>,
-    /// The preferred leader comes first. During a reassignment, both the old and the new ones.
+    /// The assigned replicas, preferred leader first. Includes both old and new replicas during a reassignment.
     pub replicas: Vec<BrokerId>,
     /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
@@ -79,10 +79,10 @@ impl Admin {
         only(self.topics([name.to_owned()]).await)
     }
 
-    /// Describes the named topics, or all without a name, and remembers their leaders.
+    /// Describes the named topics, or all topics if `names` is empty, and caches their partition leaders.
     ///
-    /// A Metadata request is unsuitable: for a leaderless partition, Plimsoll names a stand-in leader, which
-    /// reports the cause to clients.
+    /// This avoids the Metadata API, in which Plimsoll reports a placeholder leader for a leaderless partition so
+    /// that clients get an error with the cause.
     pub(crate) async fn describe_topics(
         &self,
         peer: &Peer,

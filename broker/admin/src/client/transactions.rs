@@ -16,7 +16,7 @@ use super::groups::Listing;
 use super::{Admin, Error, Peer, Results, Route, by_topic, check, text, topic_name};
 
 const TRANSACTIONS_TOPIC: &str = "__transaction_state";
-/// The states in which a partition may still lack its marker.
+/// The transaction states in which commit or abort markers may not have been written to all partitions yet.
 const UNFINISHED: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 
 /// A transactional id at its coordinator.
@@ -55,7 +55,7 @@ pub(crate) struct OpenTransaction {
 impl Admin {
     /// Whether an authorizer may leave transactional ids out of a listing. No response says that it has done so.
     pub(crate) async fn may_hide_transactions(&self) -> bool {
-        // The empty name matches no ACL.
+        // Probe for an authorizer with DescribeAcls. The default, empty resource name matches no ACL.
         let request = DescribeAclsRequest::default()
             .with_resource_type_filter(AclFilter::ANY)
             .with_pattern_type_filter(AclFilter::ANY)
@@ -150,7 +150,7 @@ impl Admin {
             producer_epoch: ProducerEpoch(open.producer_epoch),
             transaction_result: false,
             topics: vec![WritableTxnMarkerTopic { name: topic, partition_indexes: vec![partition] }],
-            // The reported coordinator epoch is -1 until the producer's first marker.
+            // Clamp to 0: DescribeProducers reports -1 until the producer's first transaction marker.
             coordinator_epoch: LeaderEpoch(open.coordinator_epoch.max(0)),
             transaction_version: 0,
         };

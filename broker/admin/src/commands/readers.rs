@@ -38,7 +38,8 @@ impl Readers {
             }
         }
 
-        // The members of a rebalancing group are described without their partitions.
+        // A rebalancing group reports no assignments. If it has no committed offsets either, report that its
+        // topics are unknown.
         let known: HashSet<_> = readers.iter().map(|(_, group, _)| group).collect();
         for group in groups.iter().filter(|group| group.is_rebalancing() && !known.contains(&*group.name)) {
             unknown.add(

@@ -29,7 +29,7 @@ impl Failures {
         }
     }
 
-    /// Notes each subject with its cause.
+    /// Records a failure for each `(item, cause)` pair.
     pub fn extend(&mut self, failed: impl IntoIterator<Item = (impl Display, impl Display)>) {
         for (subject, cause) in failed {
             self.add(subject, cause);
@@ -41,7 +41,8 @@ impl Failures {
         result.map_err(|cause| self.add(subject, cause)).ok()
     }
 
-    /// Notes the failures among `results`, and returns the rest. `noun`, such as `topic`, precedes each subject.
+    /// Records the failures in `results` and returns the successes. In error messages, `noun` (such as `topic`)
+    /// precedes each failed item's name.
     pub fn keep<K: Ord + Display, T>(&mut self, noun: &str, results: Results<K, T>) -> BTreeMap<K, T> {
         let kept = results.into_iter().filter_map(|(subject, result)| {
             let value = self.check(format!("{noun} {subject}").trim_start(), result)?;
@@ -56,7 +57,7 @@ impl Failures {
         self.causes.is_empty()
     }
 
-    /// One line for each cause.
+    /// Formats one line per distinct error, naming the items that failed with it.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let line = |(cause, subjects): (&String, &Vec<String>)| match subjects.split_at_checked(SUBJECTS_MAX)
@@ -73,7 +74,7 @@ impl Failures {
         lines
     }
 
-    /// Ends the command.
+    /// Converts the collected failures into the command's result.
     ///
     /// # Errors
     /// If anything has failed.

@@ -7,7 +7,7 @@ use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use super::is_interactive;
 
-/// Asks twice on a terminal. Otherwise it reads the first line of standard input.
+/// Reads a password: prompts twice on a terminal, and otherwise reads the first line of standard input.
 pub(crate) fn read_password() -> anyhow::Result<String> {
     let password = if is_interactive() {
         let password = read_hidden("Password: ")?;

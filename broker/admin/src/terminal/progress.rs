@@ -46,6 +46,6 @@ impl Drop for Progress {
 }
 
 fn draw(line: &str) {
-    // The work goes on if the terminal is gone.
+    // Ignore write errors, so that a closed terminal does not stop the command.
     let _ = write!(stderr(), "{REDRAW}{line}{WRAP}");
 }

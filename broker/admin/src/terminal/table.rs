@@ -8,7 +8,7 @@ use super::printable;
 
 /// The spaces between two columns.
 const GAP: usize = 2;
-/// A wider cell shifts the rest of its row instead of widening its column.
+/// The maximum column width. A wider cell pushes the rest of its row to the right.
 const COLUMN_WIDTH_MAX: usize = 80;
 
 /// A table of `N` columns. Control characters in its cells are escaped.

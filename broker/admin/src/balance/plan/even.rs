@@ -81,8 +81,8 @@ impl Draft<'_> {
         Search { candidates, cursors: HashMap::new(), exhausted: HashSet::new() }
     }
 
-    /// Plans one move. It uses the pair of directories furthest apart in `order` for which `choose` finds a
-    /// replica.
+    /// Plans one replica move, trying the most unbalanced pairs of directories (furthest apart in `order`) first.
+    /// `choose` picks the replica for a pair. Returns whether a move was found.
     fn move_one(
         &mut self,
         search: &mut Search,
@@ -123,7 +123,8 @@ impl Draft<'_> {
 
         let difference = self.fill(source) - self.fill(target);
         let equalizing = difference / (1.0 / self.capacity(source) + 1.0 / self.capacity(target));
-        // Moving twice `equalizing` would only reverse the imbalance, so skip replicas near or above that size.
+        // Moving `equalizing` bytes would balance the two directories. Skip replicas near or above twice that
+        // size, which would only reverse the imbalance.
         let useful = search.candidates[source].range(..((equalizing * 1.8) as u64, (0, 0)));
         let allowed = useful.filter(|(_, slot)| self.check(*slot, target, true).is_ok());
         allowed.min_by_key(|(bytes, _)| bytes.abs_diff(equalizing as u64)).copied()

@@ -58,7 +58,7 @@ pub(super) fn table(acls: &BTreeSet<Binding>) -> Table<7> {
     Table::new(headings, acls.iter().map(Binding::cells))
 }
 
-/// The name of a variant in the form `describe-configs`, or else the number.
+/// Formats a protocol code as a kebab-case name such as `describe-configs`, or as a number if it is unknown.
 fn name<T: fmt::Debug>(code: i8, from_code: fn(i8) -> Option<T>) -> String {
     let Some(variant) = from_code(code) else { return code.to_string() };
     let mut name = String::new();

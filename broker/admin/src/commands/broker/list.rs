@@ -15,7 +15,7 @@ struct Node {
     state: Option<&'static str>,
     address: Option<String>,
     rack: Option<String>,
-    /// `leader`, `voter` or `silent voter`.
+    /// The node's role in the controller quorum: `leader`, `voter`, or `silent voter` if it is unresponsive.
     quorum: Option<&'static str>,
     leaders: usize,
     replicas: usize,
@@ -95,7 +95,7 @@ impl Node {
     }
 
     fn row(&self) -> [String; 9] {
-        // Directories may share a filesystem, so their free space cannot be added up.
+        // Show the minimum free space instead of the sum, because directories may share a filesystem.
         let least_free = self.directories.iter().filter_map(|directory| directory.usable_bytes).min();
         [
             self.id.to_string(),

@@ -17,7 +17,7 @@ pub(super) struct NewVoter {
     pub(super) directory: DirectoryId,
     pub(super) host: String,
     pub(super) port: u16,
-    /// If it is absent, the other voters' listener name is used.
+    /// The controller listener's name. Defaults to the name that the existing voters use.
     pub(super) listener: Option<String>,
     pub(super) cluster_id: Option<String>,
 }

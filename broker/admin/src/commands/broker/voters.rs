@@ -64,7 +64,7 @@ impl AddVoter {
         });
         let added = added.await;
 
-        // An earlier run, or an attempt whose response was lost, may have added the voter already.
+        // Treat DUPLICATE_VOTER as success if this exact voter is in the quorum: an earlier attempt added it.
         let is_duplicate =
             added.as_ref().is_err_and(|error| error.code() == Some(ResponseError::DuplicateVoter));
         if !is_duplicate

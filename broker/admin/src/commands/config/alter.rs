@@ -129,7 +129,7 @@ async fn resolve(
 async fn until_applied(admin: &Admin, resource: &Resource, changes: &BTreeMap<String, ConfigChange>) {
     let keys: Vec<_> = changes.keys().map(String::as_str).collect();
     let has_applied = async |peer: &Peer| {
-        // A broker refuses to describe another broker's configs. That error ends the wait for the refusing broker.
+        // If `resource` is a broker, all other brokers reject this request, and so are not waited for.
         let configs =
             only(describe_configs(peer, std::slice::from_ref(resource), &keys).await?.into_iter().collect())?;
         Ok(changes.iter().all(|(key, change)| is_applied(change, configs.get(key))))

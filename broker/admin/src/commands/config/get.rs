@@ -31,7 +31,7 @@ impl Get {
 
         let mut failures = Failures::default();
         for key in keys.iter().filter(|key| !configs.contains_key(**key)) {
-            // Brokers describe only those keys of the cluster that are set.
+            // For cluster defaults, DescribeConfigs omits unset keys, so a missing key may still be valid.
             let reason = if self.resource == Resource::Cluster { "not set on" } else { "no such key in" };
             failures.add(key, format_args!("{reason} {}", self.resource));
         }

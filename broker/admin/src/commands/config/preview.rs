@@ -78,7 +78,7 @@ async fn affected(
         Resource::Broker(_) => BTreeMap::from([(resource.clone(), changed.clone())]),
         _ => {
             let running = Vec::from_iter(admin.cluster().await?.running().map(Resource::Broker));
-            // A principal may be allowed to change a topic, and not to describe brokers.
+            // Ignore errors, because a user who may alter a topic may lack permission to describe brokers.
             let described = admin.configs(running, &[]).await.into_iter();
             described.filter_map(|(broker, configs)| Some((broker, configs.ok()?))).collect()
         }
@@ -103,7 +103,7 @@ async fn affected(
     Ok(tightened.collect())
 }
 
-/// The offsets that are past the new limits.
+/// Estimates the offset range that the new retention limits would delete from each partition.
 async fn expired(
     admin: &Admin,
     affected: &[(Topic, Tightening)],

@@ -182,7 +182,8 @@ mod tests {
         }
     }
 
-    /// Changes one key of a topic with a `retention.ms` of its own, and an inherited `retention.bytes`.
+    /// Applies one config change and returns how it reduces a test topic's retention. The topic overrides
+    /// `retention.ms` and inherits `retention.bytes`.
     fn effect(policy: &str, resource: &Resource, key: &str, change: &ConfigChange) -> Option<Tightening> {
         let inherited = Some(("log.retention.minutes".to_owned(), "1".to_owned()));
         let configs = BTreeMap::from([

@@ -41,7 +41,7 @@ struct PartitionRow<'a> {
     offset: Option<i64>,
     end_offset: Option<i64>,
     lag: Option<i64>,
-    /// In a share group, several members may have a partition.
+    /// The members assigned to this partition. A share group can have several.
     members: Vec<&'a str>,
 }
 

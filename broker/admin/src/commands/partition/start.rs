@@ -154,14 +154,14 @@ fn directory(text: &str) -> anyhow::Result<(BrokerId, String)> {
     Ok((arguments::broker(broker)?, path.to_owned()))
 }
 
-/// Returns the partitions whose moves have started.
+/// Submits the directory moves and reassignments, and returns the partitions whose moves have started.
 async fn start(
     admin: &Admin,
     steps: &[Step],
     directories: &BTreeMap<BrokerId, String>,
     failures: &mut Failures,
 ) -> BTreeSet<TopicPartition> {
-    // A broker that has no replica yet remembers the directory, and creates the replica there.
+    // Request the log directories before reassigning, so that new replicas are created directly in them.
     let mut started: BTreeSet<_> = steps.iter().map(|step| step.name.clone()).collect();
     place(admin, &mut started, directories, failures).await;
 
@@ -173,7 +173,7 @@ async fn start(
         }
     }
 
-    // The broker forgets the directory if it restarts, so it is requested until the replica exists.
+    // Repeat AlterReplicaLogDirs until the replica exists, because a restart makes the broker forget the request.
     let deadline = Instant::now() + admin.options().timeout();
     loop {
         let absent = place(admin, &mut started, directories, failures).await;
@@ -224,7 +224,7 @@ async fn wait(
     let targets = steps.iter().flat_map(|step| step.to.iter().copied()).collect();
     until_ended(admin, &names, &targets, stall_timeout).await?;
 
-    // Brokers learn of the completion after the controller.
+    // Retry the placement check briefly, because brokers see a completed move later than the controller does.
     let names = Vec::from_iter(names);
     let deadline = Instant::now() + admin.options().timeout() / 6;
     loop {

@@ -66,8 +66,8 @@ impl Consume {
         let mut advanced_at = Instant::now();
         let mut is_idle = false;
 
-        // With `--follow`, stop at the first failure. Failures are reported at exit, which would otherwise never
-        // come.
+        // With `--follow`, stop at the first failure: failures are only reported at exit, and the loop would
+        // otherwise run forever.
         while !wanted.is_empty() && (failures.is_empty() || !self.follow) {
             let before = wanted.clone();
             for (name, fetched) in self.fetch(admin, &before, is_idle).await {
@@ -174,7 +174,7 @@ async fn skip_deleted(
     bail!("at offset {offset}: {error}")
 }
 
-/// Writes records to standard output, until there are enough or it is closed.
+/// Writes records to standard output until the `--count` limit is reached or the output is closed.
 struct Printer<'a> {
     out: BufWriter<Stdout>,
     is_json: bool,

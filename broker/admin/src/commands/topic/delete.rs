@@ -96,7 +96,7 @@ impl Delete {
     }
 }
 
-/// Deletes by id, so that a topic that was created again since the preview stays.
+/// Deletes the topics by id, so that a topic recreated under the same name after the preview is not deleted.
 async fn delete(admin: &Admin, topics: &[Topic]) -> Results<String, ()> {
     let names: BTreeMap<_, _> = topics.iter().map(|topic| (topic.id, topic.name.to_string())).collect();
     let attempts = Cell::new(0);
@@ -107,7 +107,7 @@ async fn delete(admin: &Admin, topics: &[Topic]) -> Results<String, ()> {
             .with_topics(states.collect())
             .with_timeout_ms(admin.broker_timeout_ms());
         let results = peer.call(request).await?.responses.into_iter().map(|result| {
-            // An earlier attempt whose response was lost may have deleted the topic.
+            // Treat UNKNOWN_TOPIC_ID on a retry as success: an earlier attempt may have deleted the topic.
             let is_gone = is_retry && result.error_code == ResponseError::UnknownTopicId.code();
             let checked =
                 if is_gone { Ok(()) } else { check(result.error_code, result.error_message.as_deref()) };

@@ -43,7 +43,7 @@ pub(super) fn visit_records(
                 }
             }
         }
-        // Compaction may have removed the batch's last records.
+        // Advance to the batch's end offset, because compaction may have removed the batch's last records.
         wanted.start = wanted.start.max(header.next_offset().0);
     }
     Ok(ControlFlow::Continue(()))

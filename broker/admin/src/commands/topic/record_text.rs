@@ -55,7 +55,7 @@ impl JsonRecord {
         }
     }
 
-    /// The topic, the partition and the offset are not kept, so that the record can go into any topic.
+    /// Converts to a record to produce. Drops the topic, partition and offset, so that it can go to any topic.
     pub(super) fn into_record(self, now_ms: i64) -> anyhow::Result<Record> {
         let header = |header: JsonHeader| {
             Ok(Header { key: header.key.into(), value: decode(header.value, header.value_base64)? })
@@ -70,7 +70,7 @@ impl JsonRecord {
     }
 }
 
-/// The text and the Base64 of a field, of which at most one is present.
+/// Encodes a field as `(text, None)` if it is valid UTF-8, and otherwise as `(None, base64)`.
 fn encode(field: Option<&[u8]>) -> (Option<String>, Option<String>) {
     let Some(bytes) = field else { return (None, None) };
     match str::from_utf8(bytes) {

@@ -160,7 +160,7 @@ impl Trim {
     }
 }
 
-/// The offsets below each limit, for the partitions that have any.
+/// Returns each partition's offset range to delete: from the log start to its limit. Omits empty ranges.
 fn deleted_ranges(bounds: &Bounds, limits: &BTreeMap<TopicPartition, i64>) -> anyhow::Result<Bounds> {
     let mut deleted = Bounds::new();
     for (name, limit) in limits {

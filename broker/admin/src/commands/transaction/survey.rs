@@ -39,9 +39,10 @@ impl Survey {
         Ok(Self { known: listing.found, is_complete, may_be_filtered, open })
     }
 
-    /// The reason why a transaction without an [owner](Self::owner) may not be hanging.
+    /// Explains why an open transaction that no coordinator lists (see [owner](Self::owner)) cannot be assumed to
+    /// be hanging. Returns `None` if the listing is known to be complete.
     ///
-    /// Its age proves nothing, because DescribeProducers reports only a timestamp that the producer chose.
+    /// The transaction's age is not used, because DescribeProducers reports only a producer-chosen timestamp.
     pub(super) fn doubt(&self) -> Option<&'static str> {
         if !self.is_complete {
             return Some("not every coordinator has responded");
@@ -52,7 +53,7 @@ impl Survey {
         )
     }
 
-    /// The transaction whose coordinator will write the marker.
+    /// Finds the unfinished coordinator-side transaction that matches a transaction open in a partition.
     pub(super) fn owner(&self, open: &OpenTransaction) -> Option<&Transaction> {
         self.known.iter().find(|known| {
             known.producer_id == open.producer_id

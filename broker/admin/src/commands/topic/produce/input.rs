@@ -49,14 +49,15 @@ pub(super) struct Input {
     tombstones: bool,
 }
 
-/// A record that was read. It counts against the bytes that are read ahead until it is dropped.
+/// An input record waiting to be sent. It counts against the read-ahead byte limit until it is dropped.
 pub(super) struct Queued {
     pub(super) record: Record,
     _permit: OwnedSemaphorePermit,
 }
 
 impl Input {
-    /// Reads on a thread of its own, which the process does not wait for. The first error is the last item.
+    /// Spawns a detached thread that reads records from standard input into the returned channel. The thread stops
+    /// after sending its first error.
     pub(super) fn spawn(self) -> mpsc::Receiver<anyhow::Result<Queued>> {
         let (sender, receiver) = mpsc::channel(QUEUE_MAX);
         std::thread::spawn(move || {

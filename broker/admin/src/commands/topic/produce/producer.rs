@@ -100,7 +100,7 @@ impl<'a> Producer<'a> {
             builder.append_record(&Record { offset: Offset(offset), ..record });
         }
 
-        // Sequences continue at 0 after the largest one.
+        // Sequence numbers wrap to 0 after `i32::MAX`.
         *sequence = sequence.wrapping_add(builder.record_count()) & i32::MAX;
         builder.build()
     }
