@@ -99,7 +99,8 @@ pub(crate) async fn streams_members(node: &mut Node, size: usize) -> Costs {
     .await
 }
 
-/// The group has one partition for each member. `heartbeat` takes a member and its epoch, and returns the new epoch.
+/// Measures joins, assignment and heartbeats in a group of `size` members, with one partition per member.
+/// `heartbeat` takes a member's index and epoch, and returns its new epoch.
 async fn members(node: &Node, size: usize, heartbeat: impl AsyncFn(usize, i32) -> i32) -> Costs {
     prepare(node, size).await;
     let mut epochs = vec![0; size];
@@ -108,7 +109,7 @@ async fn members(node: &Node, size: usize, heartbeat: impl AsyncFn(usize, i32) -
         epochs[member] = heartbeat(member, epochs[member]).await;
     };
     let joins = node.cost(repeat(size, &mut send)).await;
-    // The assignment interval must be over.
+    // Wait out the minimum interval between assignments, so that the next heartbeat computes a new one.
     node.idle_second().await;
     vec![
         ("all join, one by one", Linear, joins),

@@ -68,7 +68,7 @@ impl Node {
         Self { client: connect(&address).await, process, data, address }
     }
 
-    /// The CPU time of a start after a clean shutdown.
+    /// Restarts the node cleanly, and returns the CPU time that startup took.
     pub(crate) async fn restart(&mut self) -> Duration {
         kill_process(Pid::from_child(&self.process.0), Signal::TERM).unwrap();
         assert!(self.process.0.wait().unwrap().success());
@@ -101,7 +101,7 @@ impl Node {
         self.cost(tokio::time::sleep(Duration::from_secs(1))).await
     }
 
-    /// The process's CPU time, once it uses less than a tenth of a CPU.
+    /// Waits until the process uses less than a tenth of a CPU, and returns its total CPU time.
     async fn cpu_time_when_idle(&self) -> Duration {
         const WINDOW: Duration = Duration::from_millis(40);
         until(async || {

@@ -46,7 +46,7 @@ pub(crate) async fn producers(node: &mut Node, size: usize) -> Costs {
 
 pub(crate) async fn transactional_ids(node: &mut Node, size: usize) -> Costs {
     let request = InitProducerIdRequest::default().with_transaction_timeout_ms(60_000);
-    // The coordinator may be loading, or waiting for a block of ids.
+    // Retry InitProducerId, because the coordinator may still be loading or waiting for a producer id block.
     let init = async |number| {
         let request = request.clone().with_transactional_id(Some(name(number)));
         until(async || (node.call(request.clone()).await.error_code == 0).then_some(())).await;
