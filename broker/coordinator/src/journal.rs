@@ -8,8 +8,8 @@ use wire::ids::{Offset, ProducerEpoch, ProducerId};
 
 pub use crate::deprecated::journal::*;
 
-/// Milliseconds since 1970. The caller's clock times the sessions, so it must be monotonic. Stored times
-/// differ from it by the [wall offset](CoordinatorShard::set_wall_offset).
+/// Milliseconds since the Unix epoch, from a monotonic clock so that clock jumps do not affect timeouts. Persisted
+/// timestamps add the [wall offset](CoordinatorShard::set_wall_offset) to get wall-clock time.
 pub type Millis = i64;
 
 /// A response channel. Dropping it unused signals that the coordinator has been unloaded.
@@ -69,7 +69,7 @@ pub enum Content {
 pub struct Entry<T> {
     /// The batch.
     pub content: Content,
-    /// Given back to the state machine with the outcome.
+    /// The follow-up action, which is passed back to the state machine with the result of the append.
     pub then: T,
 }
 

@@ -15,7 +15,7 @@ mod tests {
     fn ids_are_hashed_as_java_does() {
         assert_eq!(partition_of("hello", i32::MAX), 99_162_322);
         assert_eq!(partition_of("console-consumer-1", 50), partition_of("console-consumer-1", 50));
-        // Its hash is the smallest integer, which has no absolute value.
+        // This string's Java hash code is `i32::MIN`, whose absolute value overflows.
         assert_eq!(partition_of("polygenelubricants", 50), 0);
         assert_eq!(partition_of("", 50), 0);
     }

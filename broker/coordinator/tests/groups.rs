@@ -148,7 +148,8 @@ impl World {
         for group in self.groups.list() {
             assert!(["Stable", "Empty"].contains(&&*group.group_state), "{group:?}");
         }
-        // The record of a classic group becoming empty may be lost, which is harmless.
+        // Allow the replayed state to differ for an empty classic group: losing the record that emptied it is
+        // harmless.
         let may_lag =
             self.groups.list().any(|group| (&*group.group_state, &*group.group_type) == ("Empty", "classic"));
         let with_members = |groups: &Groups| -> Vec<_> {
@@ -194,7 +195,7 @@ fn consumer(
     Box::new(consumer::Consumer::new(name, instance_id, pattern))
 }
 
-/// A quarter of the usual cases, or of `PROPTEST_CASES`: each is hundreds of steps long.
+/// Runs a quarter of the configured number of proptest cases, because each case has hundreds of steps.
 fn config() -> ProptestConfig {
     let usual = ProptestConfig::default();
     ProptestConfig { cases: usual.cases / 4, failure_persistence: None, ..usual }

@@ -276,7 +276,7 @@ fn lead(states: &mut ShareStates, log: &mut Log, epoch: LeaderEpoch, now: Millis
     Deliveries::new(LIMITS, Offset(state.start.0.max(0)), is_new, &state.batches())
 }
 
-/// A quarter of the usual cases, or of `PROPTEST_CASES`: each is hundreds of steps long.
+/// Runs a quarter of the configured number of proptest cases, because each case has hundreds of steps.
 fn config() -> ProptestConfig {
     let usual = ProptestConfig::default();
     ProptestConfig { cases: usual.cases / 4, failure_persistence: None, ..usual }

@@ -17,7 +17,7 @@ use crate::log::Log;
 
 const TIMEOUT_MS: i32 = 20_000;
 
-/// A record, by the transaction that wrote it.
+/// Identifies a transaction. A simulated record is just the number of the transaction that wrote it.
 type TransactionNumber = usize;
 
 /// A partition's leader, which tracks producer epochs and open transactions.
@@ -173,8 +173,8 @@ impl World {
         Phase::Adding(to, response)
     }
 
-    /// The leader first verifies that the transaction is open, since it may have ended after
-    /// AddPartitionsToTxn.
+    /// Simulates a Produce to partition `to`. The leader first verifies that the transaction is still open, since
+    /// it may have ended after AddPartitionsToTxn.
     fn write(&mut self, at: usize, to: usize, producer: Producer) -> Phase {
         let client = &self.clients[at];
         let verified = self.transactions.verify(&client.id, producer, &partition(to));
@@ -245,7 +245,7 @@ impl World {
     }
 
     fn settle(&mut self) {
-        // Producers abandon their open transactions.
+        // Let the remaining open transactions time out and be aborted.
         for _ in 0..10 {
             self.handle(Event::Wait(TIMEOUT_MS.into()));
             self.handle(Event::Append(true));

@@ -45,7 +45,7 @@ impl Commit {
 }
 
 impl Groups {
-    /// OffsetCommit and TxnOffsetCommit, with the errors of their newest versions.
+    /// Handles OffsetCommit or TxnOffsetCommit, using the error codes of the newest request version.
     pub fn commit(&mut self, commit: Commit, reply: Reply<Result<(), ResponseError>>, now: Millis) {
         self.commit_with_version(commit, i16::MAX, reply, now);
     }
@@ -64,7 +64,7 @@ impl Groups {
         }
 
         let with_id = |(partition, committed): (TopicPartition, CommittedOffset)| {
-            // No version of the record has both an expiry time and a topic id.
+            // Omit the topic id if the offset has an expiry time, because no record version can store both.
             let topic =
                 self.topics.by_name(partition.topic.as_str()).filter(|_| committed.expires_at.is_none());
             let topic_id = topic.map(|topic| topic.id).unwrap_or_default();
@@ -99,7 +99,7 @@ impl Groups {
         let is_overtaking =
             |group: &&mut Group| commit.offsets.iter().any(|(it, _)| group.awaits_deletion_of(it));
         if group.as_ref().is_some_and(is_overtaking) {
-            // The client retries.
+            // Make the client retry: a queued deletion would be written after this commit, and would erase it.
             return Err(ResponseError::CoordinatorNotAvailable);
         }
 
@@ -290,7 +290,8 @@ impl Groups {
                 (Ok(_), Some(in_use)) if partitions.iter().all(|it| !in_use.contains(it.topic.as_str())) => {
                     self.write_tombstones(group_id, partitions, Some(reply));
                 }
-                // A member has subscribed meanwhile. The client's retry gets the error for each partition.
+                // A member subscribed to one of the topics while the request waited. Return a retriable error, so
+                // that the retry is validated again and gets per-partition errors.
                 (Ok(_), _) => reply.send(Err(ResponseError::CoordinatorNotAvailable)),
             }
         }
@@ -303,7 +304,8 @@ impl Groups {
         reply: Option<ResultReply>,
     ) {
         let Some(group) = self.groups.get_mut(group_id).filter(|_| !partitions.is_empty()) else {
-            // The partitions may have been refused because of a subscription that is not committed yet.
+            // Nothing to delete. Still wait for pending writes before responding, because partitions may have been
+            // rejected due to a subscription that is not committed yet.
             return reply.into_iter().for_each(|reply| self.after_changes(group_id, reply));
         };
         let records = offsets::tombstones(group_id, &partitions);

@@ -31,7 +31,7 @@ impl Kind {
         }
     }
 
-    /// ConsumerGroupHeartbeat. A member that joins converts a classic group, unless it is refused.
+    /// Handles ConsumerGroupHeartbeat. An accepted join upgrades a classic group to a consumer group.
     pub(super) fn consumer_heartbeat(
         &mut self,
         heartbeat: ConsumerHeartbeat,
@@ -129,7 +129,8 @@ impl ClassicGroup {
 impl ConsumerGroup {
     fn downgrade(&self, context: &mut Context<'_>) -> ClassicGroup {
         let mut group = ClassicGroup::new(self.id.clone(), context.wall);
-        // The departure that causes the downgrade has raised the group epoch, but no member has seen that.
+        // Use the target assignment epoch as the generation. The group epoch was bumped when the last
+        // consumer-protocol member left, but no remaining member has seen it.
         group.generation = self.state.target_epoch;
         group.protocol_type = Some(CONSUMER.into());
         group.state = State::Stable;

@@ -93,7 +93,7 @@ impl Group {
         match (self.runtime.committed(), &self.kind) {
             (Stored::Consumer(_) | Stored::Share(_) | Stored::Streams(_), _) => None,
             (_, Kind::Classic(group)) if !self.is_deleted() => Some(read(group)),
-            // The group's deletion or change of type is not committed yet.
+            // Read the last committed record, because the group's deletion or type change is not committed yet.
             (Stored::Classic(value), _) => {
                 let mut value = GroupMetadataValue::clone(value);
                 if self.is_deleted() {

@@ -1,4 +1,4 @@
-//! Connects one group's state machine and offsets to its runtime.
+//! Drives a group's state machine: runs its steps, writes its state and offsets, and handles the write results.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
@@ -123,8 +123,8 @@ impl Groups {
         Some(step(kind, &mut context))
     }
 
-    /// Appends the group's changes after `tombstones`, sends the responses that need not wait, and sets its
-    /// timer.
+    /// Queues a log append of `tombstones` and the group's state changes. Also sends the responses that depend on
+    /// no uncommitted state, and schedules the group's next timer.
     fn flush(&mut self, group_id: &StrBytes, tombstones: Vec<Record>, now: Millis) {
         let Some(Group { kind, runtime, .. }) = self.groups.get_mut(group_id) else { return };
         let latest = kind.stored();
@@ -137,7 +137,8 @@ impl Groups {
             runtime.sessions = Sessions::default();
         }
         if !runtime.is_writing() && !was_committed {
-            // The change has needed no record, so it is committed already.
+            // The change produced no log record, so treat it as committed and resume the operations waiting for
+            // it.
             self.with_context(group_id, now, Kind::resume);
             return self.flush(group_id, Vec::new(), now);
         }
@@ -167,7 +168,7 @@ impl Groups {
             Ok(()) => kind.resume(context),
             Err(failure) => kind.roll_back(failure, context),
         });
-        // A deletion goes first, so that a series of other writes cannot starve it.
+        // Run queued DeleteGroups requests before the next write starts, so that other writes cannot starve them.
         for reply in deletions {
             match appended {
                 Err(error) => reply.send(Err(error.into())),

@@ -13,8 +13,8 @@ impl Groups {
     /// Deletes expired offsets, and empty groups that have no offsets left.
     pub(super) fn expire_offsets(&mut self, now: Millis) {
         let mut due = Vec::new();
-        // A tombstone behind a pending commit would delete the new offset, and a member's removal can still
-        // be rolled back. So a group with a write in flight waits for the next check.
+        // Skip groups with a write in flight until the next check. A tombstone appended after a pending commit
+        // would delete the new offset, and a pending member removal may still be rolled back.
         for (group_id, group) in self.groups.iter().filter(|(_, group)| !group.is_writing()) {
             let expired = group.expired(&self.config, now + self.wall_offset_ms);
             let keeps_offsets = group.offsets.iter().count() > expired.len() || group.offsets.has_open();
@@ -54,7 +54,7 @@ impl Group {
 
     fn empty_since(&self) -> Option<Millis> {
         match &self.kind {
-            // A group without a protocol type never had members.
+            // A group without a protocol type never had members, so its offsets expire by commit time alone.
             Kind::Classic(group) => {
                 (group.state == State::Empty && group.protocol_type.is_some()).then_some(group.state_since)
             }

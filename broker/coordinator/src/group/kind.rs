@@ -174,7 +174,8 @@ impl Kind {
         for renewal in self.renewals(context) {
             let sessions = &mut context.runtime.sessions;
             if !sessions.contains(&renewal.member_id) {
-                // The session has expired, and the member's removal is tried again.
+                // The rollback restored a member whose session had expired. Give it a short session so that its
+                // removal is retried.
                 let is_revoking = matches!(renewal.revocation, Revocation::Begins(_));
                 let revocation = if is_revoking { Revocation::Begins(RETRY_MS) } else { Revocation::Ends };
                 let retry = Renewal { session_ms: RETRY_MS, revocation, ..renewal };
@@ -194,7 +195,8 @@ impl Kind {
         }
     }
 
-    /// `has_member_epochs` is false for an OffsetCommit version from before KIP-848.
+    /// Checks whether the sender may commit offsets for this group. `has_member_epochs` is false for OffsetCommit
+    /// versions that predate KIP-848.
     pub(crate) fn may_commit(
         &mut self,
         commit: &Commit,
@@ -202,8 +204,8 @@ impl Kind {
         topics: &dyn Topics,
         now: Millis,
     ) -> Result<(), ResponseError> {
-        // A consumer with manual assignment has no membership, and an older client's transaction names no
-        // member.
+        // Skip member validation for consumers with manual assignment, and for transactional commits from older
+        // clients, which carry no member id.
         let needs_no_member = (commit.generation < 0 && self.has_no_members())
             || (commit.producer.is_some() && !commit.names_member());
         match self {

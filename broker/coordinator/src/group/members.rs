@@ -64,7 +64,7 @@ impl<M: Clone + Default + Eq, I: Index<M>> IndexedMembers<M, I> {
 
     /// Changes a member, if there is one with this id.
     pub(crate) fn update(&mut self, member_id: &StrBytes, change: impl FnOnce(&mut M)) {
-        // The caller's id can be a slice of a request, which must not be kept alive.
+        // Reuse the stored key, because the caller's id may be a slice that keeps a whole request buffer alive.
         if let Some((member_id, _)) = self.by_id.get_key_value(member_id) {
             self.upsert(member_id.clone(), change);
         }
@@ -153,8 +153,8 @@ pub(crate) struct Difference<'a, V> {
 
 /// The entries that differ between two maps. Shared tree nodes are skipped, so the cost depends on the changes.
 ///
-/// The first value and the neighbours of a changed one are still compared. `Eq` lets [`Arc`] do that by
-/// address, which matters because one member can own all partitions.
+/// Some unchanged values are still compared. The `Eq` bound lets [`Arc`] compare those by pointer, which avoids
+/// deep comparisons of large assignments.
 pub(crate) fn differences<'a, V: Eq>(
     former: &'a ByMember<V>,
     next: &'a ByMember<V>,

@@ -132,7 +132,7 @@ pub struct Groups {
     /// The groups in which each producer may have the offsets of an open transaction.
     transactions: BTreeMap<ProducerId, BTreeSet<StrBytes>>,
     persister_requests: Vec<PersisterRequest>,
-    /// The groups that have an obsolete record in the log, while it is replayed.
+    /// The groups for which log replay found an obsolete record type. Those records get tombstones after loading.
     obsolete: BTreeSet<StrBytes>,
 }
 

@@ -30,8 +30,8 @@ pub struct CommittedOffset {
 /// A committed offset and its topic id, which tells a recreated topic from the deleted one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TopicOffset {
-    /// Nil if the record has none, as from earlier releases. The offset then applies to any topic of that
-    /// name.
+    /// The topic id. Nil if the log record has none, as in earlier releases; the offset then applies to any topic
+    /// with that name.
     pub(crate) topic_id: TopicId,
     pub(crate) committed: CommittedOffset,
 }
@@ -78,7 +78,8 @@ pub(crate) struct Offsets {
 }
 
 impl Offsets {
-    /// A deleted topic's offset is not returned, whether or not its tombstone could be written.
+    /// Returns the partition's committed offset. Offsets of deleted topics are hidden even if their tombstones
+    /// have not been written.
     pub(crate) fn get(&self, partition: &TopicPartition, topics: &dyn Topics) -> Option<&CommittedOffset> {
         let offset = &self.committed.get(partition)?.offset;
         offset.is_current(partition, topics).then_some(&offset.committed)

@@ -111,7 +111,8 @@ impl Groups {
                 *kind = Kind::unused(kind.id().clone(), now);
             }
             Kind::Consumer(group) => group.replay(record),
-            // An empty consumer group's tombstones precede the records of the classic group that replaces it.
+            // Do not create a consumer group for a tombstone. Such tombstones are written when a classic group
+            // replaces an empty consumer group.
             _ if record.is_tombstone() => {}
             _ => {
                 let mut group = ConsumerGroup::new(kind.id().clone(), Arc::default());
@@ -129,7 +130,7 @@ impl Groups {
             let tombstone = ObsoleteGroupRecord::ConsumerGroupPartitionMetadata(key, None);
             self.entries.push(entry(None, vec![tombstone], Step::Nothing));
         }
-        // Replaying tombstones leaves empty entries behind.
+        // Drop the empty group entries that replaying tombstones leaves behind.
         self.groups.retain(|_, group| !group.is_unused());
         for group in self.groups.values_mut() {
             group.runtime = Runtime::new(group.kind.stored());

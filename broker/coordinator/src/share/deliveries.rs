@@ -30,8 +30,8 @@ pub struct DeliveryLimits {
 }
 
 impl DeliveryLimits {
-    /// The limit on a fetch that redelivers `available` records, in their attempt number `delivery`; `None`
-    /// for no limit. A limited fetch gets no other records.
+    /// How many of the `available` records one fetch may redeliver on delivery attempt number `delivery`; `None`
+    /// for no limit. A fetch that is limited this way acquires no other records.
     ///
     /// As in Kafka, the limit halves with each attempt past half of the delivery count limit, and the last
     /// attempt delivers one record. This keeps a poison record from getting its neighbours archived.
@@ -109,7 +109,7 @@ pub struct DeadLetters {
 pub struct DeliveryChange {
     /// The share-partition start offset.
     pub start: Offset,
-    /// The states of later records.
+    /// The delivery states of records at or after the start offset.
     pub batches: Vec<StateBatch>,
 }
 
@@ -260,8 +260,8 @@ impl Deliveries {
 
         for (first, last) in batches {
             let is_full = last.0 >= self.end && self.end - self.start >= self.limits.in_flight_max;
-            // After a restart the end offset can be inside a batch. The records before it are in flight
-            // already, and must be delivered for the start offset to move.
+            // Apply the in-flight limit only to batches that start at or after the end offset. After a restart, a
+            // batch can straddle that offset, and must still be delivered so that the start offset can advance.
             if count >= size.records_max || (is_full && first.0 >= self.end) {
                 self.advance();
                 return acquired;

@@ -120,7 +120,7 @@ impl Delivery {
         StateBatch { first_offset, last_offset, delivery_state, delivery_count: self.count }
     }
 
-    /// Whether nothing more happens to the record once its state is written.
+    /// Whether the record is acknowledged or archived, even if that is not persisted yet.
     pub(super) fn is_complete(&self) -> bool {
         matches!(self.state, RecordState::Decided { end, .. } | RecordState::Final(end) if !matches!(end, FinalState::DeadLetter(_)))
     }

@@ -51,7 +51,7 @@ pub struct StateWrite {
     pub leader_epoch: LeaderEpoch,
     /// The new start offset; -1 leaves it unchanged.
     pub start: Offset,
-    /// The states of later records.
+    /// The delivery states of records at or after the start offset.
     pub batches: Vec<StateBatch>,
 }
 
@@ -87,7 +87,7 @@ enum UpdateReply {
 
 #[derive(Debug, Default)]
 struct Slot {
-    /// `None` until it is initialized.
+    /// The committed state; `None` until the share partition is initialized.
     state: Option<ShareState>,
     snapshot_epoch: i32,
     snapshot_at: Offset,
@@ -171,7 +171,7 @@ impl ShareStates {
         self.slots.get(key)?.state.as_ref()
     }
 
-    /// As [`Self::get`], once the partition's earlier operations have ended.
+    /// Like [`Self::get`], but responds only after the share partition's queued operations have completed.
     pub fn describe(&mut self, key: SharePartitionKey, reply: Reply<Option<ShareState>>, now: Millis) {
         self.enqueue(key, Operation::Describe { reply }, now);
     }
@@ -385,7 +385,7 @@ impl CoordinatorShard for ShareStates {
                 }
             }
             Ok(Some(ShareStateRecord::Update(key, value))) => {
-                // The snapshot that an update applies to may have been deleted.
+                // Skip an update whose base snapshot has been pruned from the log.
                 let slot = self.slots.get_mut(&key);
                 if let Some((slot, value)) = slot.zip(value)
                     && let Some(state) = &mut slot.state
@@ -406,7 +406,7 @@ impl CoordinatorShard for ShareStates {
         }
     }
 
-    /// This log has no transactional records.
+    /// Does nothing, because this coordinator's log has no transactional records.
     fn end_transaction(&mut self, _producer: ProducerId, _committed: bool) {}
 
     fn loaded(&mut self, now: Millis) {
@@ -438,7 +438,8 @@ impl CoordinatorShard for ShareStates {
         if let Some(slot) = self.slots.get_mut(&key) {
             debug_assert!(slot.writing, "a share partition has one append in flight at a time");
             slot.writing = false;
-            // The next leader may commit the write, so this coordinator no longer knows the state.
+            // Drop the queued operations: the next leader may still commit the failed write, so the state here may
+            // be stale.
             if appended == Err(AppendError::NotLeader) {
                 slot.waiting.clear();
             }

@@ -184,7 +184,8 @@ impl Transactions {
         producer: Producer,
         partition: &TopicPartition,
     ) -> Result<(), ResponseError> {
-        // A change that is being written does not matter: the leader orders its writes before the marker.
+        // Check the committed state even if a write is in flight. This is safe because the partition leader orders
+        // the verified append before any transaction marker.
         let known = &self.slot(transactional_id)?.transaction;
         known.accept(producer)?;
         let is_part = known.settled()?.status == Status::Ongoing && known.partitions.contains(partition);
@@ -224,7 +225,8 @@ impl Transactions {
         std::mem::take(&mut self.endings)
     }
 
-    /// All partitions of an [`Ending`] have their marker.
+    /// Records that the markers of an [`Ending`] are written to all its partitions, so the transaction can
+    /// complete.
     pub fn marked(&mut self, ending: &Ending, now: Millis) {
         if let Some(slot) = self.slots.get_mut(&ending.transactional_id)
             && slot.transaction.producer == ending.producer
@@ -304,7 +306,7 @@ impl CoordinatorShard for Transactions {
         }
     }
 
-    /// This log has no transactional records.
+    /// Does nothing, because this coordinator's log has no transactional records.
     fn end_transaction(&mut self, _producer: ProducerId, _committed: bool) {}
 
     fn loaded(&mut self, now: Millis) {
@@ -344,7 +346,7 @@ impl CoordinatorShard for Transactions {
             (Ok(_), None) => {
                 self.slots.remove(&id);
             }
-            // The id's first InitProducerId failed, so it has no committed state.
+            // Remove the transactional id: its first InitProducerId write failed, so it has no committed state.
             (Err(_), _) if slot.transaction.producer.epoch.0 < 0 => {
                 self.slots.remove(&id);
             }
@@ -365,8 +367,8 @@ impl CoordinatorShard for Transactions {
         !self.endings.is_empty()
     }
 
-    /// Ending a transaction can free space: while open, it blocks compaction, tiering and deletion under disk
-    /// pressure.
+    /// Whether the write ends a transaction or deletes a transactional id. Ending one can free disk space, because
+    /// an open transaction blocks compaction, tiering and deletion under disk pressure.
     fn frees_space(then: &PostCommit) -> bool {
         then.next.as_ref().is_none_or(|next| matches!(next.status, Status::Prepare(_) | Status::Complete(_)))
     }

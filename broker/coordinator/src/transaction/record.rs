@@ -127,8 +127,8 @@ impl From<TransactionLogValue> for Transaction {
         Self {
             producer: Producer { id: value.producer_id, epoch: value.producer_epoch },
             former_epoch: None,
-            // Kafka may store the current producer id as the previous one, and leaves the next producer epoch at
-            // -1.
+            // Normalize records written by Kafka: ignore a previous producer id that equals the current id, and
+            // treat a next producer epoch of -1 as 0.
             former_id: known(value.previous_producer_id).filter(|id| *id != value.producer_id),
             successor: known(value.next_producer_id)
                 .map(|id| Producer { id, epoch: value.next_producer_epoch.max(ProducerEpoch(0)) }),

@@ -49,7 +49,7 @@ impl Status {
         Self::Complete(Decision::Abort),
     ];
 
-    /// Kafka's name for it.
+    /// Kafka's name for this transaction state.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -82,7 +82,7 @@ pub struct Transaction {
     pub partitions: BTreeSet<TopicPartition>,
     /// When the last transaction began.
     pub started_at: Option<Millis>,
-    /// When any of this last changed.
+    /// The time of the last state change.
     pub updated_at: Millis,
     /// Whether the producer gets a new epoch with every transaction (`transaction.version` 2, KIP-890).
     pub epoch_per_transaction: bool,

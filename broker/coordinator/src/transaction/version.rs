@@ -11,7 +11,8 @@ pub(super) const EPOCH_PER_TRANSACTION: i16 = 2;
 pub struct TransactionVersion(Arc<dyn Fn() -> i16 + Send + Sync>);
 
 impl TransactionVersion {
-    /// Calls `level` whenever the coordinator aborts a transaction by itself.
+    /// Wraps `level`, which returns the current `transaction.version`. It is called on each coordinator-initiated
+    /// abort.
     pub fn new(level: impl Fn() -> i16 + Send + Sync + 'static) -> Self {
         Self(Arc::new(level))
     }

@@ -41,7 +41,8 @@ pub(crate) struct Consumer {
     generation: i32,
     phase: Phase,
     confirmed_at: Millis,
-    /// On the group leader, the topics version of its last assignment. It rejoins when that changes.
+    /// The topic metadata version at which this consumer, as group leader, last assigned partitions. It rejoins
+    /// when the version changes.
     assigned: Option<i64>,
 }
 
@@ -162,7 +163,8 @@ impl Consumer {
         self.member_id = response.member_id;
         self.generation = response.generation_id;
         let leads = response.leader == self.member_id && !response.skip_assignment;
-        // A new leader assigns again, because topics may have grown while it was away.
+        // If the leader was told to skip assignment, record an invalid version to force a rejoin: topics may have
+        // gained partitions while it was down.
         let version = if response.skip_assignment { -1 } else { topics.version() };
         self.assigned = (response.leader == self.member_id).then_some(version);
         let readers: Vec<_> =

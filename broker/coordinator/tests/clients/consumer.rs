@@ -83,7 +83,7 @@ impl Consumer {
             && self.member_epoch > 0
         {
             let kept: Partitions = self.owned.intersection(assigned).copied().collect();
-            // It revokes first, and adds partitions only when nothing is left to revoke.
+            // Revoke first, and add new partitions only when nothing is left to revoke.
             self.owned = if kept.len() < self.owned.len() { kept } else { assigned.clone() };
             if self.owned == *assigned {
                 self.assigned = None;

@@ -44,7 +44,7 @@ pub(crate) trait Consumer: std::fmt::Debug {
 
     fn is_running(&self) -> bool;
 
-    /// Its partitions. A client stops reading after a session timeout without a response.
+    /// The partitions being consumed, if any. A client stops consuming after a session timeout without a response.
     fn reads(&self, now: Millis) -> Option<&Partitions>;
 
     fn identity(&self) -> Identity;

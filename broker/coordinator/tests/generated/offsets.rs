@@ -163,7 +163,7 @@ impl Offsets {
             let member_id = &commit.member_id;
             let group_id = StrBytes::from(GROUP);
             let (name, is_member) = match commit.protocol {
-                // The log does not have the removal of a classic member.
+                // Skip the membership check for classic members, whose removal is not written to the log.
                 Protocol::Classic(..) => ("fenced-member-commits/classic", true),
                 Protocol::Streams => {
                     let mut members =

@@ -114,7 +114,8 @@ impl World {
         self.send(|groups, reply| groups.commit(commit, reply, now));
     }
 
-    /// Writes one update after the other, for as long as they succeed at once.
+    /// Writes up to `writes` share state updates for an unrelated group. Stops if one does not succeed
+    /// immediately.
     pub(super) fn acknowledge_for_other_group(&mut self, writes: usize) {
         let key =
             SharePartitionKey { group_id: OTHER_GROUP.into(), topic_id: TopicId::default(), partition: 0 };

@@ -83,7 +83,7 @@ pub(super) enum Health {
     Failing,
 }
 
-/// Members and topics are named by their indexes.
+/// One step of a test plan. Members and topics are identified by their indexes.
 #[derive(Clone, Debug)]
 pub(super) enum Event {
     Wait(Millis),

@@ -42,7 +42,7 @@ impl World {
 /// Everything that a client can learn about the group, as text.
 fn describe(groups: &Groups) -> [String; 6] {
     let group_id = StrBytes::from(GROUP);
-    // As in Kafka, a classic group is in the log only once it has had a generation.
+    // Ignore empty classic groups: as in Kafka, one that never completed a rebalance is not in the log.
     let classic = groups.describe(&group_id).filter(|group| !group.members.is_empty());
     let streams = groups.describe_streams_group(&group_id, false);
     let offsets = groups.committed_partitions(&group_id);

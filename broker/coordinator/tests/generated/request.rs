@@ -19,7 +19,7 @@ pub(super) enum Outcome {
 
 type Response = Receiver<Result<(), ResponseError>>;
 
-/// Clones share the response, so that several models can follow one request.
+/// A handle to a sent request. Clones share the response, so that several checkers can observe its outcome.
 #[derive(Clone, Debug)]
 pub(super) struct Request(Rc<RefCell<(Response, Outcome)>>);
 

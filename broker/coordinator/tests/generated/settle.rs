@@ -87,7 +87,7 @@ impl World {
         Ok(())
     }
 
-    /// A symptom and its description, unless every request is answered and every partition is assigned.
+    /// Returns the name and details of a violation if a request is unanswered or a partition is unassigned.
     fn unfinished(&self) -> Option<(&'static str, String)> {
         if self.count_requests(Outcome::Pending) > 0 {
             return Some(("unanswered", "a commit, marker or admin request waits".to_owned()));
@@ -96,7 +96,8 @@ impl World {
             return Some(("unanswered", format!("a member has waited for {} ms", self.now - since)));
         }
 
-        // Only one family of protocols can have the group, and the others are refused.
+        // Treat classic and consumer members as one protocol family, since they can share a group. A group admits
+        // members of only one family.
         let family = |member: &Member| match member.setup.protocol {
             Protocol::Classic(..) | Protocol::Pattern => Protocol::Consumer,
             other => other,

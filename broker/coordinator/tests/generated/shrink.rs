@@ -2,7 +2,7 @@
 
 use super::plan::Plan;
 
-/// Removes ever smaller runs of events, until no single event can go.
+/// Minimizes a failing plan by removing ever smaller chunks of events for as long as it still fails.
 pub(super) fn shrink(mut plan: Plan, fails: impl Fn(&Plan) -> bool) -> Plan {
     let mut run_length = plan.events.len().div_ceil(2).max(1);
     loop {

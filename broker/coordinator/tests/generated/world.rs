@@ -230,7 +230,7 @@ impl World {
         }
     }
 
-    /// Returns whether the member got records.
+    /// Simulates a ShareFetch by the member with index `at`, and returns whether it got records.
     pub(super) fn share_fetch(
         &mut self,
         at: usize,
@@ -294,14 +294,14 @@ impl World {
         self.offsets.requests().chain(&self.operator_requests).filter(|it| it.outcome() == outcome).count()
     }
 
-    /// A coordinator that keeps running answers every request.
+    /// Checks that no request was dropped without a response, except by a coordinator that stopped.
     pub(super) fn check_no_request_dropped(&mut self) {
         if self.count_requests(Outcome::Unknown) > self.dropped_requests {
             self.report_for_group("request-dropped", "a running coordinator dropped a reply".to_owned());
         }
     }
 
-    /// Runs everything that is not slow until nothing is left to do at this time.
+    /// Runs all components not set to `Health::Slow` until they are idle, without advancing the clock.
     fn run_until_quiet(&mut self) -> Result<(), Aborted> {
         for _ in 0..ROUNDS_MAX {
             self.observe();
@@ -335,7 +335,7 @@ impl World {
         has_worked
     }
 
-    /// Has the members handle their responses, and checks what they believe then.
+    /// Lets each member handle its responses, then checks the members' view of their assignments.
     fn observe(&mut self) {
         let groups = self.groups.machine.as_ref();
         for (at, member) in self.members.iter_mut().enumerate() {

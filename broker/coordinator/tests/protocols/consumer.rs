@@ -146,7 +146,8 @@ fn the_assignment_interval_batches_joins() {
 
 #[test]
 fn members_are_written_in_the_encoding_that_every_broker_reads() {
-    // The value's last bytes are its tagged fields: Kafka's null for the classic metadata, or none.
+    // `tags` is the expected end of the member record. Kafka's encoding has a tagged field with null classic
+    // metadata; the encoding of Plimsoll's first release has no tagged fields.
     for (has_first_release, tags, stable) in [(false, &[1, 0, 1, 0][..], 0), (true, &[0, 0][..], 1)] {
         let mut harness = Harness::new(&[("t", 1)]);
         harness.configure(|settings| settings.has_first_release_brokers = has_first_release);

@@ -99,7 +99,7 @@ pub(crate) struct Harness {
 }
 
 impl Harness {
-    /// Assignments are not delayed, unless a test sets that.
+    /// Creates a coordinator with these topics and partition counts, and with assignment delays disabled.
     pub(crate) fn new(topics: &[(&str, i32)]) -> Self {
         let (cluster, now) = (Arc::<Cluster>::default(), 1_000_000);
         topics.iter().for_each(|(name, partitions)| cluster.create(name, *partitions));
@@ -119,7 +119,7 @@ impl Harness {
     /// Appends what is pending, and returns the response.
     pub(crate) fn finish<T>(&mut self, mut response: Receiver<T>) -> T {
         self.log.append(&mut self.groups, Ok(()), self.now);
-        // Changes that were made during the first write are in the second.
+        // Append again to commit the changes that were made while the first write was in flight.
         self.log.append(&mut self.groups, Ok(()), self.now);
         response.try_recv().expect("a response once the log has the records")
     }
@@ -130,7 +130,7 @@ impl Harness {
         self.log.append(&mut self.groups, Ok(()), self.now);
     }
 
-    /// Another coordinator takes over.
+    /// Simulates a failover by loading a new coordinator from the log.
     pub(crate) fn reload(&mut self) {
         self.groups = self.log.load(Groups::new(Arc::default(), self.cluster.clone(), self.now), self.now);
     }
@@ -192,5 +192,5 @@ impl Harness {
     }
 }
 
-/// The newest OffsetCommit.
+/// The (is transactional, version) pair that selects the newest version of OffsetCommit.
 pub(crate) const PLAIN: (bool, i16) = (false, 10);

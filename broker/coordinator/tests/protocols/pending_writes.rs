@@ -110,7 +110,8 @@ fn a_pending_join_is_not_described_but_protects_the_group_and_its_offsets() {
     assert!(deleted.try_recv().is_err());
     assert_eq!(harness.start_commit(MANUAL, ("t", 0), PLAIN).try_recv().unwrap(), Err(UnknownMemberId));
 
-    // The member's session begins with its response, and the offset's retention ends before that.
+    // Let the offset retention period pass while the join is uncommitted. The member does not expire, because its
+    // session starts only when it gets the response.
     harness.wait(GroupConfig::default().offsets_retention_ms);
     assert_eq!(harness.finish(joined).error_code, 0);
     assert_eq!(harness.finish(deleted), Err(NonEmptyGroup));

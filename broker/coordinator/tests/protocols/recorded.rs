@@ -35,7 +35,7 @@ fn load(recorded: &'static str) -> Groups {
             || StreamsGroupRecord::decode(key, value).unwrap().is_some()
             || ObsoleteGroupRecord::decode(key, value).unwrap().is_some();
         assert!(is_known, "{record:?}");
-        // An offset counts only while the topic that it names by id exists.
+        // Create each topic that an offset record refers to, because offsets with unknown topic ids are ignored.
         if let Some(GroupRecord::OffsetCommit(key, Some(value))) = GroupRecord::decode(key, value).unwrap()
             && value.topic_id != TopicId::default()
             && cluster.by_id(value.topic_id).is_none()
@@ -62,7 +62,7 @@ fn check_groups(groups: &Groups, expected: &[(&'static str, &str)]) {
     }
 }
 
-/// Each member's protocol, 0 for classic, with its named topics and its expression.
+/// Returns each member's type (0 for classic), number of topics subscribed by name, and subscription regex.
 fn members(groups: &Groups, id: &'static str) -> Vec<(i8, usize, String)> {
     let members = groups.describe_consumer_group(&id.into()).unwrap().members.into_iter();
     let mut members: Vec<_> = members

@@ -25,7 +25,7 @@ pub(crate) fn reading(id: &'static str, topics: &[&'static str]) -> Subtopology 
     }
 }
 
-/// Reads `in`, repartitions it, and keeps state.
+/// A topology that reads the topic `in` and repartitions it into a stateful subtopology.
 pub(crate) fn counting() -> Vec<Subtopology> {
     vec![
         Subtopology { repartition_sink_topics: vec!["shuffle".into()], ..reading("0", &["in"]) },

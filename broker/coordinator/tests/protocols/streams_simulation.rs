@@ -16,7 +16,8 @@ use super::streams::{beat, counting, join};
 
 const THREADS: usize = 4;
 
-/// A thread gives its tasks up when it has had no response for the rebalance timeout, the shorter deadline.
+/// How long a stream thread keeps its tasks without a response. Equals the rebalance timeout, which is shorter
+/// than the session timeout.
 const TIMEOUT_MS: Millis = 30_000;
 
 #[derive(Clone, Debug)]
@@ -51,7 +52,7 @@ struct Thread {
     /// The time of the last request, and of the last one that got a response.
     sent_at: Millis,
     confirmed_at: Millis,
-    /// After a failure the next request has every field.
+    /// Whether the next heartbeat must be a full request, as after a failure.
     is_unsure: bool,
     pending: Option<Receiver<StreamsHeartbeatResult>>,
 }

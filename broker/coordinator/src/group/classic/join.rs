@@ -31,11 +31,11 @@ pub struct Join {
 enum Admission {
     /// Gets MEMBER_ID_REQUIRED with a new id, and must rejoin with that.
     RequireMemberId,
-    /// Becomes a member.
+    /// The client joins as a new member.
     Enter,
     /// A restarted static member replaces this member id (KIP-345).
     Replace(StrBytes),
-    /// A member takes part in the next generation.
+    /// An existing member rejoins for the next generation.
     Rejoin,
     /// Gets the current generation without a rebalance: it missed the response, or its metadata is unchanged.
     ResendGeneration,

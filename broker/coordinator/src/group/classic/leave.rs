@@ -15,7 +15,7 @@ impl ClassicGroup {
         context: &mut Context<'_>,
     ) -> Result<(), ResponseError> {
         let instance_id = leaving.group_instance_id.as_ref();
-        // An administrator removes static members without knowing their ids.
+        // Look up the member id by `group.instance.id`: admin clients omit it when they remove a static member.
         let member_id = match instance_id {
             Some(instance_id) if leaving.member_id.is_empty() => {
                 self.static_member(instance_id).cloned().ok_or(ResponseError::UnknownMemberId)?

@@ -26,7 +26,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// A copy that does not keep the request in memory.
+    /// Returns a deep copy, so that the strings do not keep the request buffer alive.
     pub(crate) fn owned(&self) -> Self {
         Self { id: owned_text(&self.id), host: owned_text(&self.host) }
     }
@@ -63,7 +63,7 @@ pub(crate) struct Member {
     pub(crate) client: Client,
     pub(crate) rebalance_timeout_ms: i32,
     pub(crate) session_timeout_ms: i32,
-    /// The assignors that it can use, best first, each with its subscription.
+    /// The member's supported assignors in order of preference, each with its subscription metadata.
     pub(crate) protocols: Vec<JoinGroupRequestProtocol>,
     pub(crate) assignment: Bytes,
     pub(crate) phase: Phase,
@@ -130,7 +130,7 @@ pub(crate) fn protocol(name: StrBytes, metadata: Bytes) -> JoinGroupRequestProto
     JoinGroupRequestProtocol::default().with_name(name).with_metadata(metadata)
 }
 
-/// JoinGroup v0 has no rebalance timeout, so its session timeout applies.
+/// The request's rebalance timeout. Falls back to the session timeout for JoinGroup v0, which has none.
 pub(crate) const fn rebalance_timeout_ms(request: &JoinGroupRequest) -> i32 {
     if request.rebalance_timeout_ms >= 0 { request.rebalance_timeout_ms } else { request.session_timeout_ms }
 }

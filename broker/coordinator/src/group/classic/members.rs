@@ -86,7 +86,7 @@ impl Members {
 
     /// Changes a member, if it exists.
     pub(super) fn update(&mut self, id: &StrBytes, change: impl FnOnce(&mut Member)) {
-        // The stored key is reused, because the caller's may keep a request in memory.
+        // Reinsert with the stored key, because `id` may be a slice that keeps a whole request buffer alive.
         let Some((id, mut member)) = self.by_id.remove_entry(id) else { return };
         self.index.remove(&member);
         change(&mut member);

@@ -40,7 +40,7 @@ impl ClassicGroup {
         }));
     }
 
-    /// The latest record, if it is of the current generation.
+    /// The group's latest GroupMetadata record, if it belongs to the current generation.
     pub(super) fn stored_generation(&self) -> Option<Arc<GroupMetadataValue>> {
         self.stored.clone().filter(|value| value.generation == self.generation)
     }
@@ -77,7 +77,8 @@ impl ClassicGroup {
         self.members.insert(recorded.member_id.clone(), member);
     }
 
-    /// Undoes what depended on a failed write. Joins and leaves are not undone, as in Kafka.
+    /// Rolls the group back to its `committed` record after a failed log write. As in Kafka, joins and leaves are
+    /// not undone.
     pub(crate) fn roll_back(
         &mut self,
         committed: Option<Arc<GroupMetadataValue>>,

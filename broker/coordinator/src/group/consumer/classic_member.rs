@@ -33,7 +33,8 @@ pub(crate) struct ClassicMetadata {
 }
 
 impl ConsumerGroup {
-    /// JoinGroup. The member need not wait for the others.
+    /// Handles a classic member's JoinGroup. Unlike in a classic group, it does not wait for other members to
+    /// join.
     pub(crate) fn join(&mut self, join: Join, reply: Reply<JoinGroupResponse>, context: &mut Context<'_>) {
         let request = &join.request;
         let preferred = request.protocols.first();
@@ -106,7 +107,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// SyncGroup: the assignment that came with the member's last JoinGroup.
+    /// Handles a classic member's SyncGroup by returning the assignment computed at its last JoinGroup.
     pub(crate) fn sync(
         &self,
         request: &SyncGroupRequest,

@@ -113,7 +113,8 @@ impl GroupState {
                 "the group has reached its maximum size",
             ));
         }
-        // Classic members have no temporary leave (epoch -2), so they can be replaced without one.
+        // A static member keeps its instance id until it leaves with epoch -2. The classic protocol has no such
+        // leave, so replacement is always allowed if the old or the new member is classic.
         let is_held = |former: &Member| {
             former.epoch != STATIC_LEAVE_EPOCH
                 && former.classic_metadata.is_none()
@@ -237,8 +238,8 @@ impl GroupState {
         Ok(())
     }
 
-    /// Resolves the regular expressions again if topic names have changed. An unchanged result needs no
-    /// record.
+    /// Re-resolves regex subscriptions if the set of topic names has changed. Only changed results are stored,
+    /// which avoids needless log records.
     pub(super) fn refresh_patterns(
         &mut self,
         names_hash: &mut Option<u64>,
@@ -255,7 +256,8 @@ impl GroupState {
         if names_hash.replace(hash) == Some(hash) {
             return;
         }
-        // Kafka writes a member before it resolves the member's expression, so a result can be missing.
+        // Also resolve patterns that have no stored result. Logs written by Kafka can contain those, because Kafka
+        // writes the member record before resolving its regex.
         for pattern in used {
             if let Some(found) = Matches::find(&pattern, &names, topics, now)
                 && self.patterns.get(&pattern).is_none_or(|known| known.topics != found.topics)

@@ -86,7 +86,7 @@ impl ConsumerGroup {
 
     pub(crate) fn roll_back(&mut self, committed: Arc<GroupState>) {
         self.state = committed;
-        // Topic changes that were not written are looked up again at the next heartbeat.
+        // Force a new topic lookup at the next heartbeat, since the failed write may have included topic changes.
         self.topics_version = -1;
         self.names_hash = None;
     }
@@ -96,7 +96,7 @@ impl ConsumerGroup {
         self.state.members.iter().map(|(id, member)| renewal(id, None, member, context)).collect()
     }
 
-    /// Returns whether the heartbeat was accepted.
+    /// Handles a ConsumerGroupHeartbeat, and returns whether it was accepted.
     pub(crate) fn heartbeat(
         &mut self,
         heartbeat: Heartbeat,
@@ -176,7 +176,7 @@ impl ConsumerGroup {
             }
         };
 
-        // As in Kafka, only a heartbeat that can receive the new assignment computes it.
+        // As in Kafka, compute the target assignment only on a heartbeat from a member that stays in the group.
         let state = Arc::make_mut(&mut self.state);
         if may_assign(state.target_at, settings.consumer_assignment_interval_ms, context.wall) {
             state.assign(&policy, context);
@@ -203,7 +203,8 @@ impl ConsumerGroup {
         result
     }
 
-    /// The response includes the assignment only if that differs from `before`, or the request `is_complete`.
+    /// Builds a successful heartbeat response. It includes the assignment only if that has changed since `before`,
+    /// or if the client sent a full request (`is_complete`).
     fn accept(
         &self,
         member_id: &StrBytes,

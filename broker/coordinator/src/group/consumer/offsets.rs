@@ -8,8 +8,8 @@ use super::{GroupState, Member, Topics};
 use crate::group::Commit;
 
 impl GroupState {
-    /// An earlier member epoch is accepted for partitions that the member has owned since that epoch
-    /// (KIP-1251): the commit may have raced with a heartbeat.
+    /// Validates the member and epoch of an offset commit. An older epoch is accepted for partitions that the
+    /// member has owned since that epoch (KIP-1251), because the commit may have raced with a heartbeat.
     pub(crate) fn may_commit(
         &self,
         commit: &Commit,

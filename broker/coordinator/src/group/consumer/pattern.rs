@@ -5,7 +5,7 @@ use regex::bytes::{Regex, RegexBuilder};
 /// The size limit of a compiled regular expression. It is small because every member can have its own.
 const COMPILED_BYTES_MAX: usize = 256 << 10;
 
-/// Kafka's limit for a string. The expression is part of a record's key.
+/// The maximum length of a regex. It is stored in a record key, so Kafka's string length limit applies.
 const LENGTH_MAX: usize = i16::MAX as usize;
 
 /// Compiles an expression to match whole topic names. `None` if it is invalid or too large.
@@ -14,7 +14,8 @@ pub(super) fn compile(pattern: &str) -> Option<Regex> {
         return None;
     }
     let pattern = expand_quotes(pattern);
-    // Classes such as `\w` are ASCII in RE2, which also compiles much smaller. Only `\p{..}` needs Unicode.
+    // Try ASCII mode first: it matches RE2's meaning of `\w` and compiles much smaller. Fall back to Unicode mode,
+    // which `\p{..}` needs.
     [false, true].into_iter().find_map(|unicode| {
         let build = |pattern: &str| {
             RegexBuilder::new(pattern).unicode(unicode).size_limit(COMPILED_BYTES_MAX).build().ok()

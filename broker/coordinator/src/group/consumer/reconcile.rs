@@ -20,7 +20,8 @@ impl GroupState {
         topics: &dyn Topics,
     ) {
         let Some(member) = self.members.get(member_id) else { return };
-        // The target can be older than the subscription, while the assignment interval runs.
+        // Filter by the current subscription, because the target assignment may be stale until the assignment
+        // interval has passed.
         let subscribed: BTreeSet<TopicId> =
             self.subscription(member).filter_map(|name| Some(topics.by_name(name)?.id)).collect();
         let is_subscribed = |(topic, _): &&(TopicId, i32)| subscribed.contains(topic);
@@ -56,7 +57,8 @@ impl Member {
         let revoking: Partitions = self.assigned.difference(target).copied().collect();
         self.previous_epoch = self.epoch;
 
-        // The member may not have received its last assignment, and then has nothing to revoke.
+        // Skip revocation if the member reports owning none of these partitions, which happens when it never
+        // received its last assignment.
         if !revoking.is_empty() && owned.is_none_or(|owned| !owned.is_disjoint(&revoking)) {
             self.assignment_epochs.retain(|partition, _| self.assigned.contains(partition));
             self.state = MemberState::Revoking;

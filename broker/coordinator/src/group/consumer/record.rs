@@ -23,7 +23,7 @@ use super::assignor::{Assignor, Partitions};
 use super::classic_member::ClassicMetadata;
 use super::state::{GroupState, Matches, Member, MemberState};
 
-/// The records that lead from `former` to `next`.
+/// Returns the log records that turn the group state `former` into `next` when replayed.
 pub(crate) fn changes(group_id: &StrBytes, former: &GroupState, next: &GroupState) -> Vec<GroupRecord> {
     let mut records = Vec::new();
     let (removed, changed): (Vec<_>, Vec<_>) =
@@ -260,7 +260,7 @@ impl GroupState {
             GroupRecord::ConsumerGroupCurrentMemberAssignment(key, Some(value)) => {
                 self.members.upsert(key.member_id, |member| member.assign(&value));
             }
-            // The member metadata tombstone removes the member.
+            // Ignore this tombstone: the member is removed by its ConsumerGroupMemberMetadata tombstone.
             GroupRecord::ConsumerGroupCurrentMemberAssignment(_, None) => {}
             GroupRecord::ConsumerGroupTargetAssignmentMetadata(_, value) => {
                 let value = value.unwrap_or_default();

@@ -83,14 +83,15 @@ pub(crate) struct Member {
     pub(crate) assignment_epochs: BTreeMap<(TopicId, i32), i32>,
 }
 
-// The protocol's types in `classic_metadata` hold only strings and bytes, but do not derive `Eq`.
+// Implemented manually because the protocol types in `classic_metadata` do not derive `Eq`, although they hold
+// only strings and bytes.
 impl Eq for Member {}
 
 /// The epoch of a static member that has left temporarily.
 pub(crate) const STATIC_LEAVE_EPOCH: i32 = -2;
 
 impl GroupState {
-    /// The one of the `allowed` assignors that most members ask for, or else the first.
+    /// Selects the allowed assignor that most members request. Defaults to the first in `allowed`.
     pub(crate) fn assignor(&self, allowed: &[&str]) -> Assignor {
         // A tie goes to `uniform`, as in Kafka.
         let votes = self.members.votes().rev().filter(|(assignor, _)| allowed.contains(&assignor.name()));

@@ -106,8 +106,8 @@ impl Runtime {
         self.is_replaced = true;
     }
 
-    /// Calls `send` once the state at the end of this step is committed, or has been rolled back. The member
-    /// of `renewal` cannot send a heartbeat while it waits, so its session does not expire until then.
+    /// Defers `send` until the group's latest state is committed or rolled back. Meanwhile, session expiry is
+    /// suspended for the member in `renewal`, which cannot heartbeat while it waits for the response.
     pub(crate) fn respond(
         &mut self,
         renewal: Option<Renewal>,

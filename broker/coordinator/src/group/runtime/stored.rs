@@ -15,7 +15,7 @@ use crate::journal::Record;
 /// cheap, and pointer equality shows that nothing has changed.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum Stored {
-    /// The log has no record of the group. It can have offsets.
+    /// The log has no metadata record for the group, although it may have committed offsets.
     #[default]
     Nothing,
     Classic(Arc<GroupMetadataValue>),

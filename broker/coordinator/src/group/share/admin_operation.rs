@@ -69,7 +69,7 @@ impl ShareGroup {
             return reply.send(Err(ResponseError::NonEmptyGroup));
         }
         if !matches!(admin_operation, AdminOperation::AlterOffsets(_)) {
-            // Partitions that were just initialized have state to delete too.
+            // Record the newly initialized partitions first, so that their share state is deleted too.
             let (epoch, newly_initialized) = std::mem::take(&mut self.newly_initialized);
             Arc::make_mut(&mut self.state).mark_initialized(epoch, &newly_initialized, context.topics);
         }

@@ -74,9 +74,9 @@ pub(crate) struct ShareGroup {
     assignor: Assignor,
     waiting: Vec<Heartbeat>,
     admin_operations: VecDeque<(AdminOperation, ResultReply)>,
-    /// The admin requests that came behind a queued join. They are refused once its member is committed.
+    /// Admin requests that arrived after a queued join. They fail with NON_EMPTY_GROUP once the join is committed.
     refused_operations: Vec<ResultReply>,
-    /// The group is deleted once the persister has deleted its state.
+    /// The reply channel of a DeleteGroups request that waits for the persister to delete the group's share state.
     pending_delete: Option<ResultReply>,
     stage: Stage,
     /// No persister request is sent before this time.
@@ -296,7 +296,7 @@ impl ShareGroup {
         let epoch = if newly_initialized.is_empty() { previous_epoch } else { state.epoch };
         let assignable = state.update_subscriptions(epoch, context.topics);
 
-        // A member that joins does not wait for the interval: that would leave it idle for a whole heartbeat.
+        // Bypass the assignment interval when a member joins, or it would be idle until its next heartbeat.
         let interval_ms = context.topics.protocol_settings(&self.id).share_assignment_interval_ms;
         let is_due = may_assign(state.target_at, interval_ms, context.wall);
         let mut epochs = accepted.iter().map(|(heartbeat, _)| heartbeat.request.member_epoch);
@@ -344,7 +344,7 @@ impl ShareGroup {
                 reply.into_iter().for_each(|reply| reply.send(Err(ResponseError::CoordinatorNotAvailable)));
                 let partitions = partitions.into_iter().map(|(topic, at, _)| (topic, at));
                 let partitions = partitions.filter(|(topic, at)| !self.is_initialized(*topic, *at)).collect();
-                // The retry must not come at once, in case the state cannot be deleted.
+                // Back off before retrying, to avoid a busy loop if the share state cannot be deleted.
                 self.retry_at = context.now + RETRY_MS;
                 return self.send_to_persister(PersisterOperation::Forget { partitions }, None, context);
             }
@@ -426,7 +426,8 @@ impl ShareGroup {
             .with_member_id(Some(request.member_id.clone()))
             .with_member_epoch(request.member_epoch);
         if let Some(member) = self.state.members.get(&request.member_id) {
-            // A member that joins, or has missed a response, sends its subscription.
+            // Also send the assignment if the request has a subscription: the member is joining or has missed a
+            // response.
             let has_changed = previous != Some(&member.assigned) || request.subscribed_topic_names.is_some();
             response.member_epoch = member.epoch;
             response.heartbeat_interval_ms = context.config.share_heartbeat_interval_ms;

@@ -16,7 +16,8 @@ use super::state::{InitializedTopic, ShareGroupState};
 /// Share group members are always stable.
 const STABLE: i8 = 0;
 
-/// The records that lead from `former` to `next`. The default state means that the group does not exist.
+/// Returns the log records that turn the group state `former` into `next`. A default state means that the group
+/// does not exist.
 pub(crate) fn changes(
     group_id: &StrBytes,
     former: &ShareGroupState,
@@ -56,7 +57,8 @@ pub(crate) fn changes(
         }
     }
 
-    // A member that has left and joined again has no target until the next assignment.
+    // Write the changed target assignments of current members, tombstones first. A member that left and rejoined
+    // gets a tombstone, because it has no target until the next assignment.
     let mut targets = differences(&former.target, &next.target);
     targets.retain(|it| next.members.contains(it.member_id));
     targets.sort_by_key(|it| it.after.is_some());

@@ -146,7 +146,8 @@ impl ShareGroupState {
                 member.epoch = self.target_epoch;
                 member.assigned = Arc::unwrap_or_clone(target);
             }
-            // The target can be older than the subscription, while the assignment interval runs.
+            // Drop unsubscribed topics, because the target assignment may be stale until the assignment interval
+            // has passed.
             let subscribed = topics.subscribed_by(member);
             member.assigned.retain(|(topic, _)| subscribed.contains(topic));
         });

@@ -32,7 +32,8 @@ pub(super) fn assign(
         let chosen = subtopologies.iter().filter(|(_, sub)| sub.is_stateful || !stateful_only);
         let mut tasks: Vec<TaskId> =
             chosen.flat_map(|(id, sub)| (0..sub.tasks).map(|at| (id.clone(), at))).collect();
-        // In this order, a member that must give tasks away keeps some of each subtopology.
+        // Sort by partition to interleave the subtopologies, so that a member over its quota keeps some tasks of
+        // each.
         tasks.sort_by_key(|(_, partition)| *partition);
         tasks
     };
@@ -56,7 +57,8 @@ pub(super) fn assign(
     builder.assigned
 }
 
-/// A copy of a task's state: whether it is a leftover on disk (not a standby), its offset, and the member's index.
+/// A member's local copy of a task's state, as (is stale, changelog offset, member index). A stale copy is one
+/// left on disk instead of maintained by a standby task. The best copy sorts first.
 type Replica = (bool, Reverse<i64>, usize);
 
 /// The members that have a task's state.
@@ -154,7 +156,7 @@ impl Builder {
         }
     }
 
-    /// Gives a member a task, unless its process has it.
+    /// Assigns a task to a member. Returns `false` if a member of the same process already has the task.
     fn give(&mut self, member: usize, role: Role, task: &TaskId) -> bool {
         let Some(&process) = self.process_of.get(member) else { return false };
         if !self.hosts.insert((task.clone(), process)) {

@@ -82,7 +82,8 @@ impl StreamsState {
             self.endpoints_epoch = self.endpoints_epoch.wrapping_add(1);
         }
         let mut result = self.response(heartbeat, member, settings);
-        // A client that missed a response sends everything again, but may keep its epoch.
+        // Resend the assignment if the client may have missed a response: its epoch is stale, or it sent a full
+        // heartbeat, which includes the rebalance timeout.
         let is_behind = request.member_epoch != former.current.epoch || request.rebalance_timeout_ms != -1;
         if request.member_epoch == JOIN_EPOCH || has_changed || is_behind {
             let Assignment { active_tasks, standby_tasks, warmup_tasks } =

@@ -128,7 +128,7 @@ impl StreamsGroup {
         context.topics.protocol_settings(&self.id).streams
     }
 
-    /// Returns whether the heartbeat was accepted.
+    /// Handles a StreamsGroupHeartbeat, and returns whether it was accepted.
     fn heartbeat(&mut self, heartbeat: Heartbeat, context: &mut Context<'_>) -> bool {
         let settings = self.settings(context);
         let request = &heartbeat.request;

@@ -10,8 +10,8 @@ use super::{StreamsGroup, StreamsState};
 use crate::group::Commit;
 
 impl StreamsState {
-    /// An earlier member epoch is accepted for the inputs of tasks that the member has owned since that
-    /// epoch.
+    /// Validates the member and epoch of an offset commit. An older epoch is accepted for the input partitions of
+    /// tasks that the member has owned since that epoch.
     pub(crate) fn may_commit(&self, commit: &Commit, has_member_epochs: bool) -> Result<(), ResponseError> {
         let current = &self.members.get(&commit.member_id).ok_or(ResponseError::UnknownMemberId)?.current;
         if !has_member_epochs {

@@ -25,8 +25,8 @@ impl StreamsState {
         let free: Tasks = wanted.into_iter().filter(|task| self.members.is_released(member, task)).collect();
         let as_active = |task: &TaskId| (Role::Active, task.clone());
 
-        // A replica that is to become active is not closed: it changes its role in place, and so does an
-        // active task that is to become a standby.
+        // Promotions (standby to active) and demotions (active to standby) change a task's role in place, so that
+        // the member does not close the task.
         let (promoted, revoking): (Tasks, Tasks) = (&current.assigned - &target)
             .into_iter()
             .partition(|(_, task)| target.contains(&as_active(task)));

@@ -55,7 +55,8 @@ pub(crate) fn changes(group_id: &StrBytes, former: &StreamsState, next: &Streams
         records.push(Record::Metadata(group(), Some(value)));
     }
 
-    // A member that has left and joined again has no target until the next assignment.
+    // Write the changed target assignments of current members, tombstones first. A member that left and rejoined
+    // gets a tombstone, because it has no target until the next assignment.
     let mut targets = differences(&former.target, &next.target);
     targets.retain(|it| next.members.contains(it.member_id));
     targets.sort_by_key(|it| it.after.is_some());

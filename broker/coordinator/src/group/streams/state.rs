@@ -22,9 +22,10 @@ pub(super) const STATIC_LEAVE_EPOCH: i32 = -2;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StreamsState {
-    /// Grows whenever members, topics or the assignor's configs change. 0 before the first record.
+    /// The group epoch, bumped when members, topics or assignor configs change. 0 until the group is first
+    /// written.
     pub(super) epoch: i32,
-    /// The inputs for which `epoch` was last raised.
+    /// The assignment inputs as of the last group epoch bump, kept to detect changes.
     pub(super) inputs: AssignmentInputs,
     pub(super) topology: Option<Arc<GroupTopology>>,
     pub(super) members: Members,
@@ -40,7 +41,7 @@ pub(crate) struct StreamsState {
     pub(super) delayed_until: Option<Millis>,
     /// The first member that requested an application shutdown. Cleared when the group becomes empty.
     pub(super) shutdown_by: Option<StrBytes>,
-    /// Grows whenever the tasks at a member's endpoint change.
+    /// Bumped whenever the tasks served at a member's interactive query endpoint change.
     pub(super) endpoints_epoch: i32,
 }
 
@@ -62,7 +63,7 @@ pub(super) struct Member {
     pub(super) end_offsets: Arc<BTreeMap<TaskId, i64>>,
 }
 
-// The record in `metadata` holds no floating-point numbers, but does not derive `Eq`.
+// Implemented manually because the type of `metadata` does not derive `Eq`, although it holds no floats.
 impl Eq for Member {}
 
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -46,7 +46,7 @@ impl From<StreamsError> for StreamsGroupHeartbeatResponse {
     }
 }
 
-/// The conditions of a heartbeat response, with Kafka's numbers.
+/// The status codes of a StreamsGroupHeartbeat response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StreamsStatus {
     /// The member's topology epoch is behind the group's.

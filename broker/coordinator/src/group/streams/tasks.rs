@@ -10,11 +10,11 @@ pub(super) type TaskId = (StrBytes, i32);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Role {
-    /// Processes records. One member has it.
+    /// The task processes records. It is active on only one member at a time.
     Active,
     /// Keeps a replica of the state.
     Standby,
-    /// Like a standby. The assignor gives out none, but the protocol and the records have the role.
+    /// A warm-up replica. The protocol and log records support this role, but the assignor never uses it.
     Warmup,
 }
 
@@ -22,7 +22,7 @@ pub(super) const ROLES: [Role; 3] = [Role::Active, Role::Standby, Role::Warmup];
 
 pub(super) type Tasks = BTreeSet<(Role, TaskId)>;
 
-/// Reads the lists of the three [`ROLES`].
+/// Builds a task set from the active, standby and warm-up lists, in the order of [`ROLES`].
 pub(super) fn from_lists(lists: [&[TaskIds]; 3]) -> Tasks {
     let mut tasks = Tasks::new();
     for (role, list) in ROLES.into_iter().zip(lists) {
@@ -35,7 +35,7 @@ pub(super) fn from_lists(lists: [&[TaskIds]; 3]) -> Tasks {
     tasks
 }
 
-/// The tasks that a member reports, if it does.
+/// The tasks that a heartbeat reports as owned; `None` if it omits any of the task lists.
 pub(super) fn owned(request: &StreamsGroupHeartbeatRequest) -> Option<Tasks> {
     Some(from_lists([
         request.active_tasks.as_ref()?,

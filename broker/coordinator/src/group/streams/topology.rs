@@ -15,7 +15,7 @@ pub(super) struct GroupTopology {
 
 impl GroupTopology {
     pub(super) fn new(mut definition: Topology) -> Self {
-        // Ids are numbers, which Kafka Streams gives out from the sources to the sinks.
+        // Sort the ids numerically, because Kafka Streams numbers subtopologies from sources to sinks.
         definition.subtopologies.sort_by_key(|sub| (sub.subtopology_id.len(), sub.subtopology_id.clone()));
         let mut readers = BTreeMap::new();
         for sub in &definition.subtopologies {

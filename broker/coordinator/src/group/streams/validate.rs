@@ -19,7 +19,7 @@ const TOPIC_REFERENCES_MAX: usize = 20_000;
 
 const KAFKA_INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 
-/// Checks a heartbeat by itself, before its coordinator is looked for.
+/// Runs the stateless checks on a StreamsGroupHeartbeat, before it is routed to its coordinator.
 ///
 /// # Errors
 /// With Kafka's error for the first fault.

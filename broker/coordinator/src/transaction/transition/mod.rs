@@ -14,7 +14,7 @@ const LAST_EPOCH: i16 = i16::MAX - 1;
 /// The result of EndTxn.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// The decision is to be written.
+    /// The new PrepareCommit or PrepareAbort state, which must be written to the log.
     Decide(Transaction),
     /// The request is a retry, and the transaction is already complete.
     Already,
@@ -63,7 +63,7 @@ impl Transaction {
         now: Millis,
     ) -> Result<Self, ResponseError> {
         self.settled()?;
-        // After its transactional id has expired, a producer starts again under a new producer id.
+        // Ignore `expected` if the transactional id is new, as after expiry: the producer gets a new producer id.
         let expected = expected.filter(|_| self.producer.epoch.0 >= 0);
         if expected.is_some_and(|expected| expected.id != self.producer.id && !self.replaced(expected)) {
             return Err(ResponseError::ProducerFenced);
@@ -86,8 +86,8 @@ impl Transaction {
         Ok(next)
     }
 
-    /// Aborts in a new epoch. With `may_resume` (`transaction.version` 2), the producer can get that epoch
-    /// from InitProducerId or EndTxn.
+    /// Aborts the open transaction and bumps the epoch to fence its producer. With `may_resume`
+    /// (`transaction.version` 2), that producer can still obtain the new epoch from InitProducerId or EndTxn.
     pub(super) fn fence(&self, may_resume: bool, now: Millis) -> Self {
         Self {
             producer: self.bumped(),
@@ -96,8 +96,8 @@ impl Transaction {
         }
     }
 
-    /// AddPartitionsToTxn, AddOffsetsToTxn, or a first write. `None` if the open transaction already has all
-    /// these partitions.
+    /// Returns the state after adding `partitions` to the transaction, for AddPartitionsToTxn, AddOffsetsToTxn or
+    /// a first Produce to a partition. Returns `None` if the open transaction already has them all.
     pub(super) fn add(
         &self,
         producer: Producer,
@@ -162,8 +162,8 @@ impl Transaction {
             Status::Complete(_) if is_retry && self.producer.epoch.0 <= LAST_EPOCH => {
                 return Ok(End::Already);
             }
-            // An abort on timeout used the highest epoch, which no producer may have. The abort is repeated,
-            // to give the producer a new id.
+            // The timeout abort bumped the epoch to `i16::MAX`, which no producer may use. Abort again, so that
+            // the producer gets a new producer id.
             Status::Complete(_) if is_retry => {}
             _ if self.replaced(producer) => return Err(ResponseError::ProducerFenced),
             _ => self.accept(producer)?,
@@ -171,7 +171,8 @@ impl Transaction {
 
         let mut next = self.decide(decision, true, now);
         if self.status != Status::Ongoing {
-            // A producer may abort without knowing whether any of its writes arrived.
+            // With no open transaction, reject a commit but allow an abort: the producer may not know whether any
+            // of its writes arrived.
             if decision == Decision::Commit {
                 return Err(ResponseError::InvalidTxnState);
             }

@@ -112,8 +112,8 @@ impl Process {
             .with_group_instance_id(self.instance_id.clone())
             .with_generation_id(self.epoch)
             .with_assignments(assign(&joined.members, cluster));
-        // A leader cannot be sure that the assignment is current if it skipped it as a static member, or if
-        // it repeats a SyncGroup after a lost response, since the first assignment wins.
+        // Make the group leader rejoin if the assignment may be stale: either it skipped assigning as a static
+        // member, or it is resending SyncGroup and the coordinator keeps the first assignment.
         let is_repeated = self.synced_generation.replace(self.epoch) == Some(self.epoch);
         let is_unsure = joined.skip_assignment || (is_repeated && joined.leader == self.id);
         self.classic = State::Heartbeat(if is_unsure { -1 } else { cluster.version() });
@@ -138,7 +138,7 @@ impl Process {
         Ok(())
     }
 
-    /// A static member sends no LeaveGroup.
+    /// Sends LeaveGroup, unless the member is static.
     pub(super) fn leave_classic(&self, groups: &mut Groups) {
         if self.instance_id.is_none() {
             let member = MemberIdentity::default().with_member_id(self.id.clone());

@@ -58,7 +58,8 @@ impl Process {
         self.pending = Some(Pending::Share(response));
     }
 
-    /// The subscription, unless the coordinator has it or the member leaves.
+    /// The topic names for the next heartbeat; `None` if the coordinator already has them or the member is
+    /// leaving.
     fn changed_subscription(&mut self, topics: TopicSet) -> Option<Vec<TopicName>> {
         let has_changed = std::mem::replace(&mut self.sent_topics, topics) != topics;
         let names = topics::names(topics).map(|name| StrBytes::from(name).into());

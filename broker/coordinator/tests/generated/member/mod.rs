@@ -55,7 +55,7 @@ pub(super) struct Process {
     sent_at: Millis,
     /// The subscription when the last request was sent.
     sent_topics: TopicSet,
-    /// When it sent the last request that succeeded. The coordinator's session began no earlier.
+    /// The send time of the last successful request: a lower bound on when the coordinator renewed the session.
     confirmed_at: Option<Millis>,
     /// Whether the coordinator has every field, so that the next heartbeat can leave them out.
     is_known: bool,
@@ -81,7 +81,7 @@ impl Member {
         self.process.as_ref().filter(|process| process.confirmed_at.is_some_and(is_recent))
     }
 
-    /// When it sent the request that it still waits for.
+    /// The send time of the member's in-flight request, if there is one.
     pub(super) fn waits_since(&self) -> Option<Millis> {
         self.process.as_ref().filter(|process| process.pending.is_some()).map(|process| process.sent_at)
     }
@@ -96,7 +96,8 @@ impl Member {
     }
 
     pub(super) fn subscribe(&mut self, topics: TopicSet) {
-        // As in Kafka, a static classic member that restarts with another subscription causes no rebalance.
+        // Keep the subscriptions of streams members and static classic members fixed. As in Kafka, restarting a
+        // static classic member with a new subscription would not trigger a rebalance.
         let is_static_classic = self.setup.is_static && matches!(self.setup.protocol, Protocol::Classic(..));
         if self.setup.protocol != Protocol::Streams && !is_static_classic {
             self.setup.topics = topics;
@@ -208,7 +209,7 @@ impl Member {
             }
             // These errors are fatal to a client, so restart the application.
             GroupIdNotFound | InconsistentGroupProtocol | FencedInstanceId => self.start(),
-            // The member has a task of a topic that was created again with fewer partitions.
+            // Restart the member: it reported a task for a topic that was recreated with fewer partitions.
             InvalidRequest if self.setup.protocol == Protocol::Streams => self.start(),
             _ => faults.report("unexpected-error", format!("member {} gets {error:?}", self.index)),
         }

@@ -46,7 +46,8 @@ impl Process {
             self.tasks = tasks;
             self.has_reported = false;
         }
-        // A task outlives its topic, and then reads the new topic of that name.
+        // Resolve the tasks' input topics by name each time, because a task keeps running if its topic is
+        // recreated.
         let inputs =
             self.tasks.iter().flat_map(|ids| topics::resolve(&ids.subtopology_id, &ids.partitions, cluster));
         self.owned = inputs.collect();

@@ -50,7 +50,8 @@ impl Leader {
         }
     }
 
-    /// The check at the start of a share session. Nothing else tells a leader that the share state was reset.
+    /// Drops the leader's cached share state if the share coordinator's state was reset. Runs when a share session
+    /// starts, because leaders are not notified of resets.
     pub(super) fn close_if_state_epoch_changed(&mut self, partition: Partition, states: &ShareStates) {
         let current = states.get(&key(partition)).map(ShareState::write_token);
         if matches!(self.state, State::Open { state_epoch, .. } if Some(state_epoch) != current) {
@@ -58,7 +59,7 @@ impl Leader {
         }
     }
 
-    /// Lets locks expire, and sends the next write. Returns whether there was one.
+    /// Expires acquisition locks and sends the next share state write. Returns whether a write was sent.
     pub(super) fn write(
         &mut self,
         partition: Partition,
@@ -91,7 +92,8 @@ impl Leader {
         true
     }
 
-    /// Handles the persister's response, or a timeout in its place. Returns whether there was one.
+    /// Handles the share coordinator's response, or simulates a timeout if `succeeds` is false. Returns whether a
+    /// request completed.
     pub(super) fn receive(&mut self, succeeds: bool, setup: &Setup, log_start: i64, now: Millis) -> bool {
         use ResponseError::{FencedLeaderEpoch, FencedStateEpoch, InvalidRequest};
 

@@ -85,8 +85,8 @@ impl Shares {
         self.restarts.push(Restart { offsets, request });
     }
 
-    /// Runs the leaders, and applies the responses that have come to the model. Returns whether a leader
-    /// worked.
+    /// Steps each simulated partition leader, and updates the expected record states from completed requests.
+    /// Returns whether any leader made progress.
     pub(super) fn run(&mut self, mut states: Option<&mut ShareStates>, now: Millis) -> bool {
         let mut has_worked = false;
         for (partition, leader) in &mut self.leaders {
@@ -117,12 +117,14 @@ impl Shares {
         let all = || self.records.keys().map(|partition| (*partition, 0)).collect();
         for (partition, start) in restart.offsets.clone().unwrap_or_else(all) {
             self.acknowledging.retain(|it| it.partition != partition);
-            // An offset reset takes several writes, so even a failed reset may have had an effect.
+            // Treat a failed offset reset as having an unknown outcome, because some of its writes may have
+            // succeeded.
             self.records(partition).restart((outcome == Outcome::Done).then_some(start));
         }
     }
 
-    /// Gives the leaders the persister's responses, or errors in their place. Returns whether there was one.
+    /// Delivers share coordinator responses to the partition leaders, or errors if `succeeds` is false. Returns
+    /// whether any was delivered.
     pub(super) fn deliver_responses(&mut self, succeeds: bool, now: Millis) -> bool {
         let mut has_delivered = false;
         for (partition, leader) in &mut self.leaders {

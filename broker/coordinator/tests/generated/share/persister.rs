@@ -1,4 +1,5 @@
-//! Carries the group coordinator's requests to the share coordinator, and holds the responses back.
+//! A simulated persister: forwards group coordinator requests to the share coordinator, and lets the test delay or
+//! drop the responses.
 
 use coordinator::group::{Groups, PersisterOperation, PersisterRequest};
 use coordinator::journal::Millis;
@@ -80,7 +81,7 @@ impl Persister {
         self.in_flight.len() < before
     }
 
-    /// The group coordinator has stopped. Its requests can still take effect.
+    /// Discards the pending responses when the group coordinator stops. The requests may still take effect.
     pub(in crate::generated) fn forget_responses(&mut self) {
         self.in_flight.clear();
     }

@@ -13,7 +13,8 @@ fn subtopologies(shapes: &[(i32, bool)]) -> Subtopologies {
     (0..).map(|id: u8| id.to_string().into()).zip(shapes.iter().map(sub)).collect()
 }
 
-/// Assigns to members in `processes`, of which the first have the tasks in `previous`.
+/// Runs the assignor with one member per entry of `processes`, which holds the members' process ids. `previous`
+/// holds the earlier assignments of the first members.
 fn run(subs: &Subtopologies, processes: &[u8], previous: &[Tasks], standbys: usize) -> Vec<Tasks> {
     let ids: Vec<StrBytes> = processes.iter().map(|process| process.to_string().into()).collect();
     let none = Tasks::new();
