@@ -9,7 +9,7 @@ use wire::records::metadata::VotersRecord;
 pub(super) const NOW_MS: i64 = 1_700_000_000_000;
 pub(super) const INFLATED_BYTES_MAX: usize = 1 << 20;
 
-/// A batch in each codec, a marker, and an old message.
+/// The seed inputs: a batch for each compression codec, a transaction marker, and a legacy message.
 pub fn seeds() -> Vec<Vec<u8>> {
     let codecs = (0..5).filter_map(Compression::from_id);
     let mut seeds: Vec<_> = codecs.map(|codec| batch().compression(codec).build().to_vec()).collect();

@@ -59,8 +59,8 @@ pub(super) fn seeds(names: &[&str]) -> Vec<Vec<u8>> {
     (0..).zip(names).filter_map(seed).collect()
 }
 
-/// Checks, dumps and opens the directory with one file replaced, after a clean stop and after a crash.
-/// Returns for each the number of offsets that can be read, or `None` if the log does not open.
+/// Replaces one file in a test log directory, then checks, dumps and opens the log. Runs twice: as after a clean
+/// shutdown, and as after a crash. Returns each run's number of readable offsets, or `None` if opening fails.
 pub(super) fn open_with(name: &str, content: &[u8]) -> [Option<i64>; 2] {
     [true, false].map(|clean| {
         let scratch = super::scratch();

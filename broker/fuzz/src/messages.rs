@@ -1,5 +1,5 @@
-//! Requests and responses of every API and version. An input is 1 for a request or 0, the API key, the
-//! version, and a frame.
+//! Fuzzes requests and responses of every API and version. An input has one byte each for the direction (1 for a
+//! request, 0 for a response), the API key and the version, followed by the frame.
 
 #[macro_use]
 #[path = "../../wire/tests/every_request/mod.rs"]

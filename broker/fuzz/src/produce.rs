@@ -44,7 +44,8 @@ pub fn run(input: &[u8]) {
         assert_eq!(record.offset, Offset(offset));
         max_timestamp_ms = max_timestamp_ms.max(record.timestamp_ms);
     }
-    // As in Kafka, a producer that claims LogAppendTime keeps the header's timestamp.
+    // Check the max timestamp only for CreateTime batches. As in Kafka, a batch sent as LogAppendTime keeps the
+    // timestamp in its header.
     if Batch::split_from(&mut sent.clone()).unwrap().header.attributes.timestamp_type()
         == TimestampType::CreateTime
     {

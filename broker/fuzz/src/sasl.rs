@@ -41,7 +41,7 @@ static SERVER: LazyLock<SaslServer> = LazyLock::new(|| {
     SaslServer::new(&properties, "l", &(Arc::new(Fixture) as _), &(Arc::new(Fixture) as _)).unwrap()
 });
 
-/// An exchange for each mechanism, with a line for each message, and each kind of setting.
+/// The seed inputs: each SASL mechanism's client messages, one per line, and samples of the config syntaxes.
 pub fn seeds() -> Vec<Vec<u8>> {
     let seeds = [
         "a\0a\0password",
@@ -65,7 +65,7 @@ pub fn run(input: &[u8]) {
     let login = [("mechanism", "PLAIN".to_owned()), ("sasl.jaas.config", format!("{PLAIN} {text}"))];
     let login = login.map(|(key, value)| (key.to_owned(), value)).into();
     let _ = SaslClient::new(&login, None, "mechanism", &(Arc::new(Fixture) as _));
-    // Compiling the rules' syntax is slow.
+    // Parse only inputs that look like Kerberos name rules, because the parser is slow to set up.
     if text.starts_with("RULE") {
         let _ = NameRules::parse(&[&text], None).map(|rules| rules.short_name("a/b@B"));
     }

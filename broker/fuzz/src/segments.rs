@@ -6,7 +6,7 @@ use super::{batches, log_directory};
 
 const NAMES: [&str; 2] = ["t-0/00000000000000000000.log", "t-0/00000000000000000007.log"];
 
-/// A closed segment and the active one.
+/// The seed inputs: the contents of a closed segment and of the active segment.
 pub fn seeds() -> Vec<Vec<u8>> {
     log_directory::seeds(&NAMES)
 }
