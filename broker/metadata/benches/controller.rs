@@ -13,7 +13,7 @@ use wire::ids::{BrokerId, Offset};
 
 const BROKERS: i32 = 10;
 const TOPIC_PARTITIONS: i32 = 100;
-/// A broker that joins last, and has the partitions of one topic whatever the size of the cluster.
+/// The id of an extra broker that hosts only one topic, so its partition count is the same at every cluster size.
 const SMALL: i32 = BROKERS + 1;
 const ROUNDS: usize = 5;
 
@@ -139,7 +139,7 @@ fn measure(partitions: i32) {
     );
 }
 
-/// Each size is measured in a process of its own, which has no freed memory to reuse.
+/// Measures each partition count in a fresh process, so that reuse of freed memory does not skew the results.
 fn main() {
     if let Some(partitions) = std::env::args().nth(1).and_then(|argument| argument.parse().ok()) {
         return measure(partitions);

@@ -109,7 +109,7 @@ impl Controller {
         let (reply, response) = oneshot::channel();
         let request: Request = Box::new(move |draft| {
             let response = decide(draft);
-            // The caller may have been cancelled.
+            // Ignore a failed send, because the caller may have been cancelled.
             Box::new(move |committed| drop(reply.send(committed.map(|()| response))))
         });
         self.requests.send(request).await.map_err(|_| NotController)?;

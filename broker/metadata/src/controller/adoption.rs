@@ -95,7 +95,8 @@ impl Adoption {
     ) -> Result<(), ApiError> {
         draft.check_assignment(&replicas)?;
         let isr: Vec<BrokerId> = replicas.iter().copied().take(1).collect();
-        // A broker with a full disk is fenced. It is elected when it has space again.
+        // Leave the partition leaderless if its in-sync replica is not active, for example fenced due to a full
+        // disk. That replica is elected once its broker is unfenced.
         let is_active = |id: &BrokerId| draft.image().broker(*id).is_some_and(BrokerImage::is_active);
         let leader = isr.iter().copied().find(is_active).unwrap_or(BrokerId::NONE);
         draft.push(PartitionRecord {

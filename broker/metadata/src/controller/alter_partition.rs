@@ -93,7 +93,7 @@ fn validated_isr(
     if !isr.iter().all(is_replica) || !isr.iter().any(|(broker, _)| *broker == leader) {
         return Err(ResponseError::InvalidRequest);
     }
-    // A replica that is named twice would count twice towards `min.insync.replicas`.
+    // Detect duplicates in the ISR, which would count twice towards `min.insync.replicas`.
     let distinct =
         partition.replicas.iter().filter(|replica| isr.iter().any(|(broker, _)| broker == *replica));
     let is_valid_state = match proposed.leader_recovery_state {

@@ -20,7 +20,7 @@ use super::partition::Election;
 use crate::features::{CORDON_LEVEL, METADATA_VERSION};
 use crate::image::{BrokerImage, PartitionImage, TopicImage};
 
-/// The lowest ids stand for states such as unassigned and lost (KIP-858).
+/// Directory ids below this value are reserved for special states such as UNASSIGNED and LOST (KIP-858).
 const RESERVED_DIRECTORY_IDS: u128 = 100;
 
 /// Registers a new broker process, or amends a running broker's registration: that keeps its epoch, and
@@ -72,7 +72,7 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
     });
 
     if is_new {
-        // After an unclean shutdown, unsynced records may be lost.
+        // Detect an unclean shutdown, after which the broker's replicas may have lost unsynced records.
         let is_clean = registered.is_some_and(|broker| broker.epoch == previous_epoch);
         draft.sessions.end(id);
         draft.sessions.record_heartbeat(id, Offset(-1), draft.now);
@@ -164,7 +164,8 @@ pub fn heartbeat(
     let is_caught_up = applied.0 >= epoch.0;
     let broker = |draft: &Draft<'_>| draft.image().broker(id).cloned();
     let Some(registered) = broker(draft) else { return Err(unregistered(id)) };
-    // The broker's session expired while its disks were full. It is alive after all, so mark it as full again.
+    // Restore the broker's disk-full state, which session expiry replaced with `LOST`: this heartbeat shows that
+    // the broker is still alive.
     if registered.directories == [DirectoryId::LOST] {
         draft.change_registration(&registered, |change| change.log_dirs = vec![DirectoryId::none_usable(id)]);
     }
@@ -289,7 +290,7 @@ impl Draft<'_> {
     /// Records the cordoned directories; `None` if the heartbeat lacks the field.
     fn cordon(&mut self, id: BrokerId, cordoned: Option<Vec<DirectoryId>>) {
         let Some(broker) = self.image().broker(id).cloned() else { return };
-        // An older Kafka could not read the record.
+        // Write cordoned directories only if `metadata.version` supports them, since older Kafka cannot read them.
         let has_record = self.image().feature(METADATA_VERSION) >= CORDON_LEVEL;
         if has_record && cordoned.is_some() && cordoned != broker.cordoned {
             self.change_registration(&broker, |change| change.cordoned_log_dirs = cordoned);
