@@ -65,7 +65,7 @@ pub enum Change<'a> {
     Sync(BorrowedFd<'a>),
     /// A rename, a removal, a truncation or the sync of a directory.
     Metadata,
-    /// An object of this size is written to a store that is a directory.
+    /// An object of this size is written to remote storage that is backed by a local directory.
     Put(u64),
 }
 

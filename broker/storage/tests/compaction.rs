@@ -42,7 +42,7 @@ async fn a_log_keeps_the_last_record_of_each_key() {
     for value in 0..500 {
         put(&log, value % 7, value).await;
     }
-    // One record of each key remains, and the active segment.
+    // Wait until the log has shrunk to one record per key plus the active segment.
     wait_until("compaction", || log.size_bytes() < 100 << 10).await;
     let expected: BTreeMap<_, _> = (493_u64..500)
         .map(|value| {

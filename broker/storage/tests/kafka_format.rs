@@ -81,7 +81,8 @@ fn directories_that_kafka_wrote_are_read() {
     let written = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/kafka_format/written_by_kafka");
     let expected = by_topic(&std::fs::read_to_string(written.join("records.txt")).unwrap());
     assert_eq!(expected.len(), TOPICS.len());
-    // After a clean stop, after a crash, and with an index gone.
+    // Open Kafka's logs three ways: as after a clean shutdown, as after a crash, and with the offset index
+    // missing.
     for (clean, without) in [(true, ""), (false, ""), (true, ".index")] {
         let copies = tempfile::tempdir().unwrap();
         for (topic, expected) in &expected {
@@ -323,7 +324,7 @@ fn with_java_logs_go_to_and_from_kafka() {
         dump(&folders);
         kafka.start();
         let mut found = kafka.read();
-        // It may have been compacted again meanwhile.
+        // Compare only the last record of the compacted topic, which may have been compacted again meanwhile.
         let compacted = found.get_mut("compacted").unwrap();
         assert_eq!(compacted.last(), expected["compacted"].last());
         expected.insert("compacted".to_owned(), compacted.clone());

@@ -3,7 +3,7 @@
 use crate::support::*;
 use storage::LogConfig;
 
-/// Below a directory's queue limit of 1,024 operations.
+/// The number of appends, chosen to stay below a log directory's queue limit of 1,024 operations.
 const COUNT: u64 = 1000;
 
 #[tokio::test]

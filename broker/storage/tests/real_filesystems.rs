@@ -31,7 +31,7 @@ impl Mount {
         Self { folder }
     }
 
-    /// A filesystem of its own in a file.
+    /// Creates a filesystem in an image file and mounts it through a loop device.
     fn on_loop_device(mkfs: &str, size_mib: u64) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let image = folder.path().join("image");
@@ -70,8 +70,8 @@ async fn fills_and_returns(path: &Path, sizes_bytes: &[usize]) {
             create(&manager, "victim", LogConfig { segment_bytes: 16 * MIB, ..LogConfig::default() }).await;
         append(&kept, round as u64, 1000).await.unwrap();
         known.push(round as u64);
-        // A batch of the test's size can be refused while smaller ones still fit, which is a full disk all
-        // the same.
+        // Fill the disk with large batches, then with batches of `size_bytes`. The disk counts as full even if
+        // smaller batches would still fit.
         let mut count = fill(&victim, 0).await;
         while append(&victim, count, size_bytes).await.is_ok() {
             count += 1;
@@ -99,7 +99,7 @@ async fn tmpfs_fills_and_returns() {
 #[tokio::test]
 #[ignore = "needs root"]
 async fn used_up_inodes_are_a_full_disk() {
-    // A log needs several inodes, and its creation may fail at any of them.
+    // Try consecutive inode limits, so that log creation fails at each of the files that it creates.
     for inodes in 104..109 {
         let mount = Mount::tmpfs(&format!("size=48m,nr_inodes={inodes}"));
         let manager = start(&[&mount.path()]).await;

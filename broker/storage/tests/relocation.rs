@@ -65,7 +65,7 @@ async fn a_move_that_was_interrupted_leaves_one_log() {
     let log = create(&manager, "topic", LogConfig::default()).await;
     append(&log, 0, 1000).await.unwrap();
     log.flush().await.unwrap();
-    // The future log has caught up just before the interruption.
+    // Simulate a move interrupted at its last step, when both log directories have a complete copy.
     let (old, new) = (paths[0].join("topic-0"), paths[1].join("topic-0"));
     std::fs::create_dir(&new).unwrap();
     for file in old.read_dir().unwrap() {

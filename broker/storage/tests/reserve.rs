@@ -1,4 +1,5 @@
-//! The reserve of a saturated directory: who shares it, its inodes, and the work that must fit into it.
+//! Tests the space that a full log directory holds in reserve: which writes may use it, and whether its bytes and
+//! inodes suffice.
 
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;

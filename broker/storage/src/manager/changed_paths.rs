@@ -42,7 +42,8 @@ impl Watches {
         Self { inotify: inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok(), ..Self::default() }
     }
 
-    /// Watches a log's directory, or the directory itself, unless that is done already.
+    /// Watches a partition directory, or the log directory if `log` is `None`. Does nothing if it is already
+    /// watched.
     pub(super) fn add(&mut self, log: Option<&TopicPartition>, dir: &Path) {
         let Some(inotify) = &self.inotify else { return };
         let log = log.cloned();
@@ -75,18 +76,18 @@ impl Watches {
                     DirectoryKind::Log(log) => drop(changed_paths.logs.insert(log)),
                     _ => changed_paths.own_files = true,
                 },
-                // The last events of a watch that was removed.
+                // Ignore late events from a watch that was already removed.
                 (None, _) if !event.events().contains(ReadFlags::QUEUE_OVERFLOW) => {}
                 _ => changed_paths.all = true,
             }
-            // A renamed directory no longer belongs to this log.
+            // Stop watching a directory that was renamed or deleted.
             if event.events().intersects(ReadFlags::IGNORED | ReadFlags::MOVE_SELF | ReadFlags::DELETE_SELF) {
                 gone.push(event.wd());
             }
         }
 
         for number in gone {
-            // The kernel has already removed the watch of a deleted directory.
+            // Ignore errors: if the directory was deleted, the kernel has already removed the watch.
             let _ = inotify::remove_watch(inotify, number);
             if let Some(log) = self.by_number.remove(&number) {
                 self.by_log.remove(&log);

@@ -97,7 +97,7 @@ impl Compactor {
         self.mailbox.compaction_keys_bytes.lock().unwrap_or(DEFAULT_KEYS_BYTES)
     }
 
-    /// The log with the most to gain, if any is worth the work.
+    /// Picks the dirtiest log that is due for compaction, and returns it with its compaction plan.
     fn dirtiest(&self, refused: &Refused) -> Option<(PartitionLog, Arc<Partition>, Compaction)> {
         let logs = self.logs.current.within(&self.directory).into_iter().filter(PartitionLog::is_configured);
         let plans = logs.filter_map(|log| {
@@ -118,7 +118,7 @@ impl Compactor {
     fn compact(&self, log: &PartitionLog, place: &Partition, compaction: Compaction) -> Outcome {
         let partition = log.topic_partition();
         let before_bytes = log.size_bytes();
-        // The records that supersede others must survive a power loss before those are removed.
+        // Flush first: the newer record of a key must be durable before compaction removes the older ones.
         if place.flush().is_err() {
             return Outcome::Interrupted;
         }

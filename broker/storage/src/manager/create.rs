@@ -47,7 +47,7 @@ pub enum CreateError {
     /// The log exists, and its own files cannot be opened.
     #[error("{0}")]
     Unopenable(Arc<str>),
-    /// Another task is creating it now.
+    /// Another task is creating or moving the log.
     #[error("the log is being created")]
     InProgress,
     /// The manager has stopped.
@@ -100,7 +100,7 @@ impl LogManager {
         let name = &partition.topic_partition;
         let claim = self.in_progress.claim(name);
         if let Some(log) = self.get(name) {
-            // A saturated or offline directory applies the config when it is back online.
+            // Ignore errors: a saturated or offline log directory applies the config when it is back online.
             let _ = log.configure(config).await;
             return Ok(log);
         }
@@ -110,7 +110,8 @@ impl LogManager {
             return Err(failure.unwrap_or_else(|| unopened.directory.unavailable().into()));
         }
 
-        // The first consumer group needs its offsets topic even if every disk is full.
+        // Let internal topics use the reserved space, so that `__consumer_offsets` can be created even if every
+        // disk is full.
         let access = match name.topic.is_internal() {
             true => Access::Reserve(ReserveUse::NewLog, NEW_LOG_BYTES),
             false => Access::Append,
@@ -132,8 +133,8 @@ impl LogManager {
         let target = Arc::clone(&directory);
         let logs = Arc::clone(&self.logs);
         let create = move || {
-            // The checkpoints may have offsets of a deleted log with this name, which recovery would mistake
-            // for this one's.
+            // Rewrite stale checkpoints first, so that recovery cannot apply the offsets of a deleted log with the
+            // same name to the new log.
             target.renew_checkpoints(|| checkpoints::offsets(&target, &logs))?;
             Log::create(&dir, topic_id, Offset(0), config.clone(), now_ms()).map_err(FileError::from)
         };
@@ -151,7 +152,8 @@ impl LogManager {
         placement: Placement,
     ) -> Result<Arc<LogDirectory>, CreateError> {
         match placement {
-            // The lost directory may come back with the replica's records.
+            // Do not create an empty log while a log directory is offline: that directory may come back with the
+            // replica's records.
             Placement::Directory(id @ DirectoryId::LOST) if self.has(State::Offline) => {
                 Err(CreateError::UnknownDirectory(id))
             }
@@ -166,7 +168,8 @@ impl LogManager {
                     .directories
                     .iter()
                     .filter(|directory| directory.admit(access).is_ok() && !directory.is_stalled());
-                // An explicit assignment to a broker whose directories are all cordoned is honoured.
+                // Cordoned directories remain candidates of last resort, so that an explicit assignment succeeds
+                // even if all directories are cordoned.
                 let steering = self.moves.steering.lock();
                 let emptiest = online.min_by_key(|directory| {
                     let is_reserved = steering.reserved.get(name) == directory.id.as_ref();

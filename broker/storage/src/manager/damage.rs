@@ -19,7 +19,7 @@ impl LogManager {
     /// the new, empty `log`. Call this only for a replica that is known to have existed before.
     ///
     /// # Errors
-    /// When that cannot be written.
+    /// When the damaged range cannot be persisted.
     pub async fn restore_lost_offsets(&self, log: &PartitionLog) -> Result<(), PartitionError> {
         let lost = self.logs.vanished.lock().remove(log.topic_partition());
         match lost {

@@ -35,7 +35,8 @@ impl LogManager {
                 match io::rename(&path, &dir) {
                     // The directory was already removed externally.
                     Err(error) if io::is_not_found(&error) => {}
-                    // A copy-on-write filesystem needs space for a rename, and the ballast has not helped.
+                    // Delete in place if even the rename fails for lack of space, as it can on a copy-on-write
+                    // filesystem.
                     Err(error) if io::is_full(&error) && deleting.directory.state() == State::Saturated => {
                         remove_dir(&path)?;
                     }

@@ -89,7 +89,7 @@ impl FileWatcher {
 
     fn check(&self, changed_paths: &ChangedPaths, state: &mut WatchState) {
         match self.directory.displacement() {
-            // The disk is failing. The next operation on it changes the directory's state.
+            // Only log the error. If the disk is failing, the next I/O operation updates the directory's state.
             Err(error) => return tracing::debug!(%error, "cannot check the files of a log directory"),
             Ok(Some(reason)) => return self.directory.note_path(Some(&reason)),
             Ok(None) => self.directory.note_path(None),
@@ -183,7 +183,7 @@ impl FileWatcher {
                 state.given_up.insert(log.topic_partition().clone(), missing.others);
             }
         }
-        // The next check reports a file that cannot be opened.
+        // Keep the newest segment files open. Ignore errors, since the next check reports a missing file.
         if let Ok(count) = self.directory.stall.activity.track(|| writer.hold_records(state.segments_max)) {
             state.segment_counts.insert(log.topic_partition().clone(), count);
         }

@@ -91,7 +91,8 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
     }
 
     if !checkpointed.is_empty() {
-        // The checkpoints list deleted logs, whose offsets must not apply to new logs of the same name.
+        // Mark the checkpoints for rewriting: they list deleted logs, whose offsets must not apply to new logs of
+        // the same name.
         directory.outdate_checkpoints();
     }
     loaded.vanished = checkpointed;
@@ -119,8 +120,8 @@ fn open_all(found: Vec<Unopened>, loaded: Loaded, defaults: &LogConfig, threads:
             let log = (0..TRIES).find_map(|_| unopened.open(defaults));
             let mut guard = loaded.lock();
             let (loaded, last_report) = &mut *guard;
-            // Either the checkpoint is wrong or records are lost: the controller must not trust the clean
-            // stop.
+            // A log that ends before its recovery point may have lost records, so report an unclean shutdown to
+            // the controller.
             if log.as_ref().is_some_and(|log| log.end_offset() < unopened.last_stop.offsets.recovery_point) {
                 tracing::warn!(partition = %unopened.partition, "the log ends before its checkpointed recovery point");
                 loaded.broker_epoch = None;

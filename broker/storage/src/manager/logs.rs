@@ -48,7 +48,7 @@ impl Logs {
         for unopened in self.unopened_in(directory) {
             let Some(log) = unopened.open(defaults) else { continue };
             let mut waiting = self.unopened();
-            // The log may have been deleted while it was being opened.
+            // Register the log only if it was not deleted while it was being opened.
             if let Some(index) = waiting.iter().position(|log| log.dir == unopened.dir) {
                 waiting.swap_remove(index);
                 // A duplicate in another directory is resolved at the next start.

@@ -252,14 +252,15 @@ impl Work {
         self.logs.open_rest(&self.directory, &self.config.defaults);
 
         let checkpoint = rounds.checkpoint.has_passed();
-        // Syncing keeps the recovery after a crash short. An error shows in the directory's state, and the old
-        // recovery point remains.
+        // Flush before checkpointing, to keep crash recovery short. Errors are ignored here: they update the
+        // directory's state and leave the recovery point unchanged.
         if checkpoint {
             self.current().iter().for_each(|log| drop(log.place().flush()));
         } else if rounds.flush.has_passed() && self.directory.has_timed_flush.swap(false, Ordering::AcqRel) {
             self.current().iter().for_each(|log| drop(log.place().flush_if_due()));
         }
-        // DeleteRecords is limited by the high watermarks, so they must survive a restart on a full disk.
+        // Also checkpoint when the disk has just filled up. DeleteRecords cannot delete past the high watermark,
+        // so that must survive a restart.
         if checkpoint || has_just_filled || self.directory.has_old_checkpoints() {
             // A failed write keeps the old checkpoints and is retried.
             let _ = checkpoints::write(&self.directory, &self.logs);

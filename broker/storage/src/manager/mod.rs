@@ -177,7 +177,8 @@ impl LogManager {
         }
     }
 
-    /// Changes whenever a directory's state does or a log moves, so that the controller is notified at once.
+    /// Subscribes to directory state changes and completed log moves, so that they can be reported to the
+    /// controller at once.
     #[must_use]
     pub fn watch_directories(&self) -> watch::Receiver<Vec<DirectoryStatus>> {
         self.statuses.subscribe()

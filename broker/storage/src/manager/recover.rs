@@ -16,7 +16,8 @@ pub(super) fn recover(logs: Vec<PartitionLog>) -> Result<(), FileError> {
         } else {
             log.reopen(now_ms()).map_err(FileError::from)
         };
-        // A log whose files were deleted takes no records until it is restored, which recovers it.
+        // Skip a log whose files were deleted. It rejects appends until it is restored, and the restore runs
+        // recovery.
         recovered.or_else(|error| if is_not_found(&error) { Ok(()) } else { Err(error) })?;
     }
     Ok(())

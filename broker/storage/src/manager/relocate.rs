@@ -114,7 +114,8 @@ impl Moves {
         running.retain_mut(|running| matches!(running.try_recv(), Err(TryRecvError::Empty)));
         let work = move || {
             relocation.run();
-            // Once its `PaceGuard` is dropped, the move counts as ended, and another may claim the partition.
+            // Release the claim first. Dropping `relocation` makes the move appear finished, and a new move must
+            // then be able to claim the partition.
             drop(claim);
             drop(relocation);
         };
@@ -145,7 +146,7 @@ impl LogManager {
         self.moves.paces.set(partition, pace)
     }
 
-    /// The moves that have begun, but that [`futures`](Self::futures) does not list.
+    /// The partitions that are being moved but have no future log in [`futures`](Self::futures).
     #[must_use]
     pub fn relocations_without_future(&self) -> Vec<TopicPartition> {
         let mut moving = self.moves.paces.partitions();
@@ -252,7 +253,7 @@ impl Relocation {
         match moved {
             Ok(()) => {
                 tracing::info!(%partition, %to, "the log has moved");
-                // The replica manager reports the new directory to the controller.
+                // Wake the replica manager, which reports the log's new directory to the controller.
                 self.statuses.send_modify(|_| {});
             }
             Err(error) => {
@@ -303,7 +304,8 @@ impl Relocation {
             let log = match self.begun {
                 Some(last_stop) => Log::open(&self.dir, config, last_stop, now_ms()),
                 None => {
-                    // The checkpoints may have offsets of a deleted log with this name, as for any new log.
+                    // Rewrite stale checkpoints first, because they may hold the offsets of a deleted log with the
+                    // same name.
                     self.target.renew_checkpoints(|| checkpoints::offsets(&self.target, &self.logs))?;
                     Log::create(&self.dir, topic_id, start_offset, config, now_ms())
                 }
@@ -340,18 +342,19 @@ impl Relocation {
             if batches.is_empty() && source.reader().end_offset() == end {
                 return Err(MoveError::NoLastRecord);
             }
-            // The log may start inside its first batch.
+            // Start the copy at the first batch's base offset, since the log start offset may be inside that
+            // batch.
             begin_copy(
                 source,
                 copy,
                 BatchHeader::parse(&batches).map_or(from, |first| first.base_offset.min(from)),
             )?;
             copy.with(copy.log().as_mut(), Access::Append, |log| {
-                // Accept batches of any leader epoch, since the source log already has.
+                // Skip the leader epoch check, since the source log has already accepted these batches.
                 log.append_follower(batches.clone(), LeaderEpoch(i32::MAX), now_ms())
             })?;
 
-            // Writes wait during the last step, so only the steps before it are paced.
+            // Throttle only the catch-up phase, because appends are blocked during the final phase of the copy.
             if until == Until::Near {
                 crate::simulation::pause();
                 self.wait_for_pace(source, batches.len(), began)?;
@@ -398,7 +401,7 @@ impl Relocation {
         let open = || Log::open(&dir, config.clone(), last_stop, now_ms()).map_err(FileError::from);
         let mut log = self.target.attempt(Access::Append, open)?;
         log.inherit_producers(source.log().as_ref().ok_or(PartitionError::Closed)?);
-        // The latest leader epoch may have no records yet.
+        // Carry over the latest leader epoch explicitly: if it has no records yet, no copied batch contains it.
         source.reader().latest_epoch().into_iter().for_each(|epoch| log.begin_epoch(epoch));
         Ok(Partition::new(Arc::clone(&self.target), log))
     }
@@ -425,7 +428,7 @@ enum Until {
     End,
 }
 
-/// If `copy` is empty, gives it the log's producer state before `offset`, where it begins.
+/// If `copy` is empty, starts it at `offset` with the source log's producer state at that offset.
 fn begin_copy(source: &Partition, copy: &Partition, offset: Offset) -> Result<(), PartitionError> {
     if copy.reader().size_bytes() > 0 {
         return Ok(());

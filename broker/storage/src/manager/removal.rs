@@ -48,7 +48,7 @@ pub enum RemovalError {
 }
 
 impl LogManager {
-    /// Gives up the segments of a log whose files were removed, and puts the log back into use.
+    /// Permanently drops the segments whose files were deleted externally, and brings the log back online.
     ///
     /// # Errors
     /// See [`RemovalError`]. Only after [`RemovalError::File`] may some segments have been given up.

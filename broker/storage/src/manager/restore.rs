@@ -17,7 +17,7 @@ use crate::{PartitionLog, RestoreError};
 pub struct RestoredDirectory {
     /// The directory.
     pub path: PathBuf,
-    /// Why it could not be restored, if so.
+    /// The error, if the log directory could not be restored.
     pub error: Option<RestoreError>,
     /// Its logs that had lost files, with the result for each.
     pub logs: Vec<(TopicPartition, Result<Restored, OpenError>)>,

@@ -1,4 +1,4 @@
-//! Finds space in a full log directory that never had a ballast, before the broker starts.
+//! Finds expendable files before the broker starts, in a full log directory that has no ballast file to release.
 
 use std::path::Path;
 

@@ -143,11 +143,11 @@ impl LogManager {
         let topic_id = partition_metadata::load(&copy.dir).ok().flatten();
         if log.is_none_or(|log| topic_id.is_some_and(|id| id != log.topic_id())) {
             tracing::error!(%path, "the log that was being moved here is missing or unreadable");
-            // After an error the copy keeps its name, and the next start tries again.
+            // Rename the future log to `-stray`. If that fails, the next start-up tries again.
             let _ = copy.directory.attempt(Access::Administer, || self.logs.strays.keep_unopened(copy));
             return;
         }
-        // The move cannot resume while another directory has the log's name.
+        // Resume the move only if the future log's final name is not taken in the target log directory.
         if !copy.directory.path.join(partition.to_string()).exists() {
             let Err(error) = self.resume(copy) else { return };
             tracing::warn!(%path, %error, "cannot resume a log's move to this directory; request it again");
@@ -178,7 +178,7 @@ fn give_up(double: &PartitionLog, used: &PartitionLog, maintenance: &Maintenance
         maintenance.remove(dir, Duration::ZERO);
     } else {
         tracing::error!(%path, "another directory has a different log of this partition");
-        // After an error the log keeps its name, and the next start tries again.
+        // Rename the duplicate to `-stray`. If that fails, the next start-up tries again.
         let _ = place.directory.attempt(Access::Administer, || logs.strays.keep_open(double));
     }
 }

@@ -55,7 +55,7 @@ impl LogManager {
 /// syncs.
 const CLOSERS: usize = 32;
 
-/// Returns whether all logs closed cleanly.
+/// Closes the logs in parallel, and returns whether all of them closed cleanly.
 fn close_all(logs: &[PartitionLog]) -> bool {
     let next = AtomicUsize::new(0);
     let work = || {

@@ -173,7 +173,8 @@ impl LogManager {
                 return Ok(Err(StrayError::NameTaken(partition.clone())));
             }
 
-            // The checkpoints may still have the offsets of a deleted log with this name.
+            // Rewrite stale checkpoints first, because they may hold the offsets of a deleted log with the same
+            // name.
             directory.renew_checkpoints(|| checkpoints::offsets(directory, &logs))?;
             rename_synced(&stray.path, &path)?;
             logs.strays.remove(&stray.path);

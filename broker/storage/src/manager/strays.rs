@@ -80,7 +80,7 @@ impl Strays {
         self.0.lock().remove(path);
     }
 
-    /// Brings the list up to date with a directory, where an operator may add or remove strays.
+    /// Rescans a log directory for stray logs, since an operator may have added or removed some.
     pub(super) fn refresh(&self, directory: &Arc<LogDirectory>) {
         let known = self.matching(|stray| Arc::ptr_eq(&stray.directory, directory));
         let mut unseen: HashSet<PathBuf> = known.into_iter().map(|stray| stray.path).collect();
@@ -130,7 +130,8 @@ impl Strays {
             "kept a log as a stray: it is not a replica of this broker, and the metadata records no deletion of \
              it. `plimsoll log-dirs` shows how to adopt or delete it"
         );
-        // Without its log start offset, adoption would bring back records that DeleteRecords removed.
+        // Checkpoint the offsets in the stray's directory, so that adopting it later does not bring back records
+        // that DeleteRecords removed.
         if offsets != Offsets::default() {
             io::unless_full(checkpoint::write(&path, &[(partition.clone(), offsets)].into()))?;
         }

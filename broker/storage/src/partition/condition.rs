@@ -118,10 +118,11 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// The log has all committed records again after [`drop_from_hole`](Self::drop_from_hole), and may lead.
+    /// Syncs the log and lets it lead again, once it has refetched all committed records after
+    /// [`drop_from_hole`](Self::drop_from_hole).
     ///
     /// # Errors
-    /// When they cannot be synced.
+    /// When the log cannot be synced.
     pub async fn caught_up(&self) -> Result<(), PartitionError> {
         if matches!(self.at().condition(), Condition::Behind) {
             self.flush().await?;

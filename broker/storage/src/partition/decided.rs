@@ -44,7 +44,8 @@ impl PartitionLog {
         }
     }
 
-    /// The aborted transactions among `records`; `None` if they must be read again with the new `upto`.
+    /// Returns the aborted transactions among `records`. If damage hides a transaction's outcome, lowers `upto`
+    /// and returns `None`, so that the caller reads again.
     async fn decide(
         &self,
         records: &StoredRecords,

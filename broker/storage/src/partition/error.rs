@@ -8,7 +8,7 @@ use crate::{DirectoryUnavailable, FileError};
 /// Why an operation on a partition's log failed.
 #[derive(Debug, thiserror::Error)]
 pub enum PartitionError {
-    /// Its directory is full or lost: the controller moves the leadership, and the client tries again.
+    /// The log directory is full or offline. The controller moves the leadership, and the client retries.
     #[error(transparent)]
     Unavailable(#[from] DirectoryUnavailable),
     /// The log was deleted or moved concurrently. The caller should look it up again.

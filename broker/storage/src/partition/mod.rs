@@ -66,8 +66,8 @@ struct Handle {
 }
 
 impl PartitionLog {
-    /// Wraps an open log. Until [`configure`](Self::configure) is called, nothing is deleted from one that is
-    /// not `configured`.
+    /// Wraps an open log. If `configured` is false, no records are deleted until [`configure`](Self::configure) is
+    /// called.
     pub(crate) fn new(
         name: TopicPartition,
         directory: Arc<LogDirectory>,
@@ -92,7 +92,7 @@ impl PartitionLog {
         Arc::clone(&self.at())
     }
 
-    /// Whether it is in `directory`.
+    /// Whether the log is in `directory`.
     pub(crate) fn is_in(&self, directory: &Arc<LogDirectory>) -> bool {
         Arc::ptr_eq(&self.at().directory, directory)
     }
@@ -123,7 +123,7 @@ impl PartitionLog {
         &self.0.name
     }
 
-    /// The topic's identity.
+    /// The topic id.
     #[must_use]
     pub fn topic_id(&self) -> TopicId {
         *self.0.topic_id.read()
@@ -132,7 +132,7 @@ impl PartitionLog {
     /// Replaces a missing or damaged topic id, and rewrites `partition.metadata`.
     ///
     /// # Errors
-    /// When the file cannot be written. The log has the id until the broker stops anyway.
+    /// When the file cannot be written. The new id then still applies in memory, until the broker stops.
     pub async fn set_topic_id(&self, topic_id: TopicId) -> Result<(), PartitionError> {
         *self.0.topic_id.write() = topic_id;
         self.write(Access::Administer, move |log| log.set_topic_id(topic_id)).await
@@ -215,7 +215,8 @@ impl PartitionLog {
         let place = self.place();
         let result = Self::read_at(&place, work.clone()).await;
         if matches!(result, Err(PartitionError::Closed)) {
-            // The log may be moving to another directory.
+            // Wait for any switch to another log directory to finish, and retry the read there if the log has
+            // moved.
             let _arrived = self.0.gate.read().await;
             let now = self.place();
             if !Arc::ptr_eq(&place, &now) {

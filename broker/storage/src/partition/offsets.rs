@@ -43,7 +43,7 @@ impl PartitionLog {
         self.at().observe_open_transaction()
     }
 
-    /// The number of producer ids that it has state for.
+    /// The number of producer ids in the log's producer state.
     #[must_use]
     pub fn producer_count(&self) -> usize {
         self.at().producer_count.load(Ordering::Relaxed)

@@ -19,10 +19,12 @@ use crate::log::{Log, LogReader, ReadError};
 #[derive(Debug)]
 pub(crate) struct Partition {
     pub(crate) directory: Arc<LogDirectory>,
-    /// Released when the log closes, because a handle may outlive it.
+    /// Counts this log in its log directory. Released on close rather than on drop, because handles may outlive
+    /// the log.
     placement_guard: Mutex<Option<PlacementGuard>>,
     pub(super) reader: LogReader,
-    /// `None` once it is deleted, moved or closed. Locked by the directory's own threads only.
+    /// The log's writer; `None` once the log is deleted, moved or closed. Only the log directory's threads lock
+    /// it.
     log: Mutex<Option<Log>>,
     pub(super) queue: Queue,
     pub(super) condition: Kept,
@@ -58,7 +60,7 @@ impl Partition {
         &self.reader
     }
 
-    /// Whether it was deleted, moved or closed.
+    /// Whether the log was deleted, moved or closed.
     pub(crate) fn is_closed(&self) -> bool {
         self.is_closed.load(Ordering::Acquire)
     }
@@ -71,8 +73,8 @@ impl Partition {
         self.log().take()
     }
 
-    /// Uses the log on the current thread, which is one of its directory's. A log that a failed rollback or a
-    /// panic has poisoned is recovered first.
+    /// Runs `work` on the log, after recovering the log if a failed rollback or a panic has poisoned it. Call this
+    /// only on one of the log directory's threads.
     pub(crate) fn with<T, E: Into<LogError>>(
         &self,
         log: Option<&mut Log>,

@@ -37,7 +37,7 @@ impl std::fmt::Debug for Queue {
 }
 
 impl Partition {
-    /// Adds an operation. When the directory is closed, or closes before its turn, it is dropped.
+    /// Queues an operation. The operation is dropped if the log directory closes before it runs.
     pub(super) fn push(self: &Arc<Self>, task: Task) {
         let mut queue = self.queue.lock();
         queue.waiting.push_back(task);

@@ -16,11 +16,12 @@ use crate::directory::{Access, State};
 use crate::log::{Damage, Log, Patch, Truncated};
 use room::no_room;
 
-/// The repair of one hole. Nothing in the log changes before [`install`](Self::install).
+/// The repair of one damaged range. Nothing in the log changes before [`install`](Self::install).
 #[derive(Debug)]
 pub struct Repair {
     place: Arc<Partition>,
-    /// `None` while a step runs, and after one that was cancelled.
+    /// The replacement being written. `None` while a repair step has it on another thread, or after a step was
+    /// cancelled.
     patch: Option<Patch>,
 }
 
@@ -84,7 +85,8 @@ impl PartitionLog {
         Ok(patch.map(|patch| Repair { place, patch: Some(patch) }))
     }
 
-    /// The first offset of the first hole that the last power loss has left, unless records were appended since.
+    /// The start of the first range that the last power loss destroyed. `None` if records were appended since
+    /// recovery.
     ///
     /// # Errors
     /// When its directory is offline.
@@ -178,7 +180,7 @@ impl Repair {
         Ok(self.write(add).await??)
     }
 
-    /// Gives up the wanted records before `offset`. Only an operator may decide that.
+    /// Permanently drops the unrepaired records before `offset`. Only an operator may decide that.
     ///
     /// # Errors
     /// When their placeholder batches cannot be written.
@@ -215,7 +217,8 @@ impl Repair {
     ) -> Result<T, PartitionError> {
         self.run(move |place, patch| {
             let attempt = || match work(patch) {
-                // The log has moved or is deleted, and with it the patch's file. No disk has failed.
+                // The repair's temporary file went away because the log was moved or deleted, so do not report a
+                // disk failure.
                 Err(_) if place.is_closed() => Ok(Err(PartitionError::Closed)),
                 done => done.map(Ok),
             };
@@ -246,7 +249,7 @@ impl Repair {
 
 impl Drop for Repair {
     fn drop(&mut self) {
-        // Dropping the patch removes its file, which must not block a thread of the runtime.
+        // Drop the patch on an I/O thread, because deleting its file would block the async runtime.
         let patch = self.patch.take();
         self.place.directory.writes.push(Box::new(move || drop(patch)));
     }

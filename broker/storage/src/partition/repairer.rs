@@ -58,24 +58,24 @@ pub struct Repairer<'a, S> {
     dropped: Vec<Range<Offset>>,
 }
 
-/// The patch for one hole, which is not part of the log yet.
+/// The replacement batches for one damaged range, written but not yet installed in the log.
 #[derive(Debug)]
 pub struct Prepared {
     repair: Repair,
     dropped: Vec<Range<Offset>>,
     /// The sources that have supplied records.
     suppliers: BTreeSet<usize>,
-    /// Whether each source that was asked has the record after the hole.
+    /// For each source checked so far, whether it has the same record as this log right after the damaged range.
     confirmed: BTreeMap<usize, bool>,
     /// The highest high watermark of the suppliers.
     committed: Offset,
-    /// Why the patch covers only part of the hole.
+    /// Why only part of the damaged range could be repaired, if so.
     shortfall: Option<RepairError>,
 }
 
 impl Prepared {
-    /// Makes the patch part of the log, unless that has changed meanwhile. Adds the ranges that it gives up to
-    /// `dropped`.
+    /// Installs the replacement batches, unless the log has changed meanwhile. Adds any permanently dropped offset
+    /// ranges to `dropped`.
     ///
     /// # Errors
     /// When the log cannot be written, or the patch is incomplete. A part is installed anyway, because another
@@ -106,10 +106,10 @@ impl<'a, S: Sources> Repairer<'a, S> {
         &self.sources.unreachable
     }
 
-    /// Repairs every hole in `offsets`.
+    /// Repairs every damaged range in `offsets`.
     ///
     /// # Errors
-    /// When one remains.
+    /// When a range stays damaged.
     pub async fn repair(&mut self, offsets: &Range<Offset>) -> Result<(), RepairError> {
         while let Some(prepared) = self.prepare(offsets).await? {
             prepared.install(&mut self.dropped).await?;
@@ -117,13 +117,15 @@ impl<'a, S: Sources> Repairer<'a, S> {
         Ok(())
     }
 
-    /// Writes the patch for the first hole in `offsets`; `None` once the range is intact.
+    /// Fetches and writes replacement batches for the first damaged range in `offsets`. `None` if no damage is
+    /// left.
     ///
     /// # Errors
     /// When the log cannot be written, or a source fails before its records are known to fit this log.
     pub async fn prepare(&mut self, offsets: &Range<Offset>) -> Result<Option<Prepared>, RepairError> {
         let Some(repair) = self.log.begin_repair(offsets.clone()).await? else { return Ok(None) };
-        // The local snapshot may have been removed together with the first segment.
+        // Restore the producer snapshot from remote storage, because it may have been removed with the first
+        // segment.
         let local_start = self.log.local_start_offset();
         if (self.log.start_offset().plus(1)..=local_start).contains(&repair.wanted().start)
             && let Some(producers) = self.sources.producers_at(local_start).await
@@ -159,7 +161,7 @@ impl<'a, S: Sources> Repairer<'a, S> {
             }
             self.check_may_drop(&wanted)?;
 
-            // After a power loss, Kafka too leaves a transaction open whose marker is cut off.
+            // After a power loss, let a transaction stay open if its marker was lost, as Kafka does.
             let may_stay_open = self.unsupplied == Unsupplied::DropUnsynced;
             let undecidable =
                 prepared.repair.write(move |patch| patch.undecidable(until, may_stay_open)).await?;
@@ -205,7 +207,7 @@ impl<'a, S: Sources> Repairer<'a, S> {
         Ok(false)
     }
 
-    /// Copies the first wanted batch from a source whose log starts inside it, at `offset`.
+    /// Copies the next missing batch from a source whose log start offset, `offset`, is inside that batch.
     async fn copy_whole_batch(
         &mut self,
         prepared: &mut Prepared,
@@ -261,7 +263,8 @@ impl<'a, S: Sources> Repairer<'a, S> {
         Ok(())
     }
 
-    /// The first wanted offset from which a source has records again; the end of the hole if none has any.
+    /// The first offset in the damaged range that some source can supply, or the end of the range if there is
+    /// none.
     async fn next_available(&mut self, prepared: &mut Prepared) -> Result<Offset, PartitionError> {
         let Range { start, end: mut available } = prepared.repair.wanted();
         for source in self.sources.indexes() {

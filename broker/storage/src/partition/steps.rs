@@ -23,7 +23,7 @@ impl Partition {
         }
     }
 
-    /// Changes the log. `None` after a failure, which has already been handled.
+    /// Runs `work` with the log's writer locked. Returns `None` on an error, which has already been handled.
     pub(crate) fn change<T>(&self, work: impl FnMut(&mut Log) -> Result<T, FileError>) -> Option<T> {
         self.with(self.log().as_mut(), Access::Administer, work).ok()
     }

@@ -55,7 +55,7 @@ async fn flush_ms_syncs_a_log_that_gets_no_further_append() {
     let (manager, log) = start(dir.path(), LogConfig::default()).await;
     append(&log).await;
     assert!(!log.place().directory.has_timed_flush.load(Ordering::Acquire));
-    // Longer than the interval between two checks, so the first check finds nothing due.
+    // Set `flush.ms` above the flush check interval, so that the flush is not yet due at the first check.
     log.configure(LogConfig { flush_ms: 2_500, ..LogConfig::default() }).await.unwrap();
     until_synced(&log).await;
     append(&log).await;

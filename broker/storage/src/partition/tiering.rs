@@ -88,14 +88,16 @@ impl PartitionLog {
 
         // Sync the records up front, which does not block appends.
         self.sync_records().await?;
-        // A saturated directory reclaims on its own, without a new segment.
+        // Leave the deletion to the maintenance thread if the directory is saturated, since it can delete without
+        // first rolling a segment.
         let reclaims = !self.is_saturated();
         let offload = move |log: &mut Log| {
             log.offload(offset, epoch)?;
             if reclaims {
                 log.reclaim(now_ms(), false)?;
             }
-            // A log that offloads quickly could fill its directory before the next sweep.
+            // Remove the `.deleted` files that are due now, or a busy log could fill the disk before the next
+            // periodic cleanup.
             let delay_ms = if at_once { 0 } else { log.config().file_delete_delay_ms };
             log.remove_deleted(now_ms().saturating_sub(delay_ms))?;
             Ok::<_, LogError>(())

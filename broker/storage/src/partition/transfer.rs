@@ -56,8 +56,8 @@ struct Cursor {
 /// The maximum number of buffers for `writev` (`IOV_MAX`).
 const SLICES_MAX: usize = 1024;
 
-/// A response that is partly sent cannot skip a blocked directory. After this time it fails, so that the
-/// client reconnects and fetches the other directories' records.
+/// How long a partly sent response waits for a blocked log directory. It then fails, so that the client reconnects
+/// and can fetch from the other directories.
 pub(super) const SEND_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Transfer {
@@ -98,7 +98,8 @@ impl Transfer {
                 }
                 let place = log.place();
                 let is_here = Arc::ptr_eq(&place.directory, &directory);
-                // Another log's error is reported by the call that starts with its slice.
+                // Ignore an error from another log's slice here. The next call starts with that slice and reports
+                // the error.
                 let send = || place.read(|_| Ok(slice.send(&socket, sent_bytes)?)).ok();
                 Ok(is_here.then(send).flatten())
             });
@@ -206,7 +207,7 @@ mod tests {
     use crate::log::{LogConfig, Origin};
     use crate::{LogManager, Placement, StorageConfig, StoredRecords};
 
-    /// A large batch that is no longer in memory, and its bytes.
+    /// Writes a large batch to a new log, and returns it both as a file slice and as bytes.
     async fn stored(manager: &LogManager, partition: u8) -> (Piece, Bytes) {
         let topic_partition = TopicPartition::new("topic", partition.into());
         let partition_id = TopicIdPartition { topic_id: TopicId::random(), topic_partition };

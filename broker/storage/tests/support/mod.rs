@@ -26,7 +26,8 @@ pub(crate) fn config(directories: &[&Path]) -> StorageConfig {
     }
 }
 
-/// Starts a broker's storage. One that was dropped without a stop may still hold the lock briefly.
+/// Starts a `LogManager`, retrying while a previous manager that was dropped without `stop` still holds the
+/// directory lock.
 pub(crate) async fn start(directories: &[&Path]) -> Arc<LogManager> {
     start_with(config(directories)).await
 }

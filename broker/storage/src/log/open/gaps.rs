@@ -1,4 +1,4 @@
-//! Tells gaps between segments from lost records.
+//! Distinguishes harmless offset gaps between segments from lost records.
 //!
 //! This broker begins a segment where the last one ends, and records every exception in `plimsoll.holes`.
 //! Apache Kafka's followers leave gaps without any record. The name of an empty file says up to which segment
@@ -17,8 +17,8 @@ use crate::log::segment::listing::Listing;
 use crate::log::state::damage::DamageList;
 use crate::log::{Log, io};
 
-/// Whether there is no evidence that the previous segment once extended to `base_offset`. After a crash, an
-/// unsynced one may have lost its end.
+/// Whether an offset gap before the segment at `base_offset` may be intentional: this broker did not roll that
+/// segment, and no crash can have cut the previous one short.
 pub(crate) fn is_unverified(listing: &Listing, last_stop: LastStop, base_offset: Offset) -> bool {
     listing.rolled() < Some(base_offset)
         && (last_stop.clean || base_offset <= last_stop.offsets.recovery_point)

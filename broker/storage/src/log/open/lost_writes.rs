@@ -23,7 +23,8 @@ pub(crate) fn is_lost_write(file: &DiskFile, hole: &Hole) -> Result<bool, FileEr
     }
     let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
 
-    // A block that was written back before the batch was appended to it has zeros from there on.
+    // If the batch's first disk block was last written back before the append, it is zero from the batch's start
+    // to the block's end. Treat that as a lost write.
     let first = file.read_at(start, ((start + 1).next_multiple_of(BLOCK_BYTES).min(end) - start) as usize)?;
     let expected = hole.offsets.start.0.to_be_bytes();
     if is_zero(&first) && !expected.starts_with(&first) {

@@ -45,7 +45,7 @@ impl SegmentFile {
         };
         let Some(open) = self.opened() else { return Ok(true) };
         let open = Identity::of(open, &path)?;
-        // On some filesystems, `readdir` and `stat` report different inode numbers.
+        // Fall back to `stat`, because on some filesystems `readdir` reports a different inode number.
         Ok(open.inode == *inode || Identity::named(&path)? == Some(open))
     }
 
@@ -66,7 +66,7 @@ impl Segment {
 }
 
 impl Log {
-    /// Compares the names in the log's directory with what it has open.
+    /// Lists the log's directory to find the files that were deleted or replaced.
     pub(crate) fn missing(&self) -> Result<Missing, FileError> {
         let names = names(&self.dir)?;
         let mut missing = Missing::default();
@@ -76,7 +76,8 @@ impl Log {
         drop(view);
 
         for segment in segments {
-            // An error partway through a series of renames is repaired by reopening the log.
+            // Do not report a file that a failed operation left under another name. Reopening the log repairs
+            // that.
             let is_renamed = !self.is_writable() && segment.log.has_name(&names)?;
             if !is_renamed && (!segment.log.is_in_place(&names)? || segment.is_shorter_on_disk()?) {
                 missing.records.push(segment.log.path());
@@ -134,7 +135,7 @@ impl Log {
         let segment = Segment::open(&self.dir, old.base_offset, has_aborted)?;
         // Reuse the open `.log` descriptor, since whoever deleted the indexes may delete that file next.
         segment.log.share(&old.log)?;
-        // The file may be longer because of preallocation.
+        // Keep the old segment's size, because a preallocated file is longer than its data.
         segment.publish(old.size_bytes());
         indexer::rebuild_indexes(&segment, &self.config)?;
         segment.transactions.inherit(&old.transactions)?;

@@ -197,7 +197,8 @@ impl Log {
 
         log.adopt_segments(has_foreign_gaps)?;
         log.skip_to_offset(end_offset, now_ms)?;
-        // New records must not get offsets that the local start file marks as offloaded.
+        // Persist the local log start offset. A stale, higher value would mark new records as being only in remote
+        // storage.
         log.save_local_start()?;
         log.save_damage()?;
         log.reader().damage().iter().for_each(Damage::log);
@@ -275,7 +276,7 @@ impl Opening<'_> {
             }
             _ => self.last_stop.offsets.start.max(first),
         };
-        // Messages from before Kafka 0.11 have no epoch.
+        // A log that starts without a leader epoch may hold pre-0.11 messages, so convert them to record batches.
         if self.epochs.epoch_at(first).is_none() {
             upgrade(self.dir, self.listing.segments.iter().copied(), self.config)?;
         }

@@ -95,7 +95,8 @@ impl Recovery<'_> {
             if !self.check(segment, later, &mut found, &mut runs)? {
                 break;
             }
-            // A snapshot after the damage includes the state of the missing records.
+            // If the segment is damaged, load the producer snapshot at its end, which also covers the unreadable
+            // records.
             let end =
                 later.first().map_or(found.end_offset.max(self.damage.end_offset()), |it| it.base_offset);
             if self.damage.find(&(segment.base_offset..end)).is_some()
@@ -250,7 +251,7 @@ impl Recovery<'_> {
             }
         }
         if !segments.is_empty() {
-            // Otherwise another crash could bring the removed segments back among new records.
+            // Sync the directory, so that another crash cannot bring the removed segments back.
             io::sync_dir(self.dir)?;
         }
         let mut snapshots = self.snapshots.range(end_offset.plus(1)..);

@@ -110,7 +110,8 @@ impl Log {
 
         let intact_end = self.shared.read().end_offset;
         if intact_end < end_offset {
-            // Recovery took these records for a torn tail, but they had been written.
+            // Report the records that recovery truncated as missing: they had been fully written, so they were not
+            // a torn tail.
             self.shared.report(Damage::missing(&self.dir, intact_end..end_offset));
             self.shared.read().active.transactions.invalidate();
         }
@@ -255,7 +256,8 @@ fn bring(segment: &Segment, file: &DiskFile, path: &Path) -> Result<(), FileErro
     let size_bytes = segment.size_bytes();
     let copy = match segment.moved_bytes() {
         0 => DiskFile::create(partial.clone())?,
-        // The partial file has the only copy of the chunks moved so far.
+        // Resume the interrupted copy. Its file must be kept, because the copied chunks were punched out of the
+        // source.
         _ => DiskFile::open(partial.clone())?,
     };
     if segment.moved_bytes() == 0 && rustix::fs::ioctl_ficlone(&copy, file).is_ok() {

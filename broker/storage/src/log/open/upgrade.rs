@@ -37,7 +37,7 @@ pub(in crate::log) fn upgrade(
         for_each_batch(&file, |batch| Ok(output.add(batch, None)?))?;
         output.finish()?;
         swap::announce(dir, base_offset)?;
-        // The new files take the old ones' names at once.
+        // Rename the converted segment's files over the originals right away.
         swap::complete(dir, base_offset)?;
     }
     Ok(())

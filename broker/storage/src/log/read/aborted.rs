@@ -32,7 +32,8 @@ pub(crate) fn between(
             state = derive(shared, &view, state, |_| ControlFlow::Continue(()))?;
             segment = view.segment;
             if !segment.transactions.is_known_from(segment.base_offset) {
-                // An incomplete list would expose aborted records. The reader retries.
+                // Fail so that the reader retries. An incomplete list of aborted transactions would expose aborted
+                // records.
                 let changed = Error::new(ErrorKind::NotFound, "it was truncated or moved meanwhile");
                 return Err(FileError::of("read", &segment.log.path())(changed));
             }
@@ -138,7 +139,8 @@ fn complete(
     Ok(Aborts { entries: merge(derived, stored), is_complete })
 }
 
-/// The state before `offset`, from the nearest snapshot at the start of a segment.
+/// Rebuilds the producer and transaction state before `offset` by replaying from the nearest snapshot at a
+/// segment's base offset.
 pub(crate) fn state_at(shared: &Shared, offset: Offset) -> Result<State, FileError> {
     let segments: Vec<_> = shared.read().segments().filter(|it| it.base_offset <= offset).cloned().collect();
     let mut snapshots = segments.iter().rev().map(|it| State::load(it.log.folder(), it.base_offset));

@@ -1,4 +1,4 @@
-//! Finds batches by their index and headers alone, where they are still in the page cache as they were appended.
+//! Locates batches without checking CRCs, if they have stayed in the page cache since they were appended.
 
 use wire::ids::Offset;
 

@@ -1,4 +1,5 @@
-//! The facts about a log that decide what tiered storage copies, and which remote records are valid.
+//! A log's offsets, leader epochs and segments, as tiered storage needs them to select uploads and validate remote
+//! records.
 
 use std::ops::Range;
 

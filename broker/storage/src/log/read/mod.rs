@@ -383,7 +383,7 @@ impl LogReader {
         }
     }
 
-    /// Frees the memory that is kept for consumers, which may have left.
+    /// Evicts batches that the tail cache holds for consumers, in case those have stopped fetching.
     pub(crate) fn sweep_tail_cache(&self) {
         self.0.write().tail_cache.sweep();
     }

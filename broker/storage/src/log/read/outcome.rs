@@ -60,8 +60,7 @@ enum Remains {
     Unreadable,
 }
 
-/// The transactions that `producers` have open before `unread`, which lies in a hole of the segment. They are
-/// ordered by their first offset.
+/// The transactions that are open where the damaged range `unread` begins, ordered by first offset.
 pub(crate) fn interrupted(
     shared: &Shared,
     view: &SegmentView,
@@ -200,7 +199,8 @@ fn read_remains(file: &DiskFile, hole: &Hole) -> Result<Remains, FileError> {
         return Ok(Remains::Unreadable);
     }
 
-    // A damaged range at the end of a file may also span missing segments.
+    // Give up if the damage ends the file and covers more offsets than this batch: it may also span missing
+    // segments.
     let first = Some(header.base_offset).filter(|it| hole.offsets.contains(it)).unwrap_or(hole.offsets.start);
     let count = header.record_count.min(header.last_offset_delta.saturating_add(1));
     if first.plus(count.max(1).into()) < hole.offsets.end && hole.bytes.end == file.size_bytes()? {

@@ -1,4 +1,5 @@
-//! The offsets appended a moment ago. Their CRC was checked then, so large reads send them without a copy.
+//! Tracks recently appended offsets. The append checked their CRCs, so large reads can send them zero-copy without
+//! another check.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +15,7 @@ pub(crate) const TRUSTED: Duration = PERIOD.saturating_mul(2);
 /// The batches whose CRC was checked within [`TRUSTED`].
 #[derive(Debug, Default)]
 pub(crate) struct RecentAppends {
-    /// The first offset and the start of the previous and of the current period.
+    /// The first appended offset and the start time of the previous `PERIOD` and of the current one.
     periods: [Option<(Offset, Instant)>; 2],
     pub(crate) reads: VerifiedReads,
 }

@@ -66,7 +66,8 @@ impl Slice {
         self.size_bytes
     }
 
-    /// The arguments of the [read](super::LogReader::read) that is expected next, if that is worth verifying now.
+    /// Claims the read-ahead after this slice, and returns the arguments for that [read](super::LogReader::read).
+    /// `None` if no read-ahead is needed.
     pub(crate) fn claim_read_ahead(&self) -> Option<(Offset, usize, Offset)> {
         let (read, upto) = self.shared.as_ref()?;
         Some((read.claim_read_ahead()?, read.max_bytes, *upto))

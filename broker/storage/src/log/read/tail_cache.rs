@@ -1,5 +1,5 @@
-//! The last records, kept in memory for followers and for consumers that have caught up. They get them without
-//! the directory's threads, so they do not wait behind readers of the disk.
+//! Caches a log's newest records in memory for followers and caught-up consumers. Their fetches bypass the log
+//! directory's I/O threads, so they do not queue behind disk reads.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -10,9 +10,10 @@ use wire::ids::Offset;
 
 /// The limit on the total size of all logs' tail caches.
 static KEPT_BYTES_MAX: AtomicUsize = AtomicUsize::new(64 << 20);
-/// A larger batch is not copied, because reading it from the file costs the same.
+/// The largest append that is copied into the cache. Beyond this size, reading from the file costs the same.
 const COPY_BYTES_MAX: usize = 256 << 10;
-/// A smaller batch is always copied, because short requests share their buffer (`wire::frame`).
+/// Batches below this size are always copied into the cache, because small requests share one receive buffer
+/// (`wire::frame`), which a cached slice would pin.
 const COPY_BYTES_MIN: usize = 16 << 10;
 /// The limit on cached bytes below the high watermark, per log. Batches this small are always copied, so they
 /// never pin a request buffer.
@@ -152,7 +153,8 @@ impl TailCache {
         self.trim();
     }
 
-    /// Frees the committed appends. The next ones are kept if a consumer has read since the last call.
+    /// Evicts the appends below the high watermark. Caching for consumers continues only if one has read since the
+    /// last call.
     pub(crate) fn sweep(&mut self) {
         self.release_committed();
         *self.is_consumed.get_mut() = self.was_consumed_recently.swap(false, Ordering::Relaxed);
@@ -194,7 +196,7 @@ impl TailCache {
         let mut next_offset = from;
         let mut left_bytes = max_bytes;
         for append in self.appends.range(at..) {
-            // An append that was too large to cache leaves a gap.
+            // Stop at `upto`, or at the gap left by an append that was too large to cache.
             if append.first_offset != next_offset || append.next_offset > upto {
                 break;
             }
@@ -256,7 +258,8 @@ mod tests {
         assert!(same_memory(&whole) && whole.held_bytes == size_bytes + 100);
         let written = [&batches[0].header.to_bytes()[..], &batches[0].bytes[HEADER_BYTES..]].concat();
         assert_eq!(whole.pieces.concat(), written);
-        // Too large to be copied.
+        // The batch is not cached: it is too large to copy, and too small a part of its request to share the
+        // buffer.
         assert!(Append::new(&batches, 10 * size_bytes).is_none());
         let small = self::batches(5, b"value");
         let copied = Append::new(&small, small[0].bytes.len()).unwrap();

@@ -54,7 +54,8 @@ impl TimedOffset {
             return Err(error);
         }
 
-        // Release 0.1.0 stored batches that the streaming decoder rejects, such as LZ4 with linked blocks.
+        // Fall back to decompressing the whole batch: release 0.1.0 stored batches that the streaming decoder
+        // rejects, such as LZ4 with linked blocks.
         for record in batch.read_records(INFLATED_BYTES_MAX)? {
             let record = record?;
             if let Some(found) = matching(record.offset, record.timestamp_ms) {
@@ -74,7 +75,8 @@ impl LogReader {
         for view in self.0.views_from(self.start_offset()) {
             let segment = &view.segment;
             let near = if segment.latest_time()?.is_some_and(|latest| latest.timestamp_ms >= timestamp_ms) {
-                // All batches up to this entry's are older.
+                // Start at the last time index entry before `timestamp_ms`, since all batches up to that entry are
+                // too old.
                 let entry = segment.times.last_up_to(timestamp_ms.saturating_sub(1))?;
                 segment.offset_of(entry.filter(|entry| entry.timestamp_ms < timestamp_ms))?
             } else if self.may_end_later(&view, timestamp_ms)? {
@@ -92,8 +94,8 @@ impl LogReader {
         Ok(None)
     }
 
-    /// Whether records from `timestamp_ms` on may be missing at the end of a segment whose batches are all
-    /// older.
+    /// Whether the segment may have lost trailing records at or after `timestamp_ms`, although all its remaining
+    /// batches are older.
     fn may_end_later(&self, view: &SegmentView, timestamp_ms: i64) -> Result<bool, FileError> {
         let Some(next) = self.0.views_from(view.bounds.offsets.end).next() else { return Ok(true) };
         Ok(next.segment.latest_time()?.is_none_or(|latest| latest.timestamp_ms >= timestamp_ms))

@@ -44,7 +44,8 @@ pub(crate) struct Found {
 }
 
 impl VerifiedReads {
-    /// The same read if it began within [`TRUSTED`], or else a new one.
+    /// Returns an identical read that began within [`TRUSTED`], so that its result is shared, or else registers a
+    /// new read.
     pub(crate) fn join(&self, view: &SegmentView, from: Offset, max_bytes: usize, now: Instant) -> Arc<Read> {
         let mut reads = self.0.lock();
         let segment = Arc::downgrade(&view.segment);

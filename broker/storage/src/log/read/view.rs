@@ -63,7 +63,7 @@ pub(crate) struct View {
     pub(crate) damage: DamageList,
     /// Whether the topic is compacted, or its settings are not known yet.
     pub(crate) may_be_compacted: bool,
-    /// Gaps between segments are intended up to this offset.
+    /// Up to this offset, gaps between segments are intentional and do not count as lost records.
     pub(crate) gaps_until: Offset,
     /// Counts truncations, so that a reader can tell a concurrent one from damage.
     pub(crate) generation: u64,
@@ -99,7 +99,7 @@ impl Shared {
     }
 
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, View> {
-        // Nothing that holds the lock can panic half-way through a change.
+        // The view is always consistent, because no writer can panic partway through a change.
         self.view.read()
     }
 

@@ -59,7 +59,7 @@ impl Patch {
         self.old.segment.sending.stop()
     }
 
-    /// Whether the old segment keeps the hole's bytes, so that it must be truncated.
+    /// Whether the damaged bytes stay in the old segment's file, which must then be truncated.
     pub(super) fn leaves_hole(&self) -> bool {
         self.base_offset != self.old.segment.base_offset && !self.hole.bytes.is_empty()
     }

@@ -148,7 +148,7 @@ impl Log {
         swap::complete(&self.dir, patch.base_offset)
     }
 
-    /// Serves `offsets` again, after recomputing all that was derived without their records.
+    /// Marks `offsets` as readable again, after recomputing the state that was derived while they were damaged.
     fn clear_damage(&mut self, offsets: Range<Offset>, changes_producers: bool) -> Result<(), FileError> {
         let (cleared, end_offset, segments) = {
             let view = self.shared.read();

@@ -38,7 +38,7 @@ use super::write::filler::{self, Markers};
 use crate::FileError;
 
 const COPY_BYTES: usize = 1 << 20;
-/// A patch of a compacted log ends early after so many records, which bounds the memory for their keys.
+/// The most records that one repair step fetches for a compacted log. This bounds the memory for their keys.
 const RECORDS_MAX: u64 = 4 << 20;
 
 /// The replacement for one damaged range of a log, while it is being written.
@@ -116,12 +116,13 @@ impl Patch {
 
             self.has_gap |= header.base_offset > wanted.start;
             if header.base_offset >= wanted.end {
-                // The other replica has compacted the rest away.
+                // The source replica has compacted away the remaining offsets, so cover them with empty batches.
                 return self.fill(wanted.end, header.max_timestamp_ms.max(0));
             }
             self.has_compacted_batch |= filler::is_compacted(header);
             if filler::is_dropped(header) {
-                // The other replica has no marker for a transaction whose records it had compacted away.
+                // Write the known abort markers here, because the source replica has no marker for a transaction
+                // whose records it compacted away.
                 let mut markers = self.plan_markers(header.next_offset())?;
                 markers.by_offset.retain(|_, (it, _)| matches!(it.outcome, outcome::Outcome::Aborted(_)));
                 self.write_markers(markers)?;
@@ -130,7 +131,8 @@ impl Patch {
             if header.record_count == 0
                 && (header.base_offset < self.next_offset || header.next_offset() > wanted.end)
             {
-                // The other replica has discarded a wider offset range than is damaged in this log.
+                // The source replica's empty batch extends beyond the damaged range, so write one that covers only
+                // the overlap.
                 self.fill(header.next_offset().min(wanted.end), header.max_timestamp_ms)?;
                 continue;
             }
@@ -178,7 +180,8 @@ impl Patch {
         view.damage.end_of_run(self.hole.offsets.end).max(self.gap_end).min(view.end_offset)
     }
 
-    /// Says whether the next batches come from a log that has the [anchor](Self::anchor).
+    /// Records whether the source replica has the same leader epoch as this log at the [anchor](Self::anchor)
+    /// offset, and so the same history.
     pub(crate) const fn confirm_source(&mut self, is_confirmed: bool) {
         self.is_source_confirmed = is_confirmed;
     }
@@ -200,7 +203,7 @@ impl Patch {
         has_same_leader || is_in_order && (is_committed || self.is_source_confirmed)
     }
 
-    /// The markers for the transactions that may have ended among the wanted records before `offset`.
+    /// Plans replacement markers for the transactions that may have ended in the unrepaired range before `offset`.
     fn plan_markers(&self, offset: Offset) -> Result<Markers, FileError> {
         let dropped = self.next_offset..offset.min(self.hole.offsets.end);
         let mut state = aborted::state_at(&self.shared, self.hole.offsets.start)?;
@@ -273,15 +276,15 @@ impl Patch {
             && self.next_offset == self.hole.offsets.end
     }
 
-    /// Whether it may have transactional batches that the log never had: markers in place of dropped records,
-    /// or records that compaction had removed here.
+    /// Whether the repair may add transactional batches that the log did not have before the damage: markers in
+    /// place of dropped records, or records that local compaction had removed.
     fn may_change_transactions(&self) -> bool {
         let may_differ =
             if self.hole.bytes.is_empty() { self.old.may_be_compacted } else { !self.is_exact() };
         self.has_transactional_batch && (self.has_dropped || may_differ)
     }
 
-    /// The offset after the batches so far.
+    /// The offset after the last replacement batch written so far.
     pub(crate) const fn end_offset(&self) -> Offset {
         self.next_offset
     }

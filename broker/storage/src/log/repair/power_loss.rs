@@ -42,7 +42,8 @@ impl Damage {
 }
 
 impl Log {
-    /// The first offset of the first hole that the last power loss has left, unless records were appended since.
+    /// The start of the first range that the last power loss destroyed. `None` if records were appended since
+    /// recovery.
     pub(crate) fn first_unsynced_hole(&self) -> Option<Offset> {
         let view = self.shared.read();
         let is_recent = |damage: &&Damage| {

@@ -83,7 +83,7 @@ impl Remaining {
 }
 
 impl LogReader {
-    /// Whether the segment has records that are not `remaining`.
+    /// Whether the local segment has records that the other replica has compacted away, according to `remaining`.
     pub(crate) fn has_more_than(&self, remaining: &Remaining) -> Result<bool, FileError> {
         let Some(view) = self.0.views_from(remaining.offsets.start).next() else { return Ok(false) };
         let found = view.visit(&self.0, view.segment.base_offset, |verified| {
@@ -123,12 +123,13 @@ impl Patch {
     /// Whether the source replica has compacted the range under repair. Tombstones may then be missing, so earlier
     /// local records may have to be removed too.
     pub(crate) fn needs_pruning(&self) -> bool {
-        // In a log that was never compacted, a gap at the source may as well be a loss.
+        // Attribute a gap in the source replica to compaction only if this log is or was compacted. Otherwise the
+        // gap may be data loss.
         let was_compacted = self.config.compact || self.hole.offsets.start < self.shared.read().first_dirty;
         self.has_compacted_batch || self.has_gap && was_compacted
     }
 
-    /// The offsets of each segment before the hole.
+    /// The offset range of each segment before the damaged range.
     pub(crate) fn earlier_segments(&self) -> Vec<Range<Offset>> {
         let start = self.shared.read().start_offset;
         let end = self.hole.offsets.start;

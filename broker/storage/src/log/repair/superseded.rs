@@ -18,7 +18,7 @@ use crate::log::compaction::Keys;
 use crate::log::segment::records::{for_each_decodable, marker};
 use crate::log::write::filler;
 
-/// The records of a patch that later ones supersede.
+/// Tracks which of the records fetched for a repair are superseded by later records with the same key.
 #[derive(Debug)]
 pub(crate) struct Superseded {
     /// The patch's keys, each with the latest offset that has it.
@@ -31,7 +31,8 @@ pub(crate) struct Superseded {
     undecided: HashMap<ProducerId, Vec<Offset>>,
     /// Maps each transactional batch whose marker has been read to the marker's offset and whether it is a commit.
     decided: HashMap<Offset, (Offset, bool)>,
-    /// The markers that this log has after the hole, for the producers of the patch.
+    /// The offsets of this log's transaction markers after the damaged range, for the producers in the fetched
+    /// batches.
     own_markers: HashSet<Offset>,
     producers: HashSet<ProducerId>,
 }
@@ -70,7 +71,7 @@ impl Superseded {
         });
     }
 
-    /// Records an unreadable range, which may contain markers.
+    /// Forgets all open transactions on reaching an unreadable range, because their markers may be in it.
     pub(crate) fn interrupt(&mut self) {
         self.uncommitted.clear();
         self.undecided.clear();

@@ -12,9 +12,9 @@ use crate::FileError;
 /// The data that retention deleted from a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reclaimed {
-    /// Whole segments.
+    /// The number of deleted segments.
     pub segments: usize,
-    /// Their records' size.
+    /// The total size of the deleted `.log` files.
     pub bytes: u64,
 }
 
@@ -65,7 +65,8 @@ impl Log {
             Reclaimed { segments: all.len(), bytes: all.iter().map(|segment| segment.size_bytes()).sum() };
 
         if deletable_segments > 0 {
-            // Recorded first, so that recovery can tell these segments from lost ones.
+            // Persist the new start offset before deleting, so that recovery does not take the deleted segments
+            // for lost ones.
             let first_kept = older.iter().chain([&active]).nth(deletable_segments);
             self.save_first_kept(first_kept.map_or(end_offset, |segment| segment.base_offset))?;
         }
@@ -173,7 +174,7 @@ impl Log {
             oldest
         };
         self.discard(&oldest, now_ms).inspect_err(|_| {
-            // The segment still exists, so the next run retries.
+            // The deletion failed, so put the segment back for the next retention run to retry.
             self.shared.write().older.insert(0, oldest);
         })
     }

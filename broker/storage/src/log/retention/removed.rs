@@ -65,8 +65,8 @@ impl Log {
     /// Gives up the `missing` segments, none of which may be [replaced](Missing::first_replaced). The log
     /// starts after the leading ones. The others become damage, which another replica can repair.
     ///
-    /// A tiered log, whose store has the local records before `copied_end`, keeps its start. The leading segments
-    /// that have a copy count as offloaded, and all others as damage.
+    /// A tiered log keeps its log start offset. Remote storage has its records before `copied_end`, so missing
+    /// leading segments in that range count as offloaded, and all others as damaged.
     pub(crate) fn give_up_removed(
         &mut self,
         missing: &Missing,
@@ -142,7 +142,8 @@ impl Log {
             self.start_at(end_offset)?;
             self.discard_files(first.base_offset, now_ms)?;
             DiskFile::create(Kind::Log.path(&self.dir, end_offset))?;
-            // An earlier snapshot lists open transactions whose markers are gone now.
+            // Delete the old producer snapshots: they may list open transactions whose markers were in the removed
+            // segments.
             for offset in Listing::read(&self.dir)?.snapshots {
                 io::remove(&Kind::Snapshot.path(&self.dir, offset))?;
             }
@@ -181,11 +182,12 @@ impl Log {
         Ok(())
     }
 
-    /// Moves the log's start, also past the high watermark, which does not advance while files are missing.
+    /// Advances the log start offset. It may pass the high watermark, which stalls while files are missing.
     fn start_at(&mut self, offset: Offset) -> Result<(), FileError> {
         self.shared.write().start_at(offset);
         match self.save_first_kept(offset) {
-            // The log's directory was removed too. A restore writes the epochs.
+            // Ignore the error if the partition directory was removed too. Restoring the log rewrites the leader
+            // epoch checkpoint.
             Err(error) if io::is_not_found(&error) => Ok(()),
             saved => saved.map(drop),
         }
@@ -193,7 +195,7 @@ impl Log {
 }
 
 impl Segment {
-    /// The space that only the open descriptor keeps allocated.
+    /// The disk space of the segment file if it is unlinked but still open, or else 0.
     pub(super) fn unlinked_bytes(&self) -> Result<u64, FileError> {
         let Some(file) = self.log.opened() else { return Ok(0) };
         let stat = rustix::fs::fstat(&file).map_err(|errno| file.error("stat", errno))?;

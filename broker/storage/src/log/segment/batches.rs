@@ -16,7 +16,8 @@ use crate::log::io::DiskFile;
 
 pub(crate) const MAGIC_AT: usize = 16;
 pub(crate) const MAGIC: u8 = 2;
-/// A longer batch is loaded only after its CRC matched, because the length itself may be damaged.
+/// A batch above this size is loaded into memory only after a streaming CRC check, because its length field may be
+/// corrupt.
 const UNCHECKED_BYTES_MAX: usize = 16 << 20;
 const SEARCH_BYTES: usize = 64 << 10;
 
@@ -61,7 +62,7 @@ pub(crate) struct Bounds {
 }
 
 impl Bounds {
-    /// Without `end`, the segment may hold every offset that its indexes can express.
+    /// Creates the bounds of a segment. Without `end`, they allow every offset that the indexes can represent.
     pub(crate) fn new(base: Offset, end: Option<Offset>, size_bytes: u64) -> Self {
         let end = end.unwrap_or(base.plus(i64::from(i32::MAX) + 1));
         Self { offsets: base..end, size_bytes, epochs: Epochs::default(), boundary: None }

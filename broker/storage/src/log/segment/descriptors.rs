@@ -203,7 +203,7 @@ impl Slot {
         self.replacements.load(Ordering::Acquire)
     }
 
-    /// Checks a file that was opened by its path against the one that was closed.
+    /// Counts a replacement if the reopened file's inode, size or mtime has changed since it was closed.
     pub(super) fn compare(&self, opened: &DiskFile) {
         let Some(closed_as) = self.state.lock().closed_as else { return };
         let stamp = Stamp::of(opened);
@@ -214,7 +214,7 @@ impl Slot {
         }
     }
 
-    /// Keeps `opened`, unless another thread was faster. Returns the file that is kept.
+    /// Stores `opened` in the slot, unless another thread has opened the file first. Returns the stored file.
     pub(super) fn insert(self: &Arc<Self>, opened: Arc<DiskFile>) -> Arc<DiskFile> {
         let mut state = self.state.lock();
         if let Some(file) = &state.file {
@@ -284,7 +284,8 @@ impl Slot {
         }
         drop(state);
 
-        // A file that someone has deleted or replaced can only be restored from its descriptor.
+        // Keep the file open if it was deleted or replaced externally, because it can then only be restored from
+        // this descriptor.
         let stamp = Stamp::of(&file);
         let named = rustix::fs::stat(file.path()).ok().map(Stamp::from);
         let is_in_place = stamp.zip(named).is_some_and(|(open, named)| open.inode == named.inode);

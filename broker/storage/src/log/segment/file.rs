@@ -16,7 +16,7 @@ pub(crate) struct SegmentFile {
     dir: Arc<Path>,
     offset: Offset,
     kind: Kind,
-    /// Created at the first open, because most files are never opened.
+    /// The file's entry in the descriptor pool. It is created lazily, because most files are never opened.
     slot: OnceLock<Arc<Slot>>,
 }
 
@@ -34,7 +34,7 @@ impl SegmentFile {
         Ok(this)
     }
 
-    /// Opens the file under the name that it has until a swap is complete.
+    /// Opens the file under its temporary `.swap` name.
     pub(crate) fn open_swapped(&self) -> Result<(), FileError> {
         let file = DiskFile::open(self.kind.path_with(&self.dir, self.offset, SWAP))?;
         self.slot().insert(Arc::new(file.named(self.path())));
@@ -87,7 +87,7 @@ impl SegmentFile {
         }
     }
 
-    /// Uses the file, and closes it again if it was not open.
+    /// Runs `work` on the file, opening it just for this call if necessary.
     pub(crate) fn with<T>(
         &self,
         work: impl FnOnce(&DiskFile) -> Result<T, FileError>,
@@ -155,7 +155,7 @@ impl SegmentFile {
         self.slot.get().is_some_and(|slot| slot.was_closed_at(&self.path()))
     }
 
-    /// The open file, unless a shorter one than `size_bytes` took its place while it was closed.
+    /// Opens the file for appending. Fails if it was replaced, while closed, by a file shorter than `size_bytes`.
     pub(crate) fn get_for_append(&self, size_bytes: u64) -> Result<Arc<DiskFile>, FileError> {
         let file = self.get()?;
         if self.replacements() > 0 && file.size_bytes()? < size_bytes {

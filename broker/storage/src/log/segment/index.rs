@@ -39,7 +39,7 @@ pub(crate) struct OffsetEntry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TimeEntry {
     pub(crate) timestamp_ms: i64,
-    /// The last offset of the batch that has the time, less the segment's base offset.
+    /// The last offset of the batch with this timestamp, relative to the segment's base offset.
     pub(crate) relative_offset: u32,
 }
 
@@ -85,7 +85,8 @@ const WINDOW_BYTES: usize = 8192;
 /// The entry count before it is computed from the file size.
 const UNKNOWN: u32 = u32::MAX;
 
-/// The number of entries that are buffered, since writing 8 bytes takes half as long as writing 16 KiB.
+/// The maximum number of index entries buffered before a write. Batching pays off: an 8-byte write costs half as
+/// much as a 16 KiB one.
 const PENDING_MAX: usize = 128;
 
 /// An index file. The active segment's newest entries are buffered in memory.
@@ -127,7 +128,7 @@ impl<E: Entry> Index<E> {
         if self.written.load(Ordering::Acquire) != UNKNOWN {
             return Ok(());
         }
-        // A full disk may have had no room for the file.
+        // Treat a missing index as empty: the disk may have been too full to create it.
         let size_bytes = match self.file.size_bytes() {
             Err(error) if is_not_found(&error) => 0,
             size_bytes => size_bytes?,
@@ -187,11 +188,12 @@ impl<E: Entry> Index<E> {
     /// omitted, which only slows lookups.
     pub(crate) fn rewrite(&self, entries: &[E]) -> Result<(), FileError> {
         let written = self.pending()?.0;
-        // Kafka leaves the active segment's indexes with 10 MiB of zeros.
+        // Read only as many entries as are compared, because Kafka preallocates the active segment's indexes with
+        // 10 MiB of zeros.
         let present = self.read(0, written.min(u32::try_from(entries.len()).unwrap_or(u32::MAX)))?;
         let same = present.iter().zip(entries).take_while(|(a, b)| a == b).count();
         self.truncate(same as u32)?;
-        // Kafka expects the file even without entries.
+        // Create the index file even if it has no entries, because Kafka expects it to exist.
         let created = self.file.get_or_create().map(drop);
         let append = || {
             self.append(entries.get(same..).unwrap_or_default())?;

@@ -8,12 +8,12 @@ use wire::ids::Offset;
 use super::index::{OffsetEntry, TimeEntry};
 use crate::log::names::Kind;
 
-/// The entries that no batch has confirmed yet.
+/// The index entries that have not been matched to a batch yet.
 #[derive(Debug)]
 pub(crate) struct IndexCheck {
     base_offset: Offset,
-    // Kafka pairs the position of an append's first batch with the offset of its last, so each is matched
-    // alone.
+    // Positions and offsets are checked separately, because an index entry written by Kafka may pair the position
+    // of an append's first batch with the offset of its last batch.
     positions: VecDeque<u32>,
     offsets: VecDeque<u32>,
     times: VecDeque<TimeEntry>,
@@ -50,10 +50,11 @@ impl IndexCheck {
         }
     }
 
-    /// The wrong indexes. The time index of a closed segment must end with the latest timestamp.
+    /// Returns the indexes that do not match the batches. A closed segment's time index must end with its largest
+    /// timestamp.
     pub(crate) fn wrong(&self, is_closed: bool) -> Vec<Kind> {
         let offsets = !self.positions.is_empty() || !self.offsets.is_empty();
-        // An entry for timestamp 0 at the first offset cannot be told from preallocated zeros.
+        // Treat timestamp 0 as no timestamp, because its entry at the first offset looks like preallocated zeros.
         let times = !self.times.is_empty() || is_closed && self.indexed_ms.max(0) != self.latest_ms.max(0);
         offsets.then_some(Kind::OffsetIndex).into_iter().chain(times.then_some(Kind::TimeIndex)).collect()
     }

@@ -85,8 +85,8 @@ impl Listing {
         Ok(orphans)
     }
 
-    /// The offsets that a missing segment at `base_offset` held, if another one follows and none holds them
-    /// now.
+    /// The offset range lost with the missing segment at `base_offset`. `None` if no segment follows it, or
+    /// another segment covers the range.
     pub(crate) fn lost_range(
         &self,
         dir: &Arc<Path>,

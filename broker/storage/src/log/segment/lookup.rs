@@ -113,7 +113,8 @@ impl Segment {
                 let (timestamp_ms, offset) = match entry? {
                     Entry::Batch(_, batch) => (batch.header.max_timestamp_ms, batch.header.last_offset()),
                     Entry::Hole(hole) if hole.bytes.is_empty() => continue,
-                    // Damaged records must not expire early: they may still be repaired.
+                    // Date a damaged range by the file's mtime, so that retention does not delete repairable
+                    // records early.
                     Entry::Hole(hole) => (file.modified_ms()?, hole.offsets.start),
                 };
                 if timestamp_ms > latest.map_or(NO_TIMESTAMP, |latest| latest.timestamp_ms) {

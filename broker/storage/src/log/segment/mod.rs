@@ -131,7 +131,7 @@ impl Segment {
 
         create().inspect_err(|_| {
             for kind in Kind::SEGMENT {
-                // An index without a log is dropped when the log is opened again.
+                // Ignore errors: an orphaned index is removed the next time the log is opened.
                 let _ = io::remove(&kind.path(dir, base_offset));
             }
         })

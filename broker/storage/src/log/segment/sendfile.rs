@@ -1,14 +1,15 @@
 //! Whether sockets may still refer to a segment's pages.
 //!
-//! `sendfile` puts references to cached pages into a socket, and a truncation zeroes the rest of the page that
-//! it cuts. A segment with committed records is therefore truncated only when its readers have been given
-//! copies for a while.
+//! `sendfile` queues references to page cache pages in a socket, and truncating a file zeroes the rest of its last
+//! page. So a segment with committed records is truncated only after `sendfile` has been disabled long enough for
+//! sockets to drain.
 
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// The time in which a client takes a response out of its socket: the default `request.timeout.ms`.
+/// How long a client is assumed to need at most to read a response from its socket: the default
+/// `request.timeout.ms`.
 const DRAIN: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
@@ -21,7 +22,7 @@ struct State {
 }
 
 impl Sending {
-    /// Whether another slice may be sent without a copy.
+    /// Records the start of a `sendfile`. Returns false if `sendfile` is disabled for the segment.
     pub(crate) fn begin(&self) -> bool {
         let mut state = self.0.lock();
         if !state.is_stopped {

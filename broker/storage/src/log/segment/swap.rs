@@ -14,7 +14,8 @@ use crate::FileError;
 use crate::log::io::{self, DiskFile, is_not_found};
 use crate::log::names::{CLEANED, Kind, SWAP};
 
-/// The `.log` file is renamed last, because its rename is the commit point.
+/// The order in which a segment's files are renamed. The `.log` file is last, because its rename is the commit
+/// point.
 const ORDER: [Kind; 4] = [Kind::TransactionIndex, Kind::TimeIndex, Kind::OffsetIndex, Kind::Log];
 
 /// Commits the new segment by renaming it to `.swap`.
@@ -32,7 +33,8 @@ fn rename(dir: &Path, base_offset: Offset, from: &str, to: &str) -> Result<(), F
         let from = kind.path_with(dir, base_offset, from);
         let to = kind.path_with(dir, base_offset, to);
         match io::rename(&from, &to) {
-            // The transaction index is optional, and an interrupted swap may already have renamed an index.
+            // Ignore a missing index: the transaction index is optional, and an interrupted swap may already have
+            // renamed the others.
             Err(error) if kind != Kind::Log && is_not_found(&error) => {}
             result => result?,
         }
@@ -40,7 +42,7 @@ fn rename(dir: &Path, base_offset: Offset, from: &str, to: &str) -> Result<(), F
     io::sync_dir(dir)
 }
 
-/// Removes new segments that are not wanted.
+/// Deletes the uncommitted `.cleaned` files of the segments at the given base offsets.
 pub(crate) fn discard(dir: &Path, bases: impl IntoIterator<Item = Offset>) -> Result<(), FileError> {
     for base_offset in bases {
         for kind in ORDER {

@@ -42,7 +42,8 @@ pub(crate) struct TransactionIndex {
     known: Mutex<Known>,
 }
 
-/// The entries that this process derived from batches. Readers use these, never the file.
+/// The aborted transactions that this process derived from the segment's batches. Readers use this cache instead
+/// of the `.txnindex` file.
 #[derive(Clone, Debug)]
 struct Known {
     /// In the order of their markers.
@@ -51,7 +52,7 @@ struct Known {
     from: Offset,
     /// No transaction that began before this offset ends in a later segment.
     stable: Offset,
-    /// False if markers in the segment's holes may lack their entry.
+    /// False if `entries` may miss abort markers that are in damaged ranges.
     is_complete: bool,
     /// For each transaction whose marker may be in a damaged range, the offsets from its first record up to the
     /// damage.
@@ -85,8 +86,8 @@ impl TransactionIndex {
         self.known.lock()
     }
 
-    /// Notes that the segment ends at `offset`, so that all later entries pass through
-    /// [`append`](Self::append).
+    /// Marks the cached entries as complete from `offset`, the segment's current end, since every later abort goes
+    /// through [`append`](Self::append).
     pub(crate) fn track_from(&self, offset: Offset) {
         let mut known = self.known();
         known.from = known.from.min(offset);
@@ -153,12 +154,12 @@ impl TransactionIndex {
         known.stable >= upto
     }
 
-    /// The file, if there should be one.
+    /// The `.txnindex` file, if the segment is supposed to have one.
     pub(crate) fn file(&self) -> Option<&SegmentFile> {
         self.exists.load(Ordering::Acquire).then_some(&self.file)
     }
 
-    /// The file, if it is there.
+    /// Opens the `.txnindex` file, if the segment has one.
     fn get(&self) -> Result<Option<Arc<DiskFile>>, FileError> {
         if self.exists.load(Ordering::Acquire) { self.file.get().map(Some) } else { Ok(None) }
     }

@@ -34,7 +34,8 @@ fn position_from(segment: &Segment, offset: Offset) -> Result<Option<u64>, FileE
     Ok(None)
 }
 
-/// Ends a closed segment at `position`, where `end_offset` begins. A `.swap` file must have the rest.
+/// Truncates a closed segment at `position`, where `end_offset` begins. The removed batches must already be in a
+/// `.swap` file.
 pub(crate) fn truncate_segment(
     segment: &Segment,
     position: u64,
@@ -64,7 +65,8 @@ pub(crate) fn truncate_records(
         result => result?,
     }
     segment.publish(position);
-    // Kafka takes the last entry of a closed segment's time index for its largest timestamp.
+    // Append the largest remaining timestamp to the time index, because Kafka reads a closed segment's largest
+    // timestamp from the last entry.
     let indexed_ms = segment.times.last()?.map(|entry| entry.timestamp_ms);
     let latest = segment.read_latest_time()?.filter(|latest| Some(latest.timestamp_ms) > indexed_ms);
     io::unless_full(segment.times.append(latest.as_slice()).and_then(|()| segment.times.write_pending()))?;

@@ -30,7 +30,8 @@ impl Segment {
     }
 }
 
-/// Unreadable records count as young: they expire with the file's modification time.
+/// Whether the batch has a record that is not `is_old`. True if it cannot be decoded, so that it expires by the
+/// file's mtime.
 fn is_young(file: &DiskFile, found: LocatedHeader, is_old: impl Fn(i64) -> bool) -> Result<bool, FileError> {
     let batch = Batch {
         header: found.header,
@@ -69,7 +70,7 @@ mod tests {
         let topic = TopicId(uuid::Uuid::max());
         let mut log = Log::create(&dir.path().join("t-0"), topic, Offset(0), config, now_ms).unwrap();
         let old_ms = now_ms - 2 * HOUR_MS;
-        // A follower stores batches unchanged.
+        // Append as a follower, because a leader would fill in the missing max timestamp.
         for batch in [batch(0, old_ms, old_ms), batch(1, now_ms - HOUR_MS / 2, -1)] {
             log.append_follower(batch, LeaderEpoch(0), now_ms).unwrap();
         }

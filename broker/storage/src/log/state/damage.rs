@@ -13,7 +13,7 @@ use crate::log::names::{DAMAGE, Kind};
 use crate::log::segment::batches::{Fault, Hole, overlap};
 
 const VERSION: &str = "0";
-/// The prefix of `reason` for damage that a power loss explains. It persists that classification.
+/// The prefix of a damaged range's `reason` that marks it as caused by a power loss, also across restarts.
 const UNSYNCED: &str = "not synced before an unclean stop: ";
 
 /// A range of offsets whose records are unreadable or missing in this replica.

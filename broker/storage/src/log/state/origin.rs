@@ -7,9 +7,9 @@ pub enum Origin {
     Client,
     /// A group or transaction coordinator, or the markers that it has written.
     Coordinator,
-    /// A transaction coordinator that ends a transaction in its producer's next epoch (KIP-890).
+    /// A transaction marker that bumps the producer epoch (KIP-890).
     NextEpoch,
-    /// The partition's leader, which checked everything.
+    /// Replication from the partition's leader, which has already validated the batches.
     Replication,
 }
 

@@ -24,7 +24,7 @@ use crate::log::segment::transaction_index::AbortedTransaction;
 pub(crate) struct State {
     pub(crate) producers: Producers,
     pub(crate) transactions: Transactions,
-    /// The snapshot that it was made from.
+    /// The offset of the producer snapshot that this state was loaded from.
     pub(crate) snapshot: Option<Offset>,
 }
 
@@ -34,7 +34,7 @@ impl State {
         Ok(Producers::load(dir, offset)?.map(|producers| Self::of(producers, offset)))
     }
 
-    /// The state of the snapshot at `offset` that has these producers.
+    /// Builds the state from the `producers` of the snapshot at `offset`.
     pub(crate) fn of(producers: Producers, offset: Offset) -> Self {
         let mut transactions = Transactions::default();
         let open = producers.iter().filter_map(|(_, producer)| producer.transaction_start);
@@ -57,7 +57,8 @@ impl State {
     }
 }
 
-/// The state at `end_offset`, where `segments` end. Damage on the way is added to `damage`.
+/// Replays `segments` to compute the producer state at their `end_offset`. Adds any damaged ranges found to
+/// `damage`.
 pub(crate) fn replay(
     dir: &Path,
     segments: &[Arc<Segment>],

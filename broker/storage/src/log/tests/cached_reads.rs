@@ -1,4 +1,5 @@
-//! Appended batches are not verified again while they are cached, and always once they may have changed.
+//! Tests that reads skip the CRC check while appended batches stay in the page cache, and check it once the
+//! batches may have changed.
 
 use std::fs::File;
 use std::os::fd::AsFd as _;
@@ -28,7 +29,7 @@ fn extend(log: &mut Log) {
     (0..12).for_each(|_| _ = append(log, &[&"a".repeat(100_000)]));
 }
 
-/// False before Linux 6.5, where every read is verified.
+/// Whether the `cachestat` system call works (Linux 6.5 and later). Without it, every read checks CRCs.
 fn has_cachestat(log: &Log) -> bool {
     is_observable(log.shared.read().active.log.get().unwrap().as_fd())
 }

@@ -11,7 +11,7 @@ fn read_until(reader: &LogReader, stop: &AtomicBool) -> usize {
         while from < upto {
             let slice = match reader.read(from, 700, upto) {
                 Ok(slice) => slice,
-                // Retention deleted these records first.
+                // Retention overtook the reader, so skip to the new log start offset.
                 Err(ReadError::OutOfRange { start_offset, .. }) => {
                     from = start_offset;
                     continue;
@@ -51,7 +51,7 @@ fn reads_continue_during_rolls_and_deletions() {
         for i in 0..600 {
             append(&mut log, &[&format!("value {i}")]);
             let reader = log.reader();
-            // A part of the log is not acknowledged yet.
+            // Keep the high watermark a few records behind the log end.
             reader.set_high_watermark(Offset(i - i % 7));
             if i % 40 == 0 {
                 log.reclaim(NOW_MS, i % 80 == 0).unwrap();

@@ -1,5 +1,5 @@
-//! Each file of a log is damaged in each way. Every record is then served or reported, and a repair restores
-//! all.
+//! Applies every kind of corruption to every file of a log. Each record must then be served intact or reported as
+//! damaged, and a repair must restore all records.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -47,8 +47,8 @@ pub(super) struct Replica {
 }
 
 impl Original {
-    /// Each round has four offsets: two plain records, one in a transaction, and its marker. Odd rounds
-    /// abort.
+    /// Writes the log in 12 rounds of four offsets: two plain records, a transactional record and its marker. Odd
+    /// rounds abort.
     pub(super) fn new() -> Self {
         let home = in_memory();
         let mut log = create(&home, config());
@@ -112,7 +112,7 @@ impl Replica {
         Log::open_replica(self.home.path(), config(), self.last_stop, NOW_MS).unwrap()
     }
 
-    /// As after `kill -9` before the first checkpoint.
+    /// Makes the replica look as if its broker was killed before the first checkpoint.
     fn unsynced(self) -> Self {
         fs::remove_file(Kind::Snapshot.path(self.home.path(), self.last_stop.offsets.recovery_point))
             .unwrap();

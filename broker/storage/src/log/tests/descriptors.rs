@@ -1,4 +1,4 @@
-//! A log whose files are closed as soon as another one is opened.
+//! Tests a log with so few descriptors that opening one file closes the others.
 
 use std::path::Path;
 use std::sync::Arc;

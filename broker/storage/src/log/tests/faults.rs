@@ -1,4 +1,4 @@
-//! Every system call of a run fails once, for each way to fail.
+//! Injects each kind of error into each system call of a sequence of log operations, one at a time.
 
 use proptest::prelude::*;
 use rustix::io::Errno;

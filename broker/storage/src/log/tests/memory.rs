@@ -25,7 +25,8 @@ fn compaction_and_a_search_by_time_hold_no_decompressed_value() {
     log.append_leader(builder.build(), EPOCH, Origin::Client, NOW_MS).unwrap();
     compaction::settle(&mut log);
 
-    // Only nextest gives each test a process of its own. Writing 5 resets the peak.
+    // Measure peak RSS only under nextest, which runs each test in its own process. Writing 5 to `clear_refs`
+    // resets the peak.
     let is_measured =
         std::env::var_os("NEXTEST").is_some() && std::fs::write("/proc/self/clear_refs", "5").is_ok();
     let before_bytes = peak_resident_bytes();

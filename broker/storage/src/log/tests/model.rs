@@ -93,7 +93,7 @@ pub(super) struct Model {
     aborted: BTreeSet<(Offset, Offset)>,
     written: usize,
     recovery_point: Offset,
-    /// After an error, later records may or may not be truncated.
+    /// The offset from which records may or may not remain after a failed truncation.
     uncertain: Offset,
 }
 
@@ -295,7 +295,7 @@ impl Model {
         let expected: Vec<_> =
             self.records.range(self.start..).map(|(offset, value)| format!("{offset}={value}")).collect();
         let found = records(log, self.start.0);
-        // A batch may begin before the log's start.
+        // Compare only the last records read, because the first batch may begin before the log start offset.
         assert_eq!(found.get(found.len().saturating_sub(expected.len())..).unwrap(), expected);
         for &(first, marker) in self.aborted.iter().filter(|(first, _)| *first >= self.start) {
             let aborted = reader.aborted_transactions(marker, self.end).unwrap();
@@ -306,7 +306,8 @@ impl Model {
         }
         for (id, writer) in &self.producers {
             let Some(producer) = log.producers.get(ProducerId(*id)) else {
-                // Without room for a snapshot, a producer's state is deleted with its last record.
+                // The log may forget a producer only if all its records were deleted, which happens when the disk
+                // is too full for a snapshot.
                 assert!(writer.last_offset < self.start, "{id}: {writer:?}");
                 continue;
             };

@@ -6,7 +6,7 @@ use super::*;
 use crate::log::io::fault::{self, Fault};
 use crate::log::offline::{CheckReport, check_partition};
 
-/// Four segments of two records, of the epochs 1 to 4. The last one is active.
+/// Creates a log with four segments of two records each, in leader epochs 1 to 4. The last segment is active.
 fn written(dir: &TempDir) -> Log {
     let mut log = create(dir, LogConfig { retention_ms: Some(1000), ..LogConfig::default() });
     for epoch in 1..=4 {

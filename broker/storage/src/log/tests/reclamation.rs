@@ -1,4 +1,4 @@
-//! Splits and compaction in steps, with a failure at each system call.
+//! Tests segment splits and incremental compaction, injecting a failure at each system call.
 
 use std::sync::atomic::AtomicBool;
 
@@ -43,7 +43,7 @@ fn writes() -> Vec<Write> {
 fn assert_fits(log: &Log) {
     let names = io::list(log.folder()).unwrap_or_default();
     for name in names.iter().filter(|name| name.ends_with(".log.cleaned")) {
-        // A delete horizon can make a batch a few bytes longer.
+        // Allow 64 extra bytes, because setting a delete horizon can make a batch slightly longer.
         assert!(std::fs::metadata(log.folder().join(name)).unwrap().len() <= STEP_BYTES + 64);
     }
 }
@@ -262,7 +262,8 @@ fn a_marker_stays_while_recovery_would_start_from_a_snapshot_with_its_transactio
     log.append_leader(marker, EPOCH, Origin::Coordinator, NOW_MS).unwrap();
     append(&mut log, &["newer\u{1}"]);
 
-    // The transaction's producer expires, and the others make each snapshot too large for a saturated directory.
+    // Expire the transactional producer, then add so many producers that snapshots are too large to write on a
+    // full disk.
     let days_ms = |days: i64| NOW_MS + days * 86_400_000;
     log.producers.expire(days_ms(2), 86_400_000);
     for round in 1..=3 {
@@ -284,7 +285,8 @@ fn a_marker_stays_while_recovery_would_start_from_a_snapshot_with_its_transactio
     assert_eq!(reader.last_stable_offset(), reader.end_offset());
 }
 
-/// A log with a transaction of producer 2 for the key 1 that stays open, between two series of writes.
+/// Creates a log with the `earlier` writes, an open transaction of producer 2 that writes key 1, and the `later`
+/// writes.
 fn with_open_transaction(dir: &TempDir, earlier: &[Write], later: &[Write]) -> Log {
     let mut log = create(dir, LogConfig { segment_bytes: 1 << 20, ..config() });
     let mut sequence = 0;

@@ -47,7 +47,7 @@ fn labelled(codec: Compression, count: i32, content: &[u8]) -> Bytes {
     sealed(count, content, |header| header.attributes = Attributes::default().with_compression(codec))
 }
 
-/// The stored batch, or the error of an append that left the log empty.
+/// Appends to a new log and returns the batch as stored. If the append fails, asserts that the log stayed empty.
 fn stored(config: LogConfig, incoming: impl Into<Incoming>) -> Result<Batch, AppendError> {
     let dir = in_memory();
     let mut log = create(&dir, config);

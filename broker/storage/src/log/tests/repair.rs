@@ -59,7 +59,8 @@ fn a_repair_that_fails_at_any_call_loses_nothing() {
     }
 }
 
-/// Repairs as a directory does that has no room for a copy of a segment.
+/// Repairs `log` from `source` by splitting segments, as is done when the disk has no room to copy a whole
+/// segment.
 fn repair_in_pieces(log: &mut Log, source: &Log) -> Result<(), CompactionError> {
     static RUN: AtomicBool = AtomicBool::new(false);
     let budget = SplitBudget { piece_bytes: 170, ..super::reclamation::BUDGET };
@@ -129,7 +130,7 @@ fn batches_of_another_history_or_behind_a_gap_are_refused() {
     assert!(!log.install_patch(&mut patch).unwrap());
 }
 
-/// The offsets of the abort markers after the damage in `replica` is dropped.
+/// Drops the damaged records of `replica`, and returns the offsets of the abort markers that it then has.
 fn aborts_after_drop(replica: &Replica) -> Vec<i64> {
     let mut log = replica.open();
     scrub(&mut log);
@@ -211,7 +212,8 @@ fn a_compacted_replica_is_not_damaged_and_can_supply_a_repair() {
     let written =
         compacted.plan_compaction(NOW_MS + 100).unwrap().unwrap().run(1 << 20, &AtomicBool::new(false));
     assert!(compacted.install(written.unwrap(), NOW_MS).unwrap());
-    // Neither the settings nor the cleaner's checkpoint say any more that it was compacted.
+    // Compaction's gaps must not count as damage, even though neither the config nor the cleaner checkpoint shows
+    // that the source was compacted.
     assert_eq!(source.check().damage, []);
     let mut compacted = source.open();
     scrub(&mut compacted);

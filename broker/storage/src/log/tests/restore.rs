@@ -10,7 +10,7 @@ fn config() -> LogConfig {
     LogConfig { segment_bytes: 400, index_interval_bytes: 100, ..LogConfig::default() }
 }
 
-/// A log with several segments, all open.
+/// Writes several segments, keeps their files open, and returns the records.
 fn write(log: &mut Log) -> Vec<String> {
     for i in 0..40 {
         append(log, &[&format!("value {i}")]);

@@ -1,4 +1,5 @@
-//! Readers share a verification only while it is recent, and only if they would get the same batches.
+//! Tests that readers share the result of a CRC check only while it is recent, and only if they read the same
+//! batches.
 
 use std::os::unix::fs::FileExt as _;
 use std::time::Instant;

@@ -25,7 +25,7 @@ use crate::log::state::transactions::Transactions;
 pub struct Appended {
     /// The offset that the first record got.
     pub first_offset: Offset,
-    /// The offset of the last one.
+    /// The offset of the last record.
     pub last_offset: Offset,
     /// The log's start.
     pub log_start_offset: Offset,
@@ -112,7 +112,7 @@ impl AppendError {
     }
 }
 
-/// The changes of an append other than to the log file.
+/// The producer and transaction state that an append applies once its batches are written.
 struct Staged {
     changes: Changes,
     transactions: Transactions,
@@ -155,7 +155,8 @@ impl Log {
             if origin == Origin::Client
                 && let Some((first_offset, last_offset)) = self.producers.duplicate_of(&batch.header)
             {
-                // Kafka returns the stored batch's largest timestamp, whatever its type.
+                // For a duplicate, report the original batch's max timestamp as the append time, even with
+                // `CreateTime`, as Kafka does.
                 let append_time_ms = self.producers.duplicate_timestamp_ms(&batch.header);
                 return Ok(Appended { append_time_ms, ..appended(first_offset, last_offset) });
             }
@@ -231,7 +232,8 @@ impl Log {
         let first_offset = whole.first().map_or(end_offset, |batch| batch.header.base_offset);
         let mut rest = whole.as_slice();
         while let Some(first) = rest.first() {
-            // After compaction, the batches may span more offsets than one segment's index can represent.
+            // Append in groups, because compacted batches may span more offsets than one segment's index can
+            // represent.
             let base_offset = first.header.base_offset;
             let near = rest.partition_point(|batch| fits_index(base_offset, batch.header.last_offset()));
             let (together, later) = rest.split_at(near.max(1));

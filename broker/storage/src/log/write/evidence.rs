@@ -87,8 +87,8 @@ impl Log {
         io::unless_full(io::replace(&self.dir.join(TRUNCATED), offset.to_string().as_bytes()))
     }
 
-    /// Removes the truncation note once the log is synced up to every recovery point that a checkpoint may
-    /// name.
+    /// Removes the file that records a truncation, once the recovery point has caught up with the checkpointed
+    /// one.
     pub(in crate::log) fn forget_truncation(&mut self) -> Result<(), FileError> {
         if self.is_truncation_noted && self.recovery_point() >= self.checkpointed {
             io::remove(&self.dir.join(TRUNCATED))?;

@@ -76,8 +76,8 @@ impl Log {
         }
     }
 
-    /// Flushes and writes what lets the next [`open`](Self::open) be quick. Only if this succeeds was the
-    /// stop clean.
+    /// Flushes the log, and writes the indexes and producer snapshot that let the next [`open`](Self::open) skip
+    /// recovery. The shutdown is clean only if this succeeds.
     ///
     /// # Errors
     /// When something cannot be written; the log is still consistent, and is recovered when it is opened.
@@ -88,7 +88,8 @@ impl Log {
             return Ok(end_offset);
         }
         self.save_epochs()?;
-        // A snapshot at the end offset shows that the log is unchanged since the last clean shutdown.
+        // Skip the writes if the time index is complete and a producer snapshot exists at the end offset: nothing
+        // has changed since the last clean shutdown.
         let is_indexed =
             self.tail.latest.is_none_or(|latest| latest.timestamp_ms <= self.tail.indexed_timestamp_ms);
         if self.snapshot != Some(end_offset) || !is_indexed {

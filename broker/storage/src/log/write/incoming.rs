@@ -81,7 +81,7 @@ impl Incoming {
         self.batches.len()
     }
 
-    /// Whether they are a transaction marker, or are [marked](Self::freeing_space) as freeing space.
+    /// Whether the batches are a transaction marker, or are [marked](Self::freeing_space) as freeing space.
     pub(crate) fn frees_space(&self) -> bool {
         self.frees_space
             || BatchHeader::parse(&self.batches).is_ok_and(|header| header.attributes.is_control())

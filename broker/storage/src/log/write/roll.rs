@@ -1,4 +1,4 @@
-//! The active segment: when an index entry is due, and when a new segment is.
+//! Decides when to roll the active segment, and rolls it.
 
 use std::sync::Arc;
 
@@ -41,8 +41,8 @@ impl Log {
         self.roll_at(end_offset, now_ms)
     }
 
-    /// As [`roll`](Self::roll), for work that is to free space. A large producer snapshot could cost more than
-    /// that frees, and recovery can start from an earlier one.
+    /// As [`roll`](Self::roll), but omits a large producer snapshot, which could take more space than the caller
+    /// will free. Recovery can use an earlier snapshot.
     pub(in crate::log) fn roll_to_free_space(&mut self, now_ms: i64) -> Result<(), FileError> {
         self.check_writable()?;
         let end_offset = self.shared.read().end_offset;

@@ -12,7 +12,7 @@ use crate::log::state::transactions::Transactions;
 use crate::log::{Log, io};
 
 impl Log {
-    /// Writes the producers' snapshot for `offset`, the log's end, unless it is there.
+    /// Writes a producer snapshot at `offset`, the log end offset, unless it already exists.
     pub(in crate::log) fn save_producers(&mut self, offset: Offset) -> Result<(), FileError> {
         if self.snapshot != Some(offset) {
             self.producers.save(&self.dir, offset)?;
@@ -45,7 +45,8 @@ impl Log {
         let state = replay(&self.dir, &segments, &snapshots, end, &mut damage)?;
         for damage in damage.0 {
             if damage.taints_producers {
-                // A transaction whose marker is in the hole looks open now, so readers must examine the hole.
+                // Invalidate the cached aborts, so that readers examine the damaged range: a transaction whose
+                // marker is in it now looks open.
                 self.shared.read().segment_at(damage.offsets.start).0.transactions.invalidate();
             }
             self.shared.report(damage);

@@ -55,7 +55,7 @@ impl Log {
         Ok(())
     }
 
-    /// Syncs the producer snapshot that follows the remote records, if there are any.
+    /// Syncs the producer snapshot at the local log start offset, if earlier records are only in remote storage.
     pub(in crate::log) fn sync_local_start(&self) -> Result<(), FileError> {
         let Some(offset) = self.shared.read().offloaded_end() else { return Ok(()) };
         self.sync_snapshot(offset)?;

@@ -86,7 +86,7 @@ impl Log {
             self.discard(segment, now_ms)?;
         }
         if !dropped.is_empty() {
-            // Otherwise a crash could bring the deleted segments back after new records.
+            // Sync the directory, so that a crash cannot bring the deleted segments back.
             io::sync_dir(&self.dir)?;
         }
 
@@ -98,8 +98,8 @@ impl Log {
         active.transactions.truncate(end_offset)?;
         let file = active.log.get()?;
         file.truncate(position)?;
-        // Otherwise a power loss could bring old batches back behind new ones, where recovery would keep
-        // them.
+        // Sync the truncation, or a power loss could leave truncated batches after newly appended ones, and
+        // recovery would keep them.
         file.sync()?;
 
         self.tail = read_tail(&active, &self.config, now_ms)?;
@@ -132,8 +132,8 @@ impl Log {
             self.save_start_offset(end)?;
         }
         if !keeps_remote {
-            // After a crash the epoch checkpoint would imply that the log began before its first segment. A
-            // missing one is rebuilt.
+            // Delete the leader epoch checkpoint, which recovery can rebuild. After a crash, a stale one would
+            // suggest that earlier segments were lost.
             io::remove(&self.dir.join(EPOCHS))?;
             self.epochs_changed = true;
         }
@@ -203,7 +203,7 @@ impl Log {
             let to = kind.path(&self.dir, offset);
             let moved = if from == to { Ok(()) } else { io::rename(&from, &to) };
             match moved {
-                // The file may never have been created, if the disk was full.
+                // Ignore a missing index: the disk may have been too full to create it.
                 Err(error) if io::is_not_found(&error) => {}
                 result => result?,
             }
@@ -247,7 +247,8 @@ impl Log {
         let deleted = kind.path_with(&self.dir, offset, DELETED);
         match io::rename(&kind.path(&self.dir, offset), &deleted) {
             Err(error) if io::is_not_found(&error) => {}
-            // A copy-on-write filesystem needs space for a rename.
+            // Delete the file at once if the rename fails for lack of space, as it can on a copy-on-write
+            // filesystem.
             Err(error) if io::is_full(&error) => io::remove_to_free(&kind.path(&self.dir, offset))?,
             result => {
                 result?;

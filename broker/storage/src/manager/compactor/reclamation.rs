@@ -13,14 +13,15 @@ use crate::directory::State;
 use crate::log::{Compaction, Reclamation, ReclamationPolicy, Step};
 use crate::partition::Partition;
 
-/// The shortest pause for a log whose work was interrupted.
+/// The minimum backoff before an interrupted split or compaction of a log is retried.
 const RETRY: Duration = Duration::from_secs(2);
 
 /// The logs that are skipped, each until the given time.
 pub(super) type Deferred = HashMap<TopicPartition, Instant>;
 
 impl Compactor {
-    /// Does the work that frees space in each log, the internal topics first: commits depend on them.
+    /// Splits or compacts each log to free space. Internal topics go first, because offset and transaction commits
+    /// depend on them.
     pub(super) fn reclaim_space(&self, deferred: &mut Deferred) {
         deferred.retain(|_, until| *until > Instant::now());
         let mut logs = self.logs.current.within(&self.directory);
@@ -68,7 +69,7 @@ impl Compactor {
 
     /// Runs a split or compaction to free space. `None` if it did not finish; completed steps are kept.
     fn run_reclamation(&self, log: &PartitionLog, place: &Partition, reclamation: Reclamation) -> Option<()> {
-        // The records that supersede others must survive a power loss before those are removed.
+        // Flush first: the newer record of a key must be durable before compaction removes the older ones.
         place.flush().ok()?;
         let before_bytes = log.size_bytes();
         let done = match reclamation {

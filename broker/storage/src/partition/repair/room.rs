@@ -8,8 +8,8 @@ use crate::directory::{Access, LogDirectory, ReserveUse, State};
 use crate::log::Patch;
 use crate::partition::{Partition, PartitionError};
 
-/// The bytes that a repair may add to a segment, to allow for the placeholder batches of dropped records. A repair
-/// that adds more competes with followers for space.
+/// How much a repair may grow a segment without a space check, to allow for placeholder batches. Larger growth is
+/// charged to the space reserved for follower catch-up.
 const GROWTH_BYTES_MAX: u64 = 64 << 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 

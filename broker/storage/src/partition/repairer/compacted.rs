@@ -26,7 +26,8 @@ impl<S: Sources> Repairer<'_, S> {
         if prepared.suppliers.is_empty() || patch.is_exact() || !patch.is_installable() {
             return Ok(());
         }
-        // Pruning the hole's own segment outdates the patch, which is then written again.
+        // Remove the earlier records that the sources have compacted away. If that rewrites the damaged segment
+        // itself, the patch becomes stale and the repair starts over.
         let earlier = if patch.needs_pruning() { patch.earlier_segments() } else { Vec::new() };
         for offsets in earlier {
             for source in &prepared.suppliers {

@@ -8,7 +8,8 @@ use wire::ids::Offset;
 
 use crate::ProducerSnapshot;
 
-/// The search for a readable offset advances by the distance covered so far divided by this, and by at least 1.
+/// Sets the step size when probing a source for a readable offset: the distance covered so far divided by this
+/// value, and at least 1.
 const STEP_DIVISOR: i64 = 64;
 
 /// The response of a source.
@@ -55,7 +56,7 @@ impl<S: Sources> TrackedSources<S> {
         self.sources.producers_at(offset).await
     }
 
-    /// `None` if the source lacks the offset or is unreachable.
+    /// Fetches a source's batches and high watermark. `None` if the source lacks the offset or is unreachable.
     pub(super) async fn fetch(
         &mut self,
         source: usize,

@@ -12,7 +12,7 @@ use super::origin::Origin;
 /// The number of batches kept per producer to detect duplicates: a client's maximum of in-flight requests.
 const REMEMBERED_BATCHES: usize = 5;
 const NO_EPOCH: ProducerEpoch = ProducerEpoch(-1);
-/// A producer snapshot up to this size takes one block, as every file does.
+/// A producer snapshot up to this size counts as small: it takes one filesystem block, the minimum for a file.
 pub(crate) const SMALL_SNAPSHOT_BYTES: u64 = 4096;
 
 /// One producer's state in one partition.
@@ -248,8 +248,8 @@ impl Staged<'_> {
 
         let known = || self.producers.get(id).cloned().unwrap_or(const { Producer::new() });
         let producer = self.changed.entry(id).or_insert_with(known);
-        // A duplicate marker must not end the transaction that has begun since. No transaction begins in the
-        // maximum producer epoch.
+        // With KIP-890, a marker that does not bump the epoch is a duplicate. Reject it if it would end a newer
+        // transaction. The maximum epoch is exempt, since no transaction begins in it.
         let ends_another = origin == Origin::NextEpoch
             && header.producer_epoch == producer.epoch
             && header.producer_epoch.0 != i16::MAX

@@ -16,7 +16,8 @@ use records::Findings;
 
 pub use records::RejectedRecord;
 
-/// The decompressed bytes that the batches of one request share, besides [`RATIO_MAX`] times their own size.
+/// The decompression budget that the batches of one request share. Each batch may additionally expand to
+/// [`RATIO_MAX`] times its own size.
 const REQUEST_INFLATED_BYTES_MAX: usize = 1 << 30;
 const RATIO_MAX: usize = 256;
 /// The decompressed size limit for a batch whose offset deltas must be rewritten, which takes several copies in
@@ -114,8 +115,8 @@ fn check_records(
     }
     check_size(batch.bytes.len(), config)?;
     if config.message_timestamp_type == TimestampType::CreateTime {
-        // Retention, the time index and producer expiry use the header's maximum timestamp, which some
-        // clients leave at -1.
+        // Set the header's max timestamp, which some clients leave at -1. Retention, the time index and producer
+        // expiry depend on it.
         batch.set_create_time(max_timestamp_ms);
     }
     Ok(batch)
@@ -129,7 +130,7 @@ fn transcode(
 ) -> Result<Batch, AppendError> {
     let transcoded =
         batch.transcode(codec, config.compression_level(codec), inflated_bytes, config.max_message_bytes);
-    // The exact size is unknown, because the codec stops at the limit.
+    // Report the uncompressed size. The compressed size is unknown, because compression stops at the limit.
     let too_large = AppendError::TooLarge {
         size_bytes: HEADER_BYTES + inflated_bytes,
         max_bytes: config.max_message_bytes,

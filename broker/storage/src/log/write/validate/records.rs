@@ -48,7 +48,8 @@ impl<'a> Findings<'a> {
             now_ms,
             claims_append_time: attributes.timestamp_type() == TimestampType::LogAppendTime,
             record_bytes_max: if is_plain { usize::MAX } else { config.max_decompressed_message_bytes },
-            // A few compressed bytes can hold millions of records, and the response must stay in proportion.
+            // Report at most one record error per batch byte, so that a small compressed batch cannot cause a huge
+            // response.
             rejected_max: REJECTED_MAX.min(batch.bytes.len()),
             max_timestamp_ms: NO_TIMESTAMP,
             is_numbered: true,
