@@ -25,7 +25,7 @@ fn spawn(cluster: &Cluster, arguments: &str) -> Child {
         .unwrap()
 }
 
-/// The standard output of a command that succeeds, or else all its output.
+/// Waits for the command to exit. Returns its stdout on success, or all its output on failure.
 async fn finish(child: Child) -> Result<String, String> {
     let output = child.wait_with_output().await.unwrap();
     let stdout = String::from_utf8(output.stdout).unwrap();
@@ -92,7 +92,7 @@ async fn a_killed_rebalance_is_resumed_and_a_broker_is_drained() {
     refusal(&cluster, "rebalance", "needs --yes").await;
     assert_eq!(of_brokers(&cluster, "replicas").await, [6, 6, 0]);
 
-    // At this throttle the moves take minutes.
+    // Throttle the reassignments so that they are still running when the command is killed.
     let mut killed = spawn(&cluster, "rebalance --yes --throttle 1KiB");
     until("a move begins", async || of_brokers(&cluster, "replicas").await[2] > 0).await;
     killed.kill().await.unwrap();
@@ -159,7 +159,7 @@ async fn a_move_is_cancelled_when_its_target_reaches_the_low_watermark() {
         .await
         .unwrap()
         .unwrap();
-    // With an eighth free, disk usage is between the low and the high disk watermark.
+    // Leave an eighth of the disk free, which puts its usage between the low and high disk watermarks.
     let used_bytes = cluster.member(2).disk.status().unwrap().mount.used_bytes;
     cluster.member(2).leave_free(used_bytes / 7);
 

@@ -1,5 +1,5 @@
-//! Controllers that only know each other by `plimsoll format --initial-controllers` form one quorum, and
-//! another one joins when it is added, not before. One that changes its address is found again.
+//! Controllers formatted with `plimsoll format --initial-controllers` form one quorum. A further controller joins
+//! only once it is added, and a controller that changes its address stays reachable.
 
 use std::path::Path;
 use std::process::Command;
@@ -31,7 +31,7 @@ async fn start(folder: &Path, hosts: &[String], id: usize, flags: &[&str]) -> No
     Node::start(config::load(&file, &[]).unwrap()).await.unwrap()
 }
 
-/// The leader and the controllers, as the one at `host` knows them.
+/// Sends DescribeCluster to the controller at `host`, and returns the leader's id and all controller ids.
 async fn quorum(host: &str) -> (i32, Vec<i32>) {
     let client = Client::connect((host, PORT), "test").await.unwrap();
     let answer = client.call(DescribeClusterRequest::default().with_endpoint_type(2)).await.unwrap();

@@ -49,7 +49,7 @@ async fn until_corrupt(cluster: &Cluster, id: i32, offset: i64) {
     until("the error is final", async || fetch(&client, "t", offset).await.error_code == corrupt).await;
 }
 
-/// The bytes of all segments, because a repair without room for a copy splits the damaged one.
+/// Reads a replica's segment files as one sequence of bytes, because a repair on a full disk may split a segment.
 fn log_content(cluster: &Cluster, id: i32) -> std::io::Result<Vec<u8>> {
     let entries = fs::read_dir(segment(cluster, id).parent().unwrap())?.flatten();
     let mut paths = Vec::from_iter(entries.map(|entry| entry.path()));
@@ -131,7 +131,7 @@ async fn only_the_records_that_no_replica_has_are_dropped() {
     cluster.stop().await;
 }
 
-/// The exit code and the JSON values that a command prints for `path`.
+/// Runs a `plimsoll` command on `path`, and returns its exit code and the JSON values that it prints.
 fn run(arguments: &[&str], path: &Path) -> (Option<i32>, Vec<Value>) {
     let output = Command::new(env!("CARGO_BIN_EXE_plimsoll"))
         .args(arguments)
@@ -209,7 +209,8 @@ async fn a_damaged_leader_stays_if_its_successors_disk_has_failed() {
         cluster.produce_until_accepted("t", key, VALUE_BYTES).await;
     }
 
-    // The write is never committed, so the follower stays eligible.
+    // Fail the follower's disk writes, so that it drops out of the ISR. The new record is never committed, so the
+    // follower stays eligible for election.
     let failure = Rule::new("dead", Effect::Errno(ErrorNumber(rustix::io::Errno::IO)));
     disks[0].faults().replace(vec![failure.on([Operation::Write])]).unwrap();
     tokio::select! {

@@ -11,7 +11,8 @@ async fn in_sync(cluster: &Cluster, replicas: usize) {
     .await;
 }
 
-/// The replica leaves the ISR, the others continue, and it is back once its files are, without a restart.
+/// A replica whose files are deleted leaves the ISR while the others keep serving. It rejoins without a restart
+/// once the files are restored.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_without_files_leaves_the_isr_until_they_are_restored() {
     let mut cluster = Cluster::start(3).await;

@@ -33,7 +33,7 @@ fn acl(permission: Permission, operation: Operation, resource: Resource<'_>) -> 
         .with_permission_type(permission.code())
 }
 
-/// The error code of each ACL.
+/// Sends CreateAcls and returns each ACL's error code.
 async fn try_create(client: &Client, acls: Vec<AclCreation>) -> Vec<i16> {
     let response = client.call(CreateAclsRequest::default().with_creations(acls)).await.unwrap();
     response.results.iter().map(|result| result.error_code).collect()
@@ -43,7 +43,7 @@ async fn create(client: &Client, acls: Vec<AclCreation>) {
     assert_eq!(try_create(client, acls.clone()).await, vec![0; acls.len()]);
 }
 
-/// The number of deleted ACLs, or the error code.
+/// Deletes all ACLs with `permission`, and returns their number or the error code.
 async fn delete_all(client: &Client, permission: Permission) -> Result<usize, i16> {
     let filter = DeleteAclsFilter::default()
         .with_resource_type_filter(AclFilter::ANY)

@@ -27,7 +27,7 @@ async fn call(address: SocketAddr, key: i16, body: &str) -> Option<String> {
     Some(String::from_utf8_lossy(&response[4..]).into_owned())
 }
 
-/// The names of the broker's own APIs that refuse a request with this body.
+/// Sends `body` to each Plimsoll-specific API, and returns the names of those that deny authorization.
 async fn refusing(address: SocketAddr, body: &str) -> Vec<&'static str> {
     let mut names = Vec::new();
     for api in Broker::APIS.iter().filter(|api| api.key >= OWN_KEYS_FROM) {
@@ -92,7 +92,7 @@ async fn quorum_requests_need_cluster_action() {
     let settings = [AUTHORIZER[0], AUTHORIZER[1], ("controlled.shutdown.enable", "false")];
     let (node, client) = one_node::start_with(directory.path(), &settings).await;
     let controller = node.addresses()[1].1;
-    // A destination of zeros, which is well-formed but names no controller.
+    // Send a quorum request whose destination is all zeros: well-formed, but addressed to no controller.
     let request = "\0".repeat(28);
     assert_eq!(call(controller, QUORUM_CALL, &request).await.as_deref(), Some(""));
 

@@ -29,7 +29,7 @@ async fn connection_limits_apply_at_once_and_never_close_the_controller_listener
 #[tokio::test(flavor = "multi_thread")]
 async fn a_listener_is_added_and_removed() {
     let server = Server::start(&[]).await;
-    // The port is free on another loopback address, because this node holds it on 127.0.0.1.
+    // Reuse the node's port on 127.0.0.2. No other test can have it, because this node holds it on 127.0.0.1.
     let address = SocketAddr::from(([127, 0, 0, 2], server.address("PLAINTEXT").port()));
     let listener = format!("EXTRA://{address}");
     let added = [("listeners", listener.as_str()), ("listener.security.protocol.map", "EXTRA:PLAINTEXT")];

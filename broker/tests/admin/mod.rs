@@ -58,7 +58,7 @@ fn errors(codes: impl IntoIterator<Item = i16>) -> Vec<Option<ResponseError>> {
     codes.into_iter().map(ResponseError::try_from_code).collect()
 }
 
-/// Applies one operation to each of the keys.
+/// Sends IncrementalAlterConfigs with the same `operation` for each key, and returns the error, if any.
 async fn alter(
     client: &Client,
     (kind, name): (i8, &str),

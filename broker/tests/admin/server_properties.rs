@@ -29,7 +29,7 @@ impl Home {
         self.directory.path().join(name)
     }
 
-    /// Writes the file in Latin-1, with lines that end in CR.
+    /// Writes the server's properties file in Latin-1, with lines that end in CR.
     fn configure(&self, more: &str) {
         let text = format!(
             "# Zürich\nprocess.roles=broker,controller\nnode.id=1\ncontroller.listener.names=controller

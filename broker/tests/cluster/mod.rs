@@ -31,8 +31,7 @@ use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId, Offset, random_uuid, uuid_to_string};
 
 const MIB: u64 = 1 << 20;
-/// Room for the ballast, the controller's log and all that a test writes while its disk is not meant to be
-/// full.
+/// The default disk quota, large enough that no test fills the disk unintentionally.
 const ROOMY: u64 = 512 * MIB;
 
 /// One broker of the test cluster. The first broker is also the controller.
@@ -216,7 +215,7 @@ impl Cluster {
         assert_eq!(response.responses[0].error_code, 0, "{response:?}");
     }
 
-    /// Deletes a topic by asking the member `via`.
+    /// Deletes a topic by sending DeleteTopics to broker `via`.
     pub(crate) async fn delete_topic(&self, name: &str, via: i32) {
         let topic = DeleteTopicState::default().with_name(Some(topic_name(name)));
         let request = DeleteTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
@@ -240,7 +239,7 @@ impl Cluster {
         .await;
     }
 
-    /// A topic's only partition, as the member `via` has it.
+    /// Fetches the metadata of a topic's only partition from broker `via`.
     pub(crate) async fn partition(&self, topic: &str, via: i32) -> Option<MetadataResponsePartition> {
         let asked = MetadataRequestTopic::default().with_name(Some(topic_name(topic)));
         let request = MetadataRequest::default().with_topics(Some(vec![asked]));
@@ -326,7 +325,7 @@ impl Cluster {
         (answer.error_code == 0).then_some(answer.high_watermark)
     }
 
-    /// Retries while there is no leader, as when the leader's directory has just filled.
+    /// Fetches from the partition's leader, retrying while there is none, as when its disk has just filled up.
     async fn fetch_from_leader(&self, topic: &str, from: i64) -> PartitionData {
         const NOT_NOW: [ResponseError; 2] =
             [ResponseError::KafkaStorageError, ResponseError::NotLeaderOrFollower];
@@ -367,13 +366,13 @@ impl Cluster {
 }
 
 impl Member {
-    /// Leaves no more space on its disk than `bytes`.
+    /// Sets the broker's disk quota so that only `bytes` remain free.
     pub(crate) fn leave_free(&self, bytes: u64) {
         let used = self.disk.status().unwrap().mount.used_bytes;
         self.disk.set_quota(used + bytes).unwrap();
     }
 
-    /// Restores its disk's original size.
+    /// Resets the broker's disk quota to the default.
     pub(crate) fn enlarge(&self) {
         self.disk.set_quota(ROOMY).unwrap();
     }

@@ -8,7 +8,7 @@ use crate::sasl::server::Server;
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
     super.users=User:admin;User:ANONYMOUS\noffsets.topic.replication.factor=1\noffsets.topic.num.partitions=1";
 
-/// The option with which a command logs in.
+/// Builds the `--command-config` argument that authenticates as `user` with SCRAM.
 fn login(user: &str, password: &str) -> String {
     format!(
         "--command-config <(printf '%s\\n' security.protocol=SASL_PLAINTEXT sasl.mechanism=SCRAM-SHA-256 \

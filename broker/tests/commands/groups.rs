@@ -43,7 +43,7 @@ async fn a_group_is_described_reset_and_deleted_whatever_its_name() {
     cluster.stop().await;
 }
 
-/// Joins the group `live`, and returns when it has the partition of `t`.
+/// Joins the consumer group `live`, and waits until the new member is assigned topic `t`'s partition.
 async fn join(cluster: &Cluster) {
     let client = cluster.client(1).await;
     let mut request = ConsumerGroupHeartbeatRequest::default()

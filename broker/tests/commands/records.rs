@@ -30,7 +30,8 @@ async fn records_are_read_back_as_they_were_written() {
     assert_eq!(copied[0]["headers"], json!([{"key": "h", "value": "v"}]));
     assert_eq!([&copied[1]["key"], &copied[1]["value"]], [&json!("gone"), &Value::Null]);
 
-    // The Java client sends the key "abc" to partition 0 of 3, and "a-little-bit-long-string" to 2.
+    // Keys must be partitioned as by the Java client: "abc" to partition 0 of 3, and "a-little-bit-long-string" to
+    // partition 2.
     shell.ok("printf '%s\\n' abc=1 a-little-bit-long-string=2 | plimsoll topic produce keyed --key-separator =").await;
     assert_eq!(shell.ok("plimsoll topic consume keyed -p 0 --key-separator :").await, "abc:1\n");
     assert_eq!(shell.ok("plimsoll topic consume keyed -p 2").await, "2\n");

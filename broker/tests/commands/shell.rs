@@ -35,7 +35,7 @@ impl Shell {
             .unwrap()
     }
 
-    /// The standard output of a script that succeeds.
+    /// Runs a script, asserts that it succeeds, and returns its stdout.
     pub(crate) async fn ok(&self, script: &str) -> String {
         let output = self.run(script).await;
         assert!(output.status.success(), "{script}: {}", transcript(&output));

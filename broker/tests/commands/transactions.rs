@@ -68,7 +68,7 @@ async fn a_hidden_transaction_with_old_timestamps_is_aborted_only_by_force() {
     ])
     .await;
     let shell = Shell::new(setup.node.addresses()[0].1);
-    // The record's timestamp is in 1970.
+    // The transaction's record has a timestamp in 1970, so it is old enough to look like a hanging transaction.
     begin(&setup, "id").await;
     shell.ok("plimsoll acl add --principal User:other --operation write --transactional-id id").await;
     until("the ACL hides the id", async || !shell.ok("plimsoll transaction list").await.contains("Ongoing"))

@@ -55,7 +55,7 @@ async fn follow(cluster: &Cluster, disk: &QuotaDir, risk: &str, topic: &str) -> 
     let mut freed = 0;
     until(&format!("{option} has freed its bytes"), async || {
         freed = measure();
-        // Measuring a log waits for a deletion in progress.
+        // Request the advice again to wait for any deletion in progress, which blocks the measuring of logs.
         json(cluster.address(1), &["--advise"]).await;
         freed >= predicted / 10 * 9 && measure() == freed
     })
@@ -64,7 +64,8 @@ async fn follow(cluster: &Cluster, disk: &QuotaDir, risk: &str, topic: &str) -> 
     option["unread"].take()
 }
 
-/// Writes five segments under two keys, which the cleaner leaves alone.
+/// Writes five segments with two alternating keys to a compacted topic. `min.compaction.lag.ms` keeps the cleaner
+/// from compacting them yet.
 async fn write_compacted(cluster: &Cluster, topic: &str) {
     write(cluster, topic, &[1], 0).await;
     cluster.configure((2, topic), "min.compaction.lag.ms", "3600000").await;

@@ -1,5 +1,5 @@
-//! From generated full states, following the advice brings the directory back online, and loses only what the
-//! advice said it would. `ADVICE_SEED` replays one seed.
+//! Fills a log directory in random ways. Following `plimsoll log-dirs --advise` must bring it back online, and
+//! lose only the records that the advice predicted. `ADVICE_SEED` replays one seed.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::FileExt as _;
@@ -122,8 +122,8 @@ fn note_losses(option: &Value, topics: &mut [Topic]) {
     }
 }
 
-/// The next option to follow; `None` once the directory is online. It waits while none is needed, or while the
-/// `last` one is still taking effect.
+/// Polls `--advise` for the next suggested way to free space; `None` once the directory is online. Keeps polling
+/// while no action is needed, or the `last` one is still taking effect.
 async fn next_option(cluster: &Cluster, last: &Value) -> Option<Value> {
     let mut next = None;
     until(&format!("the directory is online, or there is other advice than {last}"), async || {

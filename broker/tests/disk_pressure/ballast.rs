@@ -46,8 +46,8 @@ async fn the_ballast_follows_the_number_of_logs_as_far_as_there_is_room() {
     logs.stop(None).await;
 }
 
-/// A node with the default ballast. It is a process of its own, because quotafs runs in this one and takes half
-/// of the file limit for its inodes.
+/// Starts a node with the default ballast size in a separate process, because quotafs uses half of the test
+/// process's file descriptor limit.
 async fn start_node(disk: &QuotaDir) -> (Child, String) {
     let [a, b, c] = [(); 3].map(|()| rand::random_range(1..255));
     let address = format!("127.{a}.{b}.{c}:9092");
@@ -94,8 +94,8 @@ async fn soak_retention_relieves_a_full_disk_with_10000_partitions() {
     until_reported(address, "the ballast has grown", |it| it["replicas"] == PARTITIONS && is_scaled(it))
         .await;
 
-    // A partition with records has a producer whose state retention has to save. It also has three open files
-    // in quotafs, beside the inodes, so the file limit decides how many get records.
+    // Write to as many partitions as the descriptor limit allows, so that retention has producer state to save for
+    // each. Every such partition keeps three more files open in quotafs.
     let keys = limit.unwrap_or(u64::MAX) / 8;
     let records: String =
         (0..5 * PARTITIONS).map(|index| format!("{}:{index:05000}\n", index % keys)).collect();

@@ -59,7 +59,8 @@ async fn try_commit(client: &Client, group: String, metadata_bytes: usize) -> bo
     code == 0
 }
 
-/// Sends an offset in a transaction, and returns the request that aborts it.
+/// Begins a transaction that commits a consumer offset, and returns the EndTxn request that would abort the
+/// transaction.
 async fn open_transaction(client: &Client) -> EndTxnRequest {
     find_coordinator(client, TRANSACTION_KEY, "id".to_owned()).await;
     let init = InitProducerIdRequest::default()
@@ -97,12 +98,12 @@ async fn commits_continue_behind_an_open_transaction_and_leave_it_room_to_end() 
     until("the transaction has an age", async || age().await >= 1.0).await;
     assert_eq!(metric(&metrics, "producer_ids").await, Some(1.0));
 
-    // The offsets of new groups are not superseded, so they use up the reserve.
+    // Use up the reserved space by committing offsets for ever new groups, which compaction cannot remove.
     let mut groups = 0..;
     for metadata_bytes in [4000, 0] {
         while try_commit(&client, groups.next().unwrap().to_string(), metadata_bytes).await {}
     }
-    // A step of compaction holds some of the reserve while it runs.
+    // Retry the abort, because a running compaction step temporarily takes some of the reserved space.
     until("the abort is accepted", async || client.call_at(abort.clone(), 3).await.unwrap().error_code == 0)
         .await;
     let describe = DescribeTransactionsRequest::default().with_transactional_ids(vec![text("id")]);

@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, until};
 #[tokio::test(flavor = "multi_thread")]
 async fn the_command_and_the_metrics_name_the_five_fastest_topics() {
     let metrics = metrics_address();
-    // In so long a window, the rates hardly depend on the speed of the test.
+    // Use a long window, so that the measured fill rates hardly depend on the speed of the test.
     let extra = [("metrics.listener", metrics.clone()), ("log.dir.fill.window.ms", "120000".to_owned())];
     let cluster = Cluster::start_with(1, |_| extra.to_vec()).await;
     until_directory(&cluster, 1, 0, "watermark_level", "normal").await;
@@ -62,7 +62,7 @@ async fn dev_works_and_warns_on_a_disk_that_is_96_percent_full() {
     let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
     let greeting = lines.next_line().await.unwrap().unwrap();
     let address = greeting.split(' ').nth(4).unwrap().trim_end_matches('.');
-    // The forecast needs a measurement from before the write.
+    // Wait for the first disk usage sample, which the forecast needs as its baseline.
     until("the directory is measured", async || {
         json(address, &[]).await["directories"][0]["watermark_level"] == "normal"
     })

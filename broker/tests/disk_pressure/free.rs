@@ -6,7 +6,8 @@ use super::support::*;
 use crate::cluster::Cluster;
 use crate::commands::shell::{Shell, column};
 
-/// Three brokers that are all full of `t`. A group has read two thirds of it, and none of `other`.
+/// Starts three brokers whose disks are full, mostly with topic `t`. A group has consumed two thirds of `t` and
+/// none of topic `other`.
 async fn full_cluster() -> Cluster {
     let cluster = start(3).await;
     write(&cluster, "t", &[1, 2, 3], 12).await;

@@ -15,7 +15,7 @@ async fn the_forecast_the_watermarks_status_metrics_and_advice_cover_inodes() {
         ("log.dir.fill.window.ms", "12000".to_owned()),
     ];
     let cluster = Cluster::start_with(1, |_| extra.to_vec()).await;
-    // The topic with the most segments is not among the five largest.
+    // Create five larger topics, so that the topic with the most segments is not in the top five by size.
     for number in 0..5 {
         cluster.create_topic(&format!("large{number}"), 1).await;
         cluster.produce_until_accepted(&format!("large{number}"), "key", 100_000).await;

@@ -22,7 +22,8 @@ async fn a_replica_moves_to_another_broker_with_a_reservation_and_a_rate_but_not
     let cluster = start(2).await;
     write(&cluster, "small", &[1], 1).await;
     write(&cluster, "t", &[1], 8).await;
-    // A topic that grows faster than the rate is not moved.
+    // Wait for the fill rate to reach 0, because a topic that grows faster than the move's rate limit is not
+    // moved.
     until_directory(&cluster, 1, 0, "fill_bytes_per_second", 0).await;
     for (key, value) in [("movements.held", "reassignment"), (RATE, "1"), (SCOPE, "cluster")] {
         cluster.configure(ALL_BROKERS, key, value).await;
@@ -68,7 +69,8 @@ async fn a_restarted_source_cancels_its_move_when_the_target_passes_its_mark() {
     cluster.stop().await;
 }
 
-/// Starts a move between two directories that is too slow to end. Returns the index of its source.
+/// Starts a replica move between two log directories, throttled so that it never finishes. Returns the source
+/// directory's index.
 async fn begin_slow_move(cluster: &Cluster, disks: &[quotafs::QuotaDir; 2]) -> usize {
     write(cluster, "t", &[1], 8).await;
     let source = disks.iter().position(|disk| disk.path().join("t-0").exists()).unwrap();
@@ -91,7 +93,8 @@ async fn a_replica_moves_to_another_directory_while_it_is_written() {
     let (cluster, disks) = start_with_two_disks().await;
     let source = begin_slow_move(&cluster, &disks).await;
     cluster.produce("t", "32", 1).await.unwrap();
-    // The move must stay unfinished under each: first a hold on reassignments, then Kafka's rate limit.
+    // Each of these settings must keep the move from finishing: first a hold on reassignments, then Kafka's rate
+    // limit.
     for changes in [
         [("movements.held", "reassignment"), (RATE, "100000000")],
         [(KAFKA_RATE, "1"), ("movements.held", "balancing")],

@@ -31,7 +31,7 @@ pub(crate) async fn alter_reassignment(cluster: &Cluster, topic: &str, brokers: 
     assert_eq!(cluster.client(1).await.call(request).await.unwrap().responses[0].partitions[0].error_code, 0);
 }
 
-/// Requests a directory for a topic's only partition, and returns the error code.
+/// Sends AlterReplicaLogDirs to move a topic's only partition to `path`, and returns the error code.
 pub(crate) async fn alter_log_dir(cluster: &Cluster, broker: i32, topic: &str, path: &str) -> i16 {
     let topic = AlterReplicaLogDirTopic::default().with_name(StrBytes::from_string(topic.to_owned()).into());
     let directory = AlterReplicaLogDir::default().with_path(path.to_owned().into());

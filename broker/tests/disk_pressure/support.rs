@@ -32,7 +32,8 @@ pub(crate) const CRITICAL: u64 = 12 * MIB;
 
 pub(crate) type Settings = Vec<(&'static str, String)>;
 
-/// Watermarks at 32, 24 and 16 MiB of free space, and small segments that go without delay.
+/// Broker settings with disk watermarks at 32, 24 and 16 MiB of free space, small segments, and no file deletion
+/// delay.
 pub(crate) fn settings() -> Settings {
     let settings = [
         ("log.dir.watermark.low.ratio", 0),
@@ -98,7 +99,8 @@ pub(crate) fn segments(directory: &Path, topic: &str) -> Vec<PathBuf> {
     segments
 }
 
-/// Fills a broker's only directory by a write to `topic`.
+/// Saturates a broker's only log directory: lowers the disk quota to leave no free space, then sends a write to
+/// `topic`, which must fail.
 pub(crate) async fn saturate(cluster: &Cluster, id: i32, topic: &str) {
     leave_free(disk(cluster, id), 0);
     cluster.produce(topic, "refused", RECORD_BYTES).await.unwrap_err();
@@ -203,7 +205,8 @@ pub(crate) async fn write_small_segments(cluster: &Cluster, topic: &str, segment
     }
 }
 
-/// Leaves broker 1 no inodes, and saturates it by a write to a topic of [`write_small_segments`].
+/// Saturates broker 1's log directory: leaves it no free inodes, then sends a write that must fail to roll a
+/// segment. `topic` must come from [`write_small_segments`].
 pub(crate) async fn use_up_inodes(cluster: &Cluster, topic: &str) {
     leave_free_inodes(disk(cluster, 1), 0);
     tokio::time::sleep(std::time::Duration::from_millis(3)).await;
