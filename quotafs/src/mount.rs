@@ -82,7 +82,7 @@ impl Mount {
         Ok(Self { volume, faults, kernel, path: path.to_owned(), session: Some(session) })
     }
 
-    /// Where it is mounted.
+    /// The mount point.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -92,7 +92,7 @@ impl Mount {
         &self.volume
     }
 
-    /// Its faults.
+    /// The mount's fault rules.
     pub fn faults(&self) -> &Faults {
         &self.faults
     }
@@ -107,7 +107,7 @@ impl Mount {
         Ok(self.kernel.sync()?)
     }
 
-    /// Collect the operations from now on.
+    /// Starts tracing the mount's operations.
     pub fn trace(&self) -> Trace {
         self.kernel.trace()
     }
@@ -124,10 +124,11 @@ impl Mount {
         }
         self.faults.clear();
         match self.session.take().map(BackgroundSession::umount_and_join) {
-            // The remaining users are served until this process exits.
+            // A forced unmount ignores `EBUSY`. Processes that still use the mount are served until this process
+            // exits.
             Some(Err(error)) if force && error.raw_os_error() == Some(libc::EBUSY) => Ok(()),
-            // `detach` has already unmounted. fuser tries again if the kernel has not yet closed the
-            // connection.
+            // Ignore `EINVAL`: `detach` has already unmounted, but fuser tries again if the kernel has not yet
+            // closed the connection.
             Some(Err(error)) if !force && error.raw_os_error() == Some(libc::EINVAL) => Ok(()),
             result => result.unwrap_or(Ok(())),
         }
@@ -179,7 +180,7 @@ fn config(volume: &Volume, threads: usize, uses_fusermount: bool) -> fuser::Conf
     config
 }
 
-/// The helper that mounts for users other than root, if it is installed.
+/// Looks up `fusermount3` in `PATH` and returns its file metadata.
 pub(crate) fn fusermount() -> Option<std::fs::Metadata> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).find_map(|directory| directory.join("fusermount3").metadata().ok())

@@ -17,7 +17,8 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// See proc_pid_stat(5).
+    /// Reads a process from `/proc/ID/stat`, or returns `None` if it has exited. See proc_pid_stat(5) for the
+    /// fields.
     pub(crate) fn with_id(id: u32) -> Option<Self> {
         let stat = stat_fields(id)?;
         let field = |number| field(&stat, number);
@@ -35,7 +36,7 @@ impl Process {
         all.take_while(move |process| process.id != own)
     }
 
-    /// Whether it has a file open for writing below one of these directories. Does not touch the files.
+    /// Whether the process has a file open for writing below one of `directories`. Does not access the files.
     pub(crate) fn writes_below(self, directories: &[PathBuf]) -> bool {
         let descriptors = std::fs::read_dir(format!("/proc/{}/fd", self.id)).into_iter().flatten().flatten();
         descriptors.into_iter().any(|link| {
@@ -68,14 +69,15 @@ pub(crate) fn ids() -> impl Iterator<Item = u32> {
 pub(crate) fn children(id: u32) -> Vec<u32> {
     match std::fs::read_to_string(format!("/proc/{id}/task/{id}/children")) {
         Ok(listed) => listed.split_whitespace().filter_map(|child| child.parse().ok()).collect(),
-        // The kernel was built without CONFIG_PROC_CHILDREN.
+        // Scan all processes instead: the `children` file requires `CONFIG_PROC_CHILDREN`.
         Err(_) => ids().filter(|child| Process::with_id(*child).is_some_and(|it| it.parent == id)).collect(),
     }
 }
 
 /// The id of a thread's process.
 pub(crate) fn of_thread(thread: u32) -> Option<u32> {
-    // Only a process's first thread has a pidfd, which is much cheaper to get than its status.
+    // Fast path: `pidfd_open` succeeds only for a main thread, whose ID is the PID. It is much cheaper than
+    // reading `/proc/ID/status`.
     if pidfd_open(Pid::from_raw(i32::try_from(thread).ok()?)?, PidfdFlags::empty()).is_ok() {
         return Some(thread);
     }

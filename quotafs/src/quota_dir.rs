@@ -91,7 +91,7 @@ impl Builder {
         self
     }
 
-    /// As [`power_loss`](Self::power_loss), under this model's rules.
+    /// Turns on durability tracking like [`power_loss`](Self::power_loss), with the given durability model.
     pub fn model(mut self, model: Model) -> Self {
         self.model = Some(model);
         self
@@ -134,7 +134,7 @@ impl QuotaDir {
         Builder::default()
     }
 
-    /// Where it is mounted.
+    /// The mount point.
     pub fn path(&self) -> &Path {
         self.watched.mount.path()
     }
@@ -171,7 +171,7 @@ impl QuotaDir {
         self.watched.mount.sync().map_err(|source| Error::Io { operation: "sync", source })
     }
 
-    /// Collect the operations from now on.
+    /// Starts tracing the mount's operations.
     pub fn trace(&self) -> Trace {
         self.watched.mount.trace()
     }

@@ -23,13 +23,13 @@ use rustix::net::{
 const ARCHITECTURE: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
 const IS_SUPPORTED: bool = cfg!(any(target_arch = "x86_64", target_arch = "aarch64"));
 
-/// The warning for a command whose calls could not be watched.
+/// The warning shown when `sync(2)` and `syncfs(2)` cannot be intercepted.
 pub(crate) const UNSEEN: &str = "sync(2) and syncfs(2) make nothing durable here: they are seen only in a command, and \
                                  only with seccomp's user notification. A workload that relies on them must run \
                                  `quotafs sync \"$QUOTAFS_DIR\"`.";
 
-/// The thread that serves the calls of one command. It ends when the last of the command's processes has been
-/// reaped.
+/// A thread that handles one command's intercepted `sync(2)` and `syncfs(2)` calls. It exits once all of the
+/// command's processes have been reaped.
 #[derive(Debug)]
 pub(crate) struct SyncCalls {
     is_unseen: Arc<AtomicBool>,
@@ -58,7 +58,7 @@ impl SyncCalls {
         Ok(Self { is_unseen })
     }
 
-    /// Whether the kernel or a sandbox has refused the filter. It is known once the command has been started.
+    /// Whether the kernel or a sandbox rejected the seccomp filter. Only meaningful once the command has started.
     pub(crate) fn is_unseen(&self) -> bool {
         self.is_unseen.load(Ordering::Relaxed)
     }
@@ -144,7 +144,7 @@ fn serve(listener: &OwnedFd, device: (u32, u32), on_sync: impl Fn(u32)) {
         let mut call: libc::seccomp_notif = unsafe { std::mem::zeroed() };
         // SAFETY: the request writes one such structure.
         if unsafe { libc::ioctl(listener.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_RECV, &raw mut call) } != 0 {
-            // The caller has been killed.
+            // The calling process was killed, so there is no notification to answer.
             continue;
         }
 

@@ -14,16 +14,17 @@ use serde::{Deserialize, Serialize};
 use crate::fault::{Call, Effect, ErrorNumber, Operation, Subject, When};
 use crate::process;
 
-/// The operations that are kept for a reader. Older ones are dropped.
+/// The maximum number of unread operations in a trace. The oldest are dropped beyond this.
 const QUEUE_MAX: usize = 100_000;
 
 /// A completed operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Traced {
-    /// Its number, from 1. A gap in a trace means that its reader was too slow.
+    /// The sequence number, starting at 1. A gap means that operations were dropped because the trace was read too
+    /// slowly.
     pub number: u64,
-    /// When it began, in microseconds since 1970.
+    /// The operation's start time, in microseconds since 1970.
     pub time_us: u64,
     /// The caller's process id; 0 for the kernel.
     pub process: u32,
@@ -142,7 +143,7 @@ impl Observers {
         self.0.is_observed.load(Ordering::Acquire)
     }
 
-    /// Announce an operation. Returns the faults that the observers inject.
+    /// Notifies the observers that an operation is starting. Returns the faults that they want injected.
     pub(crate) fn begin(&self, call: &Call, subject: &dyn Subject) -> (Observation, Vec<(Effect, When)>) {
         let mut observation = Observation::default();
         let mut faults = Vec::new();

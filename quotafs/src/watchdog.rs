@@ -61,8 +61,8 @@ impl Watchdog {
     pub(crate) fn start(path: &Path, connection: Connection) -> io::Result<Self> {
         let mut command = command(path, connection);
         let ((started, start), (held, hold)) = (channel(), channel::<()>());
-        // Only this thread's descriptor table has the pipe, and this thread never calls into the mount, so
-        // the pipe closes when the process dies.
+        // Hold the watchdog's stdin pipe in a thread with a private descriptor table. That thread never calls into
+        // the mount, so the pipe closes when the process is killed, even if other threads are stuck.
         std::thread::Builder::new().name(THREAD_NAME.to_owned()).spawn(move || {
             let mut process = close_descriptors(libc::CLOSE_RANGE_UNSHARE).and_then(|()| command.spawn());
             let _pipe = process.as_mut().ok().and_then(|process| process.stdin.take());
@@ -81,17 +81,18 @@ impl Drop for Watchdog {
     }
 }
 
-/// Whether this is a watchdog's thread. As it starts, it closes its copies of the process's descriptors, and
-/// every mount on which the process has an open file sees those closes.
+/// Whether `thread` is a watchdog's helper thread. At startup it closes its copies of the process's descriptors,
+/// which causes FUSE flush requests that callers should ignore.
 pub(crate) fn is_own_thread(thread: u32) -> bool {
     crate::process::name(thread).is_some_and(|name| name == THREAD_NAME.as_bytes())
 }
 
-/// The watchdog waits between `fork` and `exec`, and executes `fusermount3` only if it cannot unmount.
+/// Builds the watchdog command. The child waits between `fork` and `exec` for its stdin to close, then unmounts.
+/// It executes `fusermount3` only if it lacks the privilege to unmount.
 fn command(path: &Path, connection: Connection) -> Command {
     let mut command = Command::new("fusermount3");
     command.arg("-uqz").arg("--").arg(path).current_dir("/");
-    // A signal to the mount's process group must not kill the watchdog.
+    // Use a separate process group, so that a signal to the FUSE server's group does not kill the watchdog.
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
     let watch = move || {
         // This also closes the pipe on which `spawn` waits for the `exec`, so `spawn` returns.

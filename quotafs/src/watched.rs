@@ -50,8 +50,8 @@ impl Watched {
 
 impl Drop for Watched {
     fn drop(&mut self) {
-        // Files may still be open, for example in threads of a test that has panicked. This process could not
-        // exit while the kernel waits for a response about one of them.
+        // Abort the FUSE connection, because files may still be open, for example after a test panics. A pending
+        // request on such a file would keep this process from exiting.
         if !self.connection.end()
             && let Err(error) = detach(self.mount.path(), true)
         {

@@ -1,4 +1,4 @@
-//! Every pair of conditions, on several operations, against a model.
+//! Checks every pair of fault rule conditions against a reference model, for several operations.
 
 use std::path::PathBuf;
 
@@ -32,7 +32,7 @@ impl Subject for Case {
     }
 }
 
-/// Each combination of the properties that an operation's calls can have, three times.
+/// Generates test calls of `operation`, covering each combination of call properties three times.
 fn calls(operation: Operation) -> Vec<Case> {
     let case = |index: u64| {
         let bit = |number: u32| index >> number & 1;

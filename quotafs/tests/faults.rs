@@ -296,7 +296,7 @@ fn the_caller_is_killed() {
 
 const NONE: [usize; 0] = [];
 
-/// Which of ten writes fail.
+/// Makes ten writes under an `EIO` rule restricted by `only`, and returns the indices of those that fail.
 fn failing(disk: &QuotaDir, only: Only) -> Vec<usize> {
     let file = File::create(disk.path().join("file")).unwrap();
     disk.faults().add(Rule::new("some", eio()).on([Operation::Write]).only(only)).unwrap();

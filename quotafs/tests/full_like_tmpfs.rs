@@ -112,7 +112,7 @@ impl<'a> Side<'a> {
         self.slots[slot].as_ref().ok_or(Errno::BADF)
     }
 
-    /// The result of a step.
+    /// Executes a step and returns the values to compare between quotafs and tmpfs.
     fn run(&mut self, step: &Step) -> Result<Vec<u64>, Errno> {
         let nothing = Vec::new;
         match *step {
@@ -167,7 +167,7 @@ impl<'a> Side<'a> {
                 let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
                 fallocate(self.slot(slot)?, flags, offset, length).map(|()| nothing())
             }
-            // The exact offset may differ: an unwritten extent may count as data or as a hole.
+            // Do not compare the exact offset: a filesystem may treat an unwritten extent as data or as a hole.
             Step::SeekHole { slot, offset } => {
                 let at = seek(self.slot(slot)?, SeekFrom::Hole(offset))?;
                 Ok(vec![u64::from(at >= offset)])
@@ -287,7 +287,8 @@ struct Pair {
 }
 
 impl Pair {
-    /// `inodes` of 0 is no limit. A tmpfs counts each further link as an inode; disks and quotafs do not.
+    /// Mounts quotafs and a tmpfs with a limit of `inodes` (0 for none). Unlike quotafs, tmpfs counts each extra
+    /// hard link against that limit.
     fn new(inodes: u64, directory: &Path) -> Self {
         let disk = QuotaDir::builder().parent(directory).quota(BLOCKS * BLOCK);
         let disk = if inodes > 0 { disk.inodes(inodes) } else { disk }.build().unwrap();
@@ -320,8 +321,8 @@ impl Pair {
             prop_assert_eq!(ours.run(step), model.run(step), "step {}: {:?}", index, step);
             let (space, of_model) = (ours.space(), model.space());
             if of_model[4] < space[4] && space[..4] == of_model[..4] && ours.has_deleted_file() {
-                // tmpfs keeps a removed directory's inode while a deleted file from it is open, so it runs
-                // out of inodes sooner.
+                // Stop comparing: unlike quotafs, tmpfs keeps a removed directory's inode while a deleted file
+                // from it is open, so it runs out of inodes sooner.
                 break;
             }
             let shown = ..self.comparable;

@@ -1,4 +1,5 @@
-//! Programs that promise durability keep it, and those that do not are caught.
+//! Runs real databases under simulated power loss. They must lose no data when they sync, and must lose some when
+//! they do not.
 
 use std::fs::File;
 
@@ -10,7 +11,7 @@ use rusqlite::Connection;
 
 const TABLE: TableDefinition<u64, u64> = TableDefinition::new("numbers");
 
-/// A database whose file has a durable name.
+/// Creates a database and syncs its directory, so that the file survives a power loss.
 fn database(disk: &QuotaDir) -> Database {
     let database = Database::create(disk.path().join("database")).unwrap();
     File::open(disk.path()).unwrap().sync_all().unwrap();
@@ -24,14 +25,14 @@ fn commit(database: &Database, number: u64, durability: Durability) -> Result<()
     Ok(transaction.commit()?)
 }
 
-/// The count of numbers that survive a power loss.
+/// Commits 20 rows, simulates a power loss, and returns how many rows survive.
 fn found_after_crash(durability: Durability, survives: Survives) -> u64 {
     let disk = QuotaDir::builder().power_loss().build().unwrap();
     let writer = database(&disk);
     commit(&writer, 0, Durability::Immediate).unwrap();
     (1..20).for_each(|number| commit(&writer, number, durability).unwrap());
     disk.crash(survives).unwrap();
-    // The process's open files no longer reach the disk.
+    // The crash invalidated all open files, so dropping the database cannot flush anything.
     drop(writer);
     let database = Database::create(disk.path().join("database")).unwrap();
     let transaction = database.begin_read().unwrap();
@@ -59,7 +60,7 @@ fn a_database_sees_a_failed_sync() {
     disk.faults().clear();
 }
 
-/// SQLite with a table, whose write-ahead log is synced as `synchronous` says.
+/// Opens a SQLite database in WAL mode with the given `synchronous` setting, and creates the test table.
 fn sqlite(disk: &QuotaDir, synchronous: &str) -> rusqlite::Result<Connection> {
     let connection = Connection::open(disk.path().join("sqlite"))?;
     // Without exclusive locking SQLite maps a file, and accessing that after the crash would kill the test.
@@ -74,7 +75,7 @@ fn insert(connection: &Connection, number: i64) -> rusqlite::Result<usize> {
     connection.execute("insert into numbers values (?)", [number])
 }
 
-/// The count of twenty rows that survive a power loss, if the database is readable.
+/// Inserts 20 rows, simulates a power loss, and returns how many rows survive.
 fn rows_after_crash(synchronous: &str, survives: Survives) -> rusqlite::Result<i64> {
     let disk = QuotaDir::builder().power_loss().build().unwrap();
     let writer = sqlite(&disk, synchronous).unwrap();

@@ -1,4 +1,4 @@
-//! Data that did not fit is absent, also from the kernel's cache.
+//! Data from a write that failed on a full disk must not be readable, even from the page cache.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -15,7 +15,7 @@ fn refused_data_is_not_readable_from_the_page_cache() {
 
     assert_eq!(file.write_at(&[1; 30_000], 0).unwrap(), 16_384);
     assert_eq!(ones(), 16_384);
-    // Whole pages, and parts of pages that were just read.
+    // Try writes of whole pages and of parts of cached pages. Each must fail and leave the content unchanged.
     for (offset, length) in [(32_768, 8_192), (33_000, 100), (33_000, 10_000)] {
         file.write_at(&vec![1; length], offset).unwrap_err();
         assert_eq!(ones(), 16_384, "{length} bytes at {offset}");

@@ -140,7 +140,7 @@ impl Names {
         self.all.lock().is_new(id)
     }
 
-    /// The inodes that a power loss would link again under a previous name.
+    /// Returns the inodes whose unsynced unlink or rename a power loss would undo.
     pub(crate) fn durable(&self) -> HashSet<InodeId> {
         self.all.lock().changed.values().filter_map(Changed::previous).collect()
     }
@@ -198,7 +198,8 @@ impl State {
         changed
     }
 
-    /// Groups these entries with their transitive rename partners. Each group becomes durable atomically.
+    /// Groups each entry in `names` with all entries connected to it by renames. Each group becomes durable
+    /// atomically.
     fn groups(&self, names: impl Iterator<Item = Name>) -> Vec<Vec<Name>> {
         let mut seen = HashSet::new();
         let mut groups = Vec::new();

@@ -61,7 +61,8 @@ impl Pin {
         }
     }
 
-    /// A read-write descriptor. The pin must have been created from one.
+    /// Returns a read-write descriptor for the inode. The `Pin` must have been created from a read-write
+    /// descriptor.
     pub(super) fn file(&self) -> Result<Arc<OwnedFd>, Errno> {
         match &self.0 {
             Place::Local(descriptor) => Ok(descriptor.clone()),
@@ -87,7 +88,7 @@ impl Drop for Pin {
 /// A thread with a descriptor table of its own.
 #[derive(Debug)]
 struct Table {
-    /// Its `fd` directory in `/proc`.
+    /// The thread's `fd` directory in `/proc`.
     directory: PathBuf,
     messages: SyncSender<Message>,
     count: AtomicU64,
@@ -134,7 +135,7 @@ fn serve(inbox: &Receiver<Message>) {
         match message {
             Message::Open(path, reply) => {
                 let opened = open(path, PATH_ONLY, Mode::empty()).ok();
-                // The caller waits for the reply.
+                // The send cannot fail, because the caller is waiting for the reply.
                 let _ = reply.send(opened.as_ref().map(AsRawFd::as_raw_fd));
                 held.extend(opened.map(|descriptor| (descriptor.as_raw_fd(), descriptor)));
             }

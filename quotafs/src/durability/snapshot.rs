@@ -1,5 +1,5 @@
-//! A disk at the moment of a power loss, from which the state after any subset of its unsynced changes can be
-//! made.
+//! A snapshot of the filesystem at a power loss. It can build the crash state that results from losing any subset
+//! of the unsynced changes.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ffi::OsString;

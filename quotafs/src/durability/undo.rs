@@ -1,4 +1,4 @@
-//! The changes that take a file back to its state after a power loss.
+//! Computes the changes that roll a file back to the state in which a power loss would leave it.
 //!
 //! A dry run measures an [`Undo`] and a crash applies it, so the two cannot disagree.
 
@@ -44,7 +44,7 @@ impl<'a> Undo<'a> {
         self.blocks.extend(blocks.iter().map(|(block, data)| (*block, data.as_slice())));
     }
 
-    /// Add the unsynced changes that `fate` does not keep.
+    /// Adds to this undo the unsynced changes that do not survive the crash, according to `fate`.
     pub(super) fn lose(&mut self, unsynced: &'a Unsynced, fate: Fate<'_>) -> Result<(), Errno> {
         let is_committed = fate.journal == Journal::Committed;
         if fate.keeps_inode() && (fate.keeps_all_blocks() || is_committed && unsynced.is_flushed) {
@@ -58,7 +58,7 @@ impl<'a> Undo<'a> {
             allocated.remove(durable_size.div_ceil(BLOCK_BYTES)..u64::MAX);
         }
 
-        // Data in newly allocated blocks is unreachable without the transaction that allocated them.
+        // A newly allocated block is also lost if the journal transaction that allocated it is lost.
         let is_new =
             |block| !allocated.contains(block) || is_truncated && block >= unsynced.min_size / BLOCK_BYTES;
         let is_lost = |block| !fate.keeps(block) || fate.journal == Journal::Lost && is_new(block);
@@ -91,7 +91,7 @@ impl<'a> Undo<'a> {
         Ok(())
     }
 
-    /// The number of bytes that change, appear or disappear.
+    /// The number of bytes that applying this undo would change, add or remove.
     pub(super) fn bytes(&self) -> Result<u64, Errno> {
         let common = self.size.min(self.current_size);
         let holes = self.holes.runs().cloned().flatten().map(|block| (block, [].as_slice()));
@@ -110,7 +110,8 @@ impl<'a> Undo<'a> {
     }
 
     pub(super) fn apply(&self) -> Result<(), Errno> {
-        // Truncating to the same length frees the space that was allocated beyond it.
+        // Truncate even at an unchanged length when restoring the allocation, to free the blocks preallocated past
+        // EOF.
         if self.size != self.current_size || self.allocated.is_some() {
             ftruncate(&self.file, self.size)?;
         }
@@ -143,7 +144,7 @@ pub(super) fn within(extents: &Extents, blocks: Range<u64>) -> impl Iterator<Ite
     runs.filter(|run| !run.is_empty())
 }
 
-/// The bytes that a file of `size` has in a block.
+/// The number of bytes of block `block` that lie before EOF in a file of `size` bytes.
 pub(super) fn bytes_in(block: u64, size: u64) -> usize {
     usize::try_from(size.saturating_sub(block * BLOCK_BYTES)).map_or(BLOCK, |left| left.min(BLOCK))
 }

@@ -128,7 +128,7 @@ impl Active {
                 let all: Vec<_> = ErrorNumber::all_of(call.operation).collect();
                 return Err(self.draw(all.iter().map(|errno| (errno, &1)), hit));
             }
-            // The plan's executor applies the other effects.
+            // Only fail the call here. The power loss itself is simulated by the code that runs the `Plan`.
             Effect::PowerLoss(_) => return Err(Errno::IO),
             Effect::Hang => self.release.wait_while(&mut self.released.lock(), |released| !*released),
             Effect::ReadOnly => {
@@ -139,7 +139,7 @@ impl Active {
             }
             Effect::Kill => {
                 if let Some(caller) = i32::try_from(call.thread).ok().and_then(Pid::from_raw) {
-                    // The caller may already have exited.
+                    // Ignore errors: the calling process may already have exited.
                     let _ = kill_process(caller, Signal::KILL);
                 }
                 return Err(Errno::INTR);
@@ -171,7 +171,7 @@ impl Active {
     }
 
     fn delay_ms(&self, hit: u64) -> Option<f64> {
-        // Two draws for each hit.
+        // Draw two random numbers each time the rule fires, because the normal distribution needs both.
         let first = random::fraction(self.seed, 2 * hit);
         let second = random::fraction(self.seed, 2 * hit + 1);
         match self.rule.effect {

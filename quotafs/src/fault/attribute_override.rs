@@ -9,7 +9,7 @@ use crate::volume::Attributes;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AttributeOverride {
-    /// Length.
+    /// The file size.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "super::input::optional_bytes")]
     pub bytes: Option<u64>,
     /// The allocated size.
@@ -18,13 +18,13 @@ pub struct AttributeOverride {
     /// Permissions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<u32>,
-    /// User.
+    /// The owner's user ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub uid: Option<u32>,
-    /// Group.
+    /// The group ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gid: Option<u32>,
-    /// Hard links.
+    /// The hard link count.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub links: Option<u32>,
     /// Last access, in seconds since 1970.

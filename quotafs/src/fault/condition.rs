@@ -62,16 +62,16 @@ pub struct Only {
     /// The maximum file size.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_bytes")]
     pub file_bytes_max: Option<u64>,
-    /// While the mount has less free space than this.
+    /// Fires only while the mount has fewer free bytes than this.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_bytes")]
     pub free_bytes_below: Option<u64>,
-    /// While the mount has at least this much free space.
+    /// Fires only while the mount has at least this many free bytes.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_bytes")]
     pub free_bytes_from: Option<u64>,
-    /// For this many milliseconds after the rule is added.
+    /// Fires only for this many milliseconds after the rule is added.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::optional_milliseconds")]
     pub for_ms: Option<u64>,
-    /// Alternately on and off, for `(on, off)` milliseconds.
+    /// `(on, off)`: the rule is active for `on` milliseconds, then inactive for `off` milliseconds, repeatedly.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::pair_of_milliseconds")]
     pub alternating_ms: Option<(u64, u64)>,
     /// Fires only after matching calls have transferred this many bytes.
@@ -80,13 +80,13 @@ pub struct Only {
     /// Fires only on the nth matching call, counting from 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nth: Option<u64>,
-    /// Every nth matching call.
+    /// Fires on every nth matching call.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub every: Option<u64>,
     /// Fires on each matching call with this probability, using the mount's seed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probability: Option<f64>,
-    /// The maximum number of hits.
+    /// The maximum number of times that the rule fires.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hits: Option<u64>,
 }
@@ -117,7 +117,7 @@ impl Only {
     /// Evaluates the conditions that depend only on this call.
     pub(super) fn holds(&self, call: &Call, subject: &dyn Subject, age_ms: u64) -> bool {
         let in_turn = |(on, off): (u64, u64)| age_ms % on.saturating_add(off).max(1) < on;
-        // A truncation touches the byte at its new length.
+        // Treat a call without a length, such as a truncate, as touching the single byte at its offset.
         let last = call.offset.saturating_add(call.length.saturating_sub(1));
         let touches = |(start, end)| call.operation.has_range() && call.offset < end && last >= start;
         self.for_ms.is_none_or(|for_ms| age_ms < for_ms)

@@ -12,10 +12,10 @@ use super::{Effect, Operation};
 /// The maximum number of events retained for readers.
 const EVENTS_MAX: usize = 100_000;
 
-/// One hit of a rule.
+/// A record of one firing of a fault rule.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Event {
-    /// Its number, from 1.
+    /// The event's sequence number, starting at 1.
     pub number: u64,
     /// The time of the hit, in milliseconds since 1970.
     pub time_ms: u64,

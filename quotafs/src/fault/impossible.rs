@@ -13,7 +13,7 @@ pub(super) fn reason(rule: &Rule) -> Option<&'static str> {
     }
 }
 
-/// Conditions that exclude every call.
+/// Returns an error message if no call can satisfy the conditions.
 fn contradiction(only: &Only) -> Option<&'static str> {
     let is_skipped = |(nth, every): (u64, u64)| !nth.is_multiple_of(every);
     first_of([
@@ -35,7 +35,7 @@ fn contradiction(only: &Only) -> Option<&'static str> {
     ])
 }
 
-/// Conditions that exclude every call of one operation.
+/// Returns an error message if no call of `operation` can satisfy the conditions.
 fn conflict(only: &Only, operation: Operation) -> Option<&'static str> {
     let is_empty = operation.created_kind().is_some();
     first_of([

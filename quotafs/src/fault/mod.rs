@@ -103,8 +103,8 @@ impl Faults {
         Self { shared: Arc::new(Shared { seed, has_record, ..Shared::default() }) }
     }
 
-    /// After a rule's power loss, refuse changes by every process until the rule is removed. Without this,
-    /// only the program that was using the mount is refused, and never the process that serves it.
+    /// Makes a simulated power loss reject writes from every process until its rule is removed. By default, it
+    /// only affects the program that was using the mount, and never the FUSE server's own process.
     pub fn stay_off(&self) {
         self.shared.stays_off.store(true, Ordering::Release);
     }
@@ -115,7 +115,7 @@ impl Faults {
         self.shared.rules.write().roots.push(root);
         drop(changing);
         if self.in_force() {
-            // The rules are already validated.
+            // Rebuild the rule set for the new root. This cannot fail, because the rules are already validated.
             let _ = self.change(|_| ());
         }
     }
@@ -142,7 +142,7 @@ impl Faults {
     /// Remove a rule; calls that hang on it resume. False if there is none of this name.
     pub fn remove(&self, name: &str) -> bool {
         let is_there = self.shared.rules.read().all.iter().any(|active| active.rule.name == name);
-        // The remaining rules are already validated.
+        // `change` cannot fail here, because the remaining rules are already validated.
         is_there && self.change(|all| all.retain(|active| active.rule.name != name)).is_ok()
     }
 
@@ -249,7 +249,7 @@ impl Faults {
         ((!hits.is_empty()).then(|| Plan::new(hits, *call, path)), caching)
     }
 
-    /// A plan for effects that a sweep injects directly, without an installed rule.
+    /// Builds a plan that injects `effects` into `call` without an installed rule. Used by `quotafs sweep`.
     pub(crate) fn plan_effects(&self, call: &Call, path: PathBuf, effects: Vec<(Effect, When)>) -> Plan {
         let rules = effects.into_iter().map(|(effect, when)| Rule { when, ..Rule::new("sweep", effect) });
         let hits = rules.filter_map(|rule| Active::new(rule, self.shared.seed, Arc::default()).ok());

@@ -7,7 +7,7 @@ use super::Kind;
 
 macro_rules! operations {
     ($($name:ident)*) => {
-        /// A request of the kernel, by the name of the system call that causes it.
+        /// A FUSE operation, named after the system call that causes it.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
         #[serde(rename_all = "snake_case")]
         #[expect(missing_docs, reason = "each is called as the system call is")]
@@ -80,7 +80,7 @@ const ALIASES: [(Operation, &[&str]); 14] = {
 };
 
 impl Operation {
-    /// The operations that a name stands for: one, or those of a group.
+    /// Resolves an operation name, a system call alias or a group name such as `sync` to its operations.
     pub fn named(name: &str) -> Result<Vec<Self>, String> {
         let name = &*name.trim().to_ascii_lowercase().replace('-', "_");
         if let Some((operation, _)) = ALIASES.iter().find(|(_, aliases)| aliases.contains(&name)) {
@@ -98,27 +98,27 @@ impl Operation {
         })
     }
 
-    /// Whether it changes something on the disk.
+    /// Whether the operation modifies the filesystem.
     pub fn changes(self) -> bool {
         self.is_in("changes")
     }
 
-    /// Whether it makes something durable.
+    /// Whether the operation syncs a file or directory.
     pub fn is_sync(self) -> bool {
         self.is_in("sync")
     }
 
-    /// Whether it creates, removes or renames a directory entry.
+    /// Whether the operation creates, removes or renames a directory entry.
     pub fn is_about_names(self) -> bool {
         self.is_in("names")
     }
 
-    /// Whether it has an offset in a file.
+    /// Whether the operation takes a file offset.
     pub(crate) fn has_range(self) -> bool {
         self.is_in("data") || matches!(self, Self::Fallocate | Self::Truncate)
     }
 
-    /// The kind of file that it creates.
+    /// The type of file that the operation creates, if any.
     pub(super) fn created_kind(self) -> Option<Kind> {
         match self {
             Self::Create => Some(Kind::File),

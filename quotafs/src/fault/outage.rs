@@ -14,8 +14,9 @@ pub(super) enum Outage {
 }
 
 impl Outage {
-    /// The caller, the processes that have a file open for writing in the mount, and their descendants. The
-    /// process that serves the mount is exempt: it is the test, and reopens its files after the crash.
+    /// Creates an outage for the caller, the processes with a file open for writing in the mount, and their
+    /// descendants. The FUSE server's process is exempt, so that a test that embeds it can reopen files after the
+    /// crash.
     pub(super) fn of_program(thread: u32, mountpoints: &[PathBuf]) -> Self {
         let caller = process::of_thread(thread);
         let all: Vec<_> = process::ids().filter_map(Process::with_id).collect();

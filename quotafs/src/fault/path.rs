@@ -12,7 +12,7 @@ pub(super) fn globs(path: &str, roots: &[PathBuf]) -> Vec<String> {
     if path.is_empty() {
         return vec![String::new()];
     }
-    // A leading slash also stands for the root of the mount.
+    // Try an absolute path both with the mount point stripped and as relative to the root of the mount.
     let inside = roots.iter().filter_map(|root| Path::new(path).strip_prefix(root).ok()?.to_str());
     let mut globs = Vec::new();
     for components in inside.chain([path]).filter_map(components) {

@@ -80,7 +80,7 @@ impl Plan {
         self.power_loss.get().copied()
     }
 
-    /// Append the hits of another plan for the same call.
+    /// Merges in the fired rules of another plan for the same call.
     pub(crate) fn and(mut self, other: Self) -> Self {
         self.hits.extend(other.hits);
         self
@@ -92,7 +92,7 @@ impl Plan {
         rules.filter(|active| matches!(active.rule.effect, Effect::PowerLoss(_)))
     }
 
-    /// Run the operation, or fail it.
+    /// Runs `operation`, injecting the planned faults before and after it.
     pub fn run<T>(&self, operation: impl FnOnce() -> Result<T, Errno>) -> Result<T, Errno> {
         self.act(When::Before)?;
         let done = operation()?;
@@ -112,7 +112,7 @@ impl Plan {
         })
     }
 
-    /// Whether the disk has to seem full.
+    /// Whether the plan simulates a full disk.
     pub fn is_full(&self) -> bool {
         self.effects().any(|(effect, ..)| *effect == Effect::Full)
     }
@@ -140,7 +140,7 @@ impl Plan {
         })
     }
 
-    /// The way in which a sync must fail.
+    /// If the plan fails a sync, returns what happens to the unsynced data.
     pub fn failed_sync(&self) -> Option<Aftermath> {
         self.effects().find_map(|(effect, ..)| match effect {
             Effect::FailedSync(aftermath) => Some(*aftermath),
@@ -153,7 +153,8 @@ impl Plan {
         self.hits.iter().map(|(active, hit)| (&active.rule.effect, active.seed, *hit))
     }
 
-    /// Applies the faults to the data of a read. `past` returns the range's stale content.
+    /// Applies the faults to the data of a read. `past` returns the range's earlier content, for
+    /// `Corruption::Stale`.
     pub fn damage_read(
         &self,
         data: &mut Vec<u8>,
@@ -170,8 +171,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Applies the faults to the data of a write. `old` returns the range's current content, with zeros for
-    /// holes, and `past` its stale content.
+    /// Applies the faults to the data of a write. `old` returns the range's current content, with zeros for holes.
+    /// `past` returns its earlier content, for `Corruption::Stale`.
     pub fn damage_write(
         &self,
         mut data: Vec<u8>,

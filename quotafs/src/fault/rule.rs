@@ -59,7 +59,7 @@ pub enum RuleError {
         /// The problem.
         reason: String,
     },
-    /// An operation cannot have the effect.
+    /// One of the rule's operations does not support its effect.
     #[error("rule `{name}`: {operation} cannot have this effect; it is for {allowed}")]
     Effect {
         /// The rule.
@@ -106,14 +106,14 @@ impl Rule {
         }
     }
 
-    /// Only on these operations.
+    /// Restricts the rule to these operations.
     #[must_use]
     pub fn on(mut self, operations: impl IntoIterator<Item = Operation>) -> Self {
         self.operations.extend(operations);
         self
     }
 
-    /// Only on paths in the mount that match this glob.
+    /// Restricts the rule to paths in the mount that match this glob.
     #[must_use]
     pub fn at(mut self, path: impl Into<String>) -> Self {
         self.path = path.into();
@@ -127,7 +127,7 @@ impl Rule {
         self
     }
 
-    /// Only under these conditions.
+    /// Restricts the rule to calls that meet these conditions.
     #[must_use]
     pub fn only(mut self, only: Only) -> Self {
         self.only = only;

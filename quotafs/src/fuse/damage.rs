@@ -38,7 +38,8 @@ pub(super) fn write(
     let mut reported = damaged.length;
     for (offset, part) in damaged.parts.iter().filter(|(_, part)| !part.is_empty()) {
         let written = write(*offset, part)?;
-        // A real short write is reported even under a fault.
+        // If the underlying write was itself short, report its count even if the fault would claim a complete
+        // write.
         if written < part.len() {
             reported = reported.min(written);
         }

@@ -15,7 +15,7 @@ use crate::volume::{CrashError, InodeId, Volume};
 /// An invalidation that takes longer than this is assumed to be blocked by a hung call on the inode.
 pub(super) const INVALIDATE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The kernel's side of a mount.
+/// A handle for invalidating the kernel's caches of a mount.
 #[derive(Debug, Clone)]
 pub(crate) struct Kernel {
     volume: Arc<Volume>,
@@ -46,11 +46,13 @@ impl Kernel {
 
     fn invalidate_inodes(&self, inodes: Vec<InodeId>) {
         let Some(notifier) = self.notifier.get() else { return };
-        // Kernels before 6.16 have no FUSE epochs, so their cached dentries stay valid.
+        // Invalidate all cached dentries by bumping the FUSE epoch. Ignore errors: kernels before 6.16 do not
+        // support this.
         let _ = notifier.inc_epoch();
 
-        // The kernel locks pages during a call, so invalidating an inode blocks while a call hangs on it.
-        // That must block neither the other inodes nor the caller, which may be the one to end the hang.
+        // Invalidate on background threads, because invalidating an inode blocks while a hung call holds its page
+        // locks. That must not hold up the other inodes or our caller, which may be about to release the hung
+        // call.
         let left = Arc::new(Mutex::new(inodes.into_iter()));
         let (done, ended) = channel();
         let mut running = 0;
@@ -97,12 +99,13 @@ impl Kernel {
 
     /// Make everything durable, including the pages that were changed through mappings.
     pub(crate) fn sync(&self) -> rustix::io::Result<()> {
-        // The kernel writes dirty pages back before it invalidates them.
+        // Invalidate first, which makes the kernel write back its dirty pages.
         self.invalidate_all();
         self.volume.sync_all()
     }
 
-    /// Start a trace. The caches are emptied, so that it sees each file's next read.
+    /// Starts a trace, and invalidates the kernel's caches so that the next read of each file appears in the
+    /// trace.
     pub(crate) fn trace(&self) -> Trace {
         let trace = Trace::start(&self.observers);
         self.invalidate_all();

@@ -30,7 +30,7 @@ use reply::SendReply;
 pub(crate) use turns::Turns;
 use workers::Workers;
 
-/// The largest write that comes in one request: what the kernel's default for `max_pages_limit` allows.
+/// The maximum size of a FUSE write request under the kernel's default `max_pages_limit`.
 const WRITE_BYTES_MAX: u32 = 1 << 20;
 /// The maximum number of pending background requests: readahead and asynchronous I/O.
 const BACKGROUND_MAX: u16 = 64;
@@ -166,7 +166,7 @@ impl Server {
                 tracing::debug!(?missing, "the kernel lacks FUSE capabilities that quotafs uses");
             }
         }
-        // A rejected value leaves the default in place.
+        // Ignore errors: if a setting is rejected, its default applies.
         let _ = config.set_max_write(WRITE_BYTES_MAX);
         let _ = config.set_max_background(BACKGROUND_MAX);
     }
@@ -235,7 +235,7 @@ impl Server {
         }
     }
 
-    /// Find a call's faults, and announce it to the observers.
+    /// Determines which faults to inject into a call, and reports the call to observers such as traces.
     fn plan(&self, call: Call, subjects: Subjects<'_>, is_paging: bool) -> Planned {
         let id = subjects.0.0;
         let target = CallTarget { volume: &self.volume, subjects, is_paging };

@@ -18,8 +18,8 @@ pub(super) fn ttl(caching: Caching) -> Duration {
     if caching == Caching::Everything { Duration::from_secs(3600) } else { Duration::ZERO }
 }
 
-/// A write-only descriptor bypasses the page cache, which saves a copy per write. Other descriptors still
-/// read the new data, because the kernel invalidates the range.
+/// Chooses the caching flags for an open file. A write-only descriptor bypasses the page cache to save a copy per
+/// write. Other descriptors still see its data, because the kernel invalidates the written range.
 fn open_flags(access: OpenAccMode, caching: Caching) -> FopenFlags {
     match (access, caching) {
         (_, Caching::Nothing) => FopenFlags::FOPEN_DIRECT_IO,

@@ -1,4 +1,4 @@
-//! One method for each request.
+//! The FUSE request handlers.
 
 use std::ffi::OsStr;
 use std::io;
@@ -306,7 +306,7 @@ impl Filesystem for Server {
         let size = size as usize;
         let call = ranged(Operation::Read, request, offset, size as u64);
         let _turn = self.turns.take();
-        // Only a read that bypasses the page cache has a lock owner.
+        // A read without a lock owner is a page cache fill: the kernel sets the owner only for direct reads.
         let planned = self.plan(call, (id, None).into(), lock_owner.is_none());
         self.dispatch(false, planned, reply, move |volume, _, plan| {
             let mut data = volume.read(open, offset, size)?;
@@ -336,7 +336,8 @@ impl Filesystem for Server {
         let kills_privileges = write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID);
         let _turn = self.turns.take();
 
-        // Pages written back from a mapping stay in the cache.
+        // After a failed or short buffered write, the unwritten pages must be invalidated. Writeback of mapped
+        // pages is exempt: those pages stay cached.
         let is_paging = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let is_cached = flags.acc_mode() == OpenAccMode::O_RDWR && !is_paging;
         let kernel = is_cached.then(|| self.kernel.clone());
@@ -399,7 +400,7 @@ impl Filesystem for Server {
         reply: ReplyEmpty,
     ) {
         let _turn = self.turns.take();
-        // No caller waits for the result, so a fault here would be invisible.
+        // Inject no faults into `release`: no caller waits for its result.
         self.volume.release(handle(fh));
         reply.ok();
     }
@@ -480,7 +481,8 @@ impl Filesystem for Server {
         let is_split = self.faults.splits_copies();
         self.serve_with_plan(call, subjects, reply, move |volume, _, plan| {
             if is_split {
-                // The kernel falls back to reads and writes.
+                // `EOPNOTSUPP` makes the kernel do the copy with reads and writes, which fault rules can then
+                // match.
                 return Err(Errno::OPNOTSUPP);
             }
             refuse_if_full(plan, volume, (to.0, to.1, length))?;
@@ -555,7 +557,8 @@ impl Filesystem for Server {
     }
 
     fn syncfs(&self, request: &Request, _: INodeNo, reply: ReplyEmpty) {
-        // Linux forwards `syncfs` only to some FUSE mounts. `sync_all` takes the volume's lock itself.
+        // Linux forwards `syncfs` only to some FUSE mounts. Bypass `serve`, because `sync_all` takes the volume's
+        // lock itself.
         let volume = self.volume.clone();
         let call = call(Operation::Fsyncdir, request);
         let has_power = !self.faults.has_no_power(&call);
@@ -617,7 +620,7 @@ impl Filesystem for Server {
     }
 
     fn access(&self, _: &Request, _: INodeNo, _: AccessFlags, reply: ReplyEmpty) {
-        // The kernel checks permissions itself.
+        // Always succeed: with `default_permissions`, the kernel checks permissions itself.
         reply.ok();
     }
 

@@ -17,8 +17,8 @@ const WRITES: [libc::c_long; 7] = [
     libc::SYS_sendfile,
 ];
 
-/// Limits the retries while the calling thread is still running. It normally sleeps as soon as it has queued
-/// its request, but a signal may have woken it.
+/// The maximum number of reads of `/proc/ID/syscall` while it says "running". The caller normally sleeps once its
+/// FUSE request is queued, but a signal may have woken it.
 const READS_MAX: usize = 10_000;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -29,7 +29,8 @@ pub(super) enum Scope {
     Mapped(Vec<Range<u64>>),
 }
 
-/// The scope of the thread's sync. Defaults to the whole file, for example without ptrace permission.
+/// Determines which part of the file `thread` is syncing. Falls back to the whole file if its system call cannot
+/// be read, for example without ptrace permission.
 pub(super) fn of_thread(thread: u32) -> Scope {
     let maps = || std::fs::read(format!("/proc/{thread}/maps")).ok();
     system_call(thread).and_then(|call| parse(&call, maps)).unwrap_or(Scope::File)

@@ -19,19 +19,19 @@ const POLL: Duration = Duration::from_micros(30);
 /// The maximum busy-poll time. A poll is extended by the last request's duration, because a program needs
 /// about as long to prepare the next one.
 const POLL_MAX: Duration = Duration::from_micros(100);
-/// The spin hints between two polls, which yield the core to a sibling thread.
+/// The number of spin-loop hints between two polls. They let the sibling hyperthread use the core.
 const PAUSES: usize = 16;
 /// Polling pays off if this many of the last 32 polls found a request.
 const POLL_HITS_MIN: u32 = 8;
-/// The time without progress after which a parked thread reads too: the active one is blocked on a disk, or
-/// the mount is idle.
+/// If no request completes for this long, a parked thread resumes reading the FUSE device, in case the active
+/// thread is blocked on disk I/O.
 const STALL_TIMEOUT: Duration = Duration::from_micros(500);
-/// A request counts as long above this, which is about the cost of waking another thread.
+/// Requests that take longer than this count as slow. It is roughly the cost of waking another thread.
 const LONG_REQUEST: Duration = Duration::from_micros(15);
 /// More reader threads are needed once this many of the last 32 requests were slow and kept another request
 /// waiting.
 const BACKLOG: u32 = 8;
-/// While polling does not pay off, it is still tried once in this many requests.
+/// While busy-polling rarely finds a request, retry it only once per this many requests.
 const POLL_TRIAL_INTERVAL: u64 = 16;
 
 /// Coordinates which session threads read, poll or park.
@@ -187,7 +187,7 @@ impl Turns {
         }
 
         parked.has_stall_watcher = false;
-        // Hand the stall watch to the next parked thread.
+        // Wake another parked thread to take over watching for stalls.
         self.unparked.notify_one();
         served != first
     }
@@ -225,7 +225,7 @@ mod tests {
 
     use super::*;
 
-    /// Two threads whose recent polls succeeded.
+    /// Creates a `Turns` for two threads, with enough successful polls recorded to enable busy-polling.
     fn eager(device: OwnedFd) -> Turns {
         let turns = Turns::new(2);
         turns.connect(device);

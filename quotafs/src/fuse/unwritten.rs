@@ -37,7 +37,8 @@ impl SendReply<usize> for WriteReply {
         let rest = self.range.start + result.unwrap_or(0) as u64..self.range.end;
         match self.kernel.filter(|_| !rest.is_empty()) {
             None => self.reply.send_reply(result, caching),
-            // Invalidation may wait for reads, which the session threads must be free to serve.
+            // Invalidate on a separate thread: invalidation may wait for reads, which the FUSE session threads
+            // must be free to serve.
             Some(kernel) => spawn_invalidation(move || {
                 invalidate(kernel, self.id, rest);
                 self.reply.send_reply(result, caching);
@@ -57,7 +58,7 @@ fn invalidate(kernel: Kernel, id: InodeId, rest: Range<u64>) {
             let _ = done.send(());
         }
     });
-    // A slower invalidation completes after the reply.
+    // Wait for the invalidation. On timeout, reply anyway and let it finish in the background.
     let _ = ended.recv_timeout(INVALIDATE_TIMEOUT).and_then(|()| ended.recv_timeout(PARTIAL_PAGE_TIMEOUT));
 }
 

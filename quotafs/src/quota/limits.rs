@@ -22,7 +22,7 @@ pub enum AtTheEdge {
     /// Write the blocks that fit and return a short count, as XFS and tmpfs do.
     #[default]
     Short,
-    /// It fails and writes nothing, as ext4 does.
+    /// Fail the write without writing anything, as ext4 does.
     Whole,
 }
 

@@ -26,7 +26,7 @@ pub enum Grant {
     Refused(Errno),
 }
 
-/// The usage of a quota, limited by its ancestors.
+/// A quota's used and free space. The free space is capped by that of the enclosing quotas.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Space {
     /// The bytes charged to this quota.
@@ -227,7 +227,7 @@ impl Tree {
         self.quotas.lock().by_id.get(&id).map(|quota| quota.limits).unwrap_or_default()
     }
 
-    /// Change the limits: they hold for the next charge.
+    /// Changes a quota's limits, effective from the next allocation.
     pub fn set_limits(&self, id: QuotaId, limits: Limits) {
         if let Some(quota) = self.quotas.lock().by_id.get_mut(&id) {
             quota.limits = limits;

@@ -11,7 +11,8 @@ use crate::trace::Traced;
 
 const TRUNCATED: &str = "truncated in place before its new content was written";
 
-/// A file, and what went wrong with it. Failures with the same text and similar paths have one cause.
+/// The diagnosis of a failed run: a file and what went wrong with it. Failures with the same text and similar
+/// paths are reported together.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Cause {
     pub(super) path: String,
@@ -22,7 +23,8 @@ fn cause(path: impl Into<String>, text: impl Into<String>) -> Cause {
     Cause { path: path.into(), text: text.into() }
 }
 
-/// The cause of a failed trial. For a power loss, the trial's lost changes are already minimized.
+/// Diagnoses a failed run. For a power loss, `trial.lost` must already be reduced to the changes needed to
+/// reproduce the failure.
 pub(super) fn of(point: Point, trial: &Trial) -> Cause {
     let history = trial.recovery.as_ref().unwrap_or(&trial.history);
     let calls = &history.calls;
@@ -36,8 +38,8 @@ pub(super) fn of(point: Point, trial: &Trial) -> Cause {
 
     match (point.fault(), hit) {
         (Fault::PowerLoss, _) if trial.recovery.is_some() => {
-            // The power loss interrupted the check command. Its output acknowledges no writes, so the next call is
-            // not needed for the diagnosis.
+            // The power loss interrupted the check command, not the workload. Pass no next call: it only serves to
+            // detect writes that the workload acknowledged too early.
             let Cause { path, text } = power_loss(trial, before, None);
             cause(path, format!("in the recovery, {text}"))
         }
@@ -119,8 +121,8 @@ fn not_atomic(before: &[Observed], next: Option<&Observed>) -> Cause {
     cause(&last.path, text)
 }
 
-/// Blames a lost file, preferring one that was renamed with unsynced data, and then the one with the oldest
-/// unsynced change.
+/// Picks one of the files that lost data as the failure's cause. Prefers a file that was renamed with unsynced
+/// data, then the file with the oldest unsynced change.
 fn unsynced_data<'a>(done: &[&Traced], lost: impl Iterator<Item = &'a PathBuf>) -> Option<Cause> {
     let files = lost.map(|path| (history_of(done, path), path));
     let ((is_renamed, _), path) = files.min_by_key(|((is_renamed, oldest), _)| (!is_renamed, *oldest))?;

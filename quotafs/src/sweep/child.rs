@@ -58,8 +58,8 @@ impl fmt::Display for Exit {
 #[derive(Debug)]
 pub(super) struct Launcher {
     plain: Reaper,
-    /// Runs the commands that are subject to fault injection. Only these get the seccomp filter, because it
-    /// disables setuid programs for an unprivileged user.
+    /// Runs the commands that are subject to fault injection, under a seccomp filter that intercepts `sync(2)`.
+    /// Other commands run unfiltered, because the filter disables setuid programs for an unprivileged user.
     filtered: Reaper,
     sync_calls: SyncCalls,
     injector: Arc<Mutex<Weak<Injector>>>,
@@ -110,7 +110,7 @@ impl Launcher {
     }
 }
 
-/// The command's status, if it exits in time.
+/// Waits for the command and returns its exit status, or `None` on timeout.
 fn wait(reaper: &Reaper, timeout: Duration, stop: &AtomicBool) -> io::Result<Option<ExitStatus>> {
     let start = Instant::now();
     while !stop.load(Ordering::Relaxed) {

@@ -50,7 +50,8 @@ impl Explorer<'_, '_> {
         Ok(trial)
     }
 
-    /// Returns whether every state passes. `trial` gets the result.
+    /// Runs the check on the disk states that `crash` could leave, and records the result in `trial`. Returns
+    /// whether all of them pass.
     fn explore(&mut self, trial: &mut Trial, mut crash: Crash) -> Result<bool, Error> {
         let groups = crash.snapshot.changes.groups();
         let seed = random::draw(self.sweep.seed, self.point.call);
@@ -64,7 +65,8 @@ impl Explorer<'_, '_> {
             if self.passes(trial, &mut crash, &lost)? {
                 continue;
             }
-            // The failure came from a second power loss during recovery, and its state has already been saved.
+            // Stop here if a second power loss, during recovery, caused the failure: the nested call has already
+            // saved the failing state.
             if trial.recovery.is_some() && !crash.is_in_recovery {
                 return Ok(false);
             }
@@ -86,9 +88,9 @@ impl Explorer<'_, '_> {
         Ok(true)
     }
 
-    /// Minimizes a failing crash state. The first pass restores each file's or entry's changes if the check
-    /// still fails with them. The second loses whole files if that fails too, which rules out write
-    /// reordering as the cause.
+    /// Simplifies the set of lost changes while the check keeps failing. The first pass tries keeping all changes
+    /// to each file or directory entry. The second tries losing all changes to each partly lost file, to rule out
+    /// write reordering as the cause.
     fn minimize(
         &mut self,
         trial: &mut Trial,
@@ -115,7 +117,7 @@ impl Explorer<'_, '_> {
         self.check_once(trial, crash, lost, self.sweep.interrupts_recovery && !crash.is_in_recovery)
     }
 
-    /// Runs the check, unless it has seen an identical state.
+    /// Runs the check on a crash state, or returns the cached result for an identical state.
     fn check_once(
         &mut self,
         trial: &mut Trial,
@@ -129,7 +131,8 @@ impl Explorer<'_, '_> {
         let key =
             (crash.snapshot.fingerprint(lost)?, trial.output_hash(), trial.workload.status(), interrupts);
         let known = self.verdicts.lock().get(&key).copied();
-        // Rerun a cached failure of an interrupted recovery, because the report needs the failing call.
+        // Use the cached result, unless it is a failure and power losses are also injected during recovery. Then
+        // rerun the check, because the report needs the call at which it fails.
         if let Some(has_passed) = known.filter(|has_passed| *has_passed || !interrupts) {
             return Ok(has_passed);
         }

@@ -66,7 +66,7 @@ impl Injector {
         std::mem::take(&mut self.state.lock().history)
     }
 
-    /// Handles `sync(2)` and `syncfs(2)`. The power can be lost before them.
+    /// Handles an intercepted `sync(2)` or `syncfs(2)`. A power loss may be injected before the call takes effect.
     pub(super) fn sync_all(&self, process: u32) {
         let mut traced = Traced {
             number: 0,
@@ -90,7 +90,7 @@ impl Injector {
         }
     }
 
-    /// Numbers a call, and returns its fault.
+    /// Assigns the call its sequence number, records it, and returns the fault to inject, if any.
     fn observe(
         &self,
         traced: &mut Traced,

@@ -1,4 +1,4 @@
-//! One disk of a sweep, on which the workload runs again and again.
+//! A sweep worker, which runs the workload repeatedly on its own mount.
 //!
 //! The mount stays and its content is replaced, which is faster than mounting. Each job runs the setup on its
 //! own disk, so absolute paths in the data stay valid.
@@ -193,7 +193,7 @@ impl<'a> Job<'a> {
         Ok(trial)
     }
 
-    /// Whether the check of a run without a fault passes once more on the same disk.
+    /// Reruns the check on the disk saved from the fault-free run, and returns whether it passes again.
     pub(super) fn is_check_repeatable(&mut self) -> Result<bool, Error> {
         let kept = self.path(DISK);
         self.load(|backing| tree::copy(&kept, backing))?;
@@ -215,8 +215,8 @@ impl<'a> Job<'a> {
         Ok(Crash { snapshot, is_in_recovery, _directory: directory })
     }
 
-    /// Runs the check on a crash state. `cut` is a second power loss during the check. The returned history
-    /// is empty unless the sweep interrupts recovery.
+    /// Runs the check on a crash state. If `cut` is set, injects a second power loss at that point of the check.
+    /// The check's calls are recorded only with `Sweep::interrupt_recovery`.
     pub(super) fn check_state(
         &mut self,
         point: Point,
@@ -326,7 +326,8 @@ impl<'a> Job<'a> {
             .env("QUOTAFS_FAULT", text(point.map(|point| point.fault().to_string())));
     }
 
-    /// Runs a step. `prepare` sets a command's variables, and returns the file for its standard input.
+    /// Runs the setup, workload or check. For an external command, `prepare` sets its environment and returns the
+    /// file to use as stdin.
     fn execute(
         &self,
         step: &Step,
@@ -360,7 +361,8 @@ impl<'a> Job<'a> {
         }
         let mut command = Command::new(program);
         command.args(arguments).current_dir(directory).env("PWD", directory);
-        // Python would otherwise buffer its acknowledgements until it exits.
+        // Set `PYTHONUNBUFFERED`, or a Python workload would buffer the output that acknowledges its writes until
+        // it exits.
         command.env("QUOTAFS_JOB", self.number.to_string()).env("PYTHONUNBUFFERED", "1");
         disk.export(directory, &mut command);
         let input = File::open(prepare(&mut command).unwrap_or_else(|| "/dev/null".into()))?;

@@ -52,7 +52,7 @@ impl Report {
     }
 }
 
-/// XML 1.0 cannot represent most control characters, not even as references.
+/// Escapes text for XML. Characters that XML 1.0 cannot represent, such as most control characters, become U+FFFD.
 fn escape(text: &str) -> String {
     let is_invalid = |found: char| {
         found.is_control() && !matches!(found, '\n' | '\t') || matches!(found, '\u{fffe}' | '\u{ffff}')

@@ -48,7 +48,7 @@ pub use step::{Context, Step, StepResult};
 use crate::durability::Model;
 use crate::quota::{Limits, LimitsError};
 
-/// The most crash states of one power loss, unless [`Sweep::states`] sets another limit.
+/// The default limit on the crash states checked per power loss. See [`Sweep::states`].
 const DEFAULT_STATES: usize = 200;
 
 /// The reason why a sweep has no result.
@@ -82,7 +82,7 @@ pub enum Error {
     /// The workload does not use the disk.
     #[error("the workload did not use the disk: its files belong in its working directory, $QUOTAFS_DIR")]
     NoCalls,
-    /// The workload makes no call that the chosen faults, or the point to replay, apply to.
+    /// None of the workload's calls can take one of the selected faults, or the fault to replay.
     #[error("the workload makes no call that can have the chosen fault")]
     NoPoints,
     /// The sweep was stopped before the initial fault-free run completed.
@@ -168,7 +168,7 @@ impl Sweep {
         }
     }
 
-    /// Create the initial state, which is durable. It runs once for each job.
+    /// Sets the step that creates the disk's initial, durable contents. It runs once per parallel job.
     pub fn setup(self, setup: Step) -> Self {
         Self { setup: Some(setup), ..self }
     }
@@ -204,12 +204,13 @@ impl Sweep {
         Self { timeout: Some(timeout), ..self }
     }
 
-    /// Runs only this many points, chosen by the seed.
+    /// Runs only a random sample of this many fault points.
     pub fn sample(self, points: usize) -> Self {
         Self { sample: Some(points), ..self }
     }
 
-    /// The seed of the sample and of partial power losses.
+    /// Sets the random seed for sampling fault points and for choosing which unsynced changes a power loss
+    /// discards.
     pub fn seed(self, seed: u64) -> Self {
         Self { seed, ..self }
     }
@@ -219,13 +220,13 @@ impl Sweep {
         Self { states, ..self }
     }
 
-    /// After each power loss, lose the power again at every change that the check makes, and run the check
-    /// once more.
+    /// Also tests crashes during recovery: after each power loss, injects a second one at every change that the
+    /// check makes, then runs the check again.
     pub fn interrupt_recovery(self) -> Self {
         Self { interrupts_recovery: true, ..self }
     }
 
-    /// Run only this point.
+    /// Runs only this fault point, to reproduce a failure.
     pub fn replay(self, point: Point) -> Self {
         Self { replay: Some(point), ..self }
     }
@@ -235,7 +236,7 @@ impl Sweep {
         Self { save_to: Some(directory.into()), ..self }
     }
 
-    /// Stop, and report the points so far, when this flag is set.
+    /// Stops the sweep early when `flag` is set. The report covers the fault points completed so far.
     pub fn stop_on(self, flag: Arc<AtomicBool>) -> Self {
         Self { stop: flag, ..self }
     }

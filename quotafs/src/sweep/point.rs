@@ -89,7 +89,7 @@ pub(super) struct Observed {
     pub(super) file_bytes: u64,
     /// The length of the workload's output before the call.
     pub(super) output_bytes: u64,
-    /// Whether it is `sync(2)` or `syncfs(2)`, which is traced as a sync of the directory `*`.
+    /// Whether the call is `sync(2)` or `syncfs(2)`. Traces show both as a directory sync with the path `*`.
     pub(super) is_sync_of_all: bool,
 }
 

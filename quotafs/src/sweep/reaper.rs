@@ -40,7 +40,7 @@ pub(super) struct Reaper {
 impl Reaper {
     /// Starts the subreaper. Its commands inherit what `prepare` sets up.
     pub(super) fn start<T>(prepare: impl FnOnce(&mut Command) -> io::Result<T>) -> io::Result<(Self, T)> {
-        // The program is never executed.
+        // The program name is a placeholder: the child runs in `pre_exec` and never reaches `exec`.
         let mut command = Command::new("subreaper");
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
         let prepared = prepare(&mut command)?;
@@ -82,7 +82,7 @@ impl Reaper {
         Pid::from_raw(report.max(0)).ok_or_else(|| io::Error::from_raw_os_error(-report))
     }
 
-    /// The command's status, if it exits within `timeout`.
+    /// Waits for the command and returns its exit status, or `None` on timeout.
     pub(super) fn wait(&self, timeout: &Timespec) -> io::Result<Option<ExitStatus>> {
         Ok(self.poll_report(timeout)?.map(ExitStatus::from_raw))
     }
@@ -91,7 +91,8 @@ impl Reaper {
     pub(super) fn kill_all(&self) -> io::Result<()> {
         let start = Instant::now();
         while self.poll_report(&KILL_INTERVAL)? != Some(NO_DESCENDANTS) {
-            // The children of a killed process become the subreaper's.
+            // Kill only direct children. Their children are reparented to the subreaper, and killed in the next
+            // iteration.
             for child in process::children(self.process.id()) {
                 if start.elapsed() > KILL_TIMEOUT {
                     return Err(io::Error::other(format!("process {child} does not exit after SIGKILL")));
@@ -139,7 +140,7 @@ fn environment(command: &Command) -> Vec<OsString> {
     variables.into_iter().map(|(name, value)| [name, value].join(OsStr::new("="))).collect()
 }
 
-/// The C strings of a request.
+/// Encodes the working directory, arguments and environment as consecutive NUL-terminated strings.
 fn encode(directory: &Path, arguments: &[&OsStr], environment: &[OsString]) -> io::Result<Vec<u8>> {
     let mut strings = vec![directory.as_os_str()];
     strings.extend(arguments);

@@ -15,14 +15,15 @@ use rustix::stdio::{dup2_stderr, dup2_stdin, dup2_stdout};
 
 /// Linux's upper limit on a command's arguments and environment, including a pointer to each string.
 pub(super) const REQUEST_BYTES_MAX: usize = 6 << 20;
-/// The report that follows a command's wait status once no descendant is left.
+/// Sent to the parent after a command's wait status, once all of the command's descendants have exited.
 pub(super) const NO_DESCENDANTS: i32 = -1;
 
-/// A request is a header with the command's standard input, output and error attached, and then C strings: the
-/// working directory, the arguments and the environment. The header has the strings' total length and the
-/// number of arguments.
+/// The subreaper, which spawns a command for each request on its socket. A request is a header with the command's
+/// stdin, stdout and stderr attached, followed by C strings: the working directory, arguments and environment. The
+/// header holds the strings' total length and the argument count.
 ///
-/// The reports are the command's PID, its wait status and [`NO_DESCENDANTS`], or only a negated `errno`.
+/// It replies with the command's PID, its wait status and [`NO_DESCENDANTS`], or with a negated `errno` if the
+/// spawn fails.
 pub(super) struct ReaperProcess {
     socket: UnixStream,
     strings: Vec<u8>,
@@ -50,7 +51,7 @@ impl ReaperProcess {
     fn serve(&mut self) -> io::Result<()> {
         let argument_count = self.receive()?;
         let spawned = self.spawn(argument_count);
-        // The subreaper must not keep the disk busy.
+        // Leave the command's working directory, so that the subreaper does not keep the mount busy.
         system::chdir(c"/")?;
         let command = match spawned {
             Ok(command) => command,

@@ -19,7 +19,7 @@ const LINES_SHOWN: usize = 6;
 pub struct Report {
     /// The durability model.
     pub model: Model,
-    /// The seed of the sample and of partial power losses.
+    /// The random seed used to sample fault points and to choose which unsynced changes a power loss discards.
     pub seed: u64,
     /// The number of calls that the workload makes without a fault.
     pub calls: usize,
@@ -33,7 +33,7 @@ pub struct Report {
     pub total_crash_states: u64,
     /// The time that the sweep took.
     pub seconds: f64,
-    /// Whether it was stopped before all chosen points were run.
+    /// Whether the sweep was stopped before all selected fault points were run.
     pub interrupted: bool,
     /// The points that were run, in order.
     pub points: Vec<PointResult>,
@@ -66,7 +66,7 @@ pub enum Outcome {
     Passed,
     /// The check failed, or the workload timed out.
     Failed,
-    /// The workload exited before it made the call, and the check passed.
+    /// The workload exited before the call at which the fault was to be injected, and the check passed.
     NotReached,
 }
 
@@ -82,9 +82,10 @@ pub struct Failure {
     pub detail: String,
     /// The end of the check's output.
     pub check_output: String,
-    /// The directory with the disk as the check found it, the outputs and the trace.
+    /// The directory that holds the failed run's artifacts: the disk contents before the check, the commands'
+    /// output and the trace.
     pub saved: PathBuf,
-    /// One line that runs this point again.
+    /// A one-line command that reproduces the failure.
     pub replay: String,
 }
 

@@ -1,4 +1,4 @@
-//! Records a workload, and runs its points on parallel jobs.
+//! Records a workload's calls in a fault-free run, then reruns it for each fault point on parallel workers.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,8 +17,8 @@ use super::{Error, Failure, Fault, Outcome, Point, PointResult, Progress, Report
 use crate::durability::Loss;
 use crate::sync_calls;
 
-/// The default timeout for the setup and the recording. Later runs get `TIMEOUT_FACTOR` times the recording's
-/// duration, and at least `TIMEOUT_MIN`.
+/// The default timeout for the setup and the fault-free run. Runs with a fault get `TIMEOUT_FACTOR` times the
+/// fault-free run's duration, and at least `TIMEOUT_MIN`.
 const RECORDING_TIMEOUT: Duration = Duration::from_secs(600);
 const TIMEOUT_FACTOR: u32 = 20;
 const TIMEOUT_MIN: Duration = Duration::from_secs(30);

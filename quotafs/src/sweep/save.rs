@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use super::job::{DISK, TRACE};
 use super::{Failure, Point, Sweep, tree};
 
-/// Copy the first run of each failure out of the sweep's work directory.
+/// Copies each failure's artifacts from the temporary work directory to a permanent one.
 pub(super) fn failures(sweep: &Sweep, failures: &mut [Failure]) -> io::Result<()> {
     if failures.is_empty() {
         return Ok(());
@@ -30,7 +30,7 @@ pub(super) fn failures(sweep: &Sweep, failures: &mut [Failure]) -> io::Result<()
     Ok(())
 }
 
-/// An empty directory for a point. One that an earlier sweep saved is replaced.
+/// Creates an empty directory for a fault point's artifacts, replacing any that an earlier sweep saved.
 fn free_name(directory: &Path, point: Point) -> io::Result<PathBuf> {
     let saved = directory.join(point.to_string().replace(':', "-"));
     if saved.join(TRACE).is_file() && saved.join(DISK).is_dir() {
@@ -52,7 +52,8 @@ fn write_script(saved: &Path, command: String) -> io::Result<String> {
     Ok(if needs_script { quote(&path.to_string_lossy()) } else { command })
 }
 
-/// The command line for one point, unless a step is a function.
+/// Builds the command line that replays `point`. Returns `None` if the setup, workload or check is a Rust
+/// function.
 fn command(sweep: &Sweep, point: Point) -> Option<String> {
     let setup = match &sweep.setup {
         Some(setup) => Some(setup.script()?),
@@ -85,6 +86,6 @@ fn command(sweep: &Sweep, point: Point) -> Option<String> {
 }
 
 fn quote(word: &str) -> String {
-    // Only a zero byte cannot be quoted, and no argument has one.
+    // Quoting fails only for a NUL byte, which no argument can contain.
     shlex::try_quote(word).unwrap_or_default().into_owned()
 }

@@ -25,18 +25,18 @@ pub(super) enum Action {
 }
 
 impl Step {
-    /// A script for `sh -c`, which runs in the disk.
+    /// Creates a step that runs `script` with `sh -c`, with the mount as its working directory.
     pub fn shell(script: impl AsRef<str>) -> Self {
         Self(Action::Shell(script_path::in_shell(script.as_ref())))
     }
 
-    /// A program and its arguments, which runs in the disk.
+    /// Creates a step that runs a program with arguments, with the mount as its working directory.
     pub fn command(words: impl IntoIterator<Item = impl Into<OsString>>) -> Self {
         Self(Action::Command(script_path::in_arguments(words.into_iter().map(Into::into).collect())))
     }
 
-    /// A function that runs in this process. It fails by an error or a panic. It cannot be killed, so it has
-    /// no timeout, and after a power loss its calls fail until it returns.
+    /// Creates a step that calls `function` in this process, and fails on an error or a panic. A function cannot
+    /// be killed, so it has no timeout, and after a power loss its filesystem calls fail until it returns.
     pub fn function(function: impl Fn(&Context<'_>) -> StepResult + Send + Sync + 'static) -> Self {
         Self(Action::Function(Arc::new(function)))
     }
@@ -81,7 +81,7 @@ impl Context<'_> {
         self.directory
     }
 
-    /// Print a line. A workload acknowledges its writes with this.
+    /// Appends a line to the step's output. A workload uses this to tell the check which writes it has completed.
     pub fn print(&self, line: impl fmt::Display) -> io::Result<()> {
         let mut printed = self.printed;
         printed.write_all(format!("{line}\n").as_bytes())

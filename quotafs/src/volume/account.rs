@@ -10,7 +10,7 @@ use parking_lot::{Condvar, Mutex, RwLock};
 use super::InodeId;
 use crate::quota::{Extents, QuotaId, Tree};
 
-/// One inode's charge. It exists for every inode of the mount, known to the kernel or not.
+/// The quota usage of one inode. Every inode in the mount has an account, even if the kernel has not looked it up.
 #[derive(Debug)]
 pub(super) struct Account {
     pub(super) charge: RwLock<Charge>,
@@ -107,14 +107,14 @@ impl Accounts {
         !account.lifecycle.lock().freed
     }
 
-    /// `close(2)` was called; the release follows.
+    /// Records a FUSE flush: `close(2)` was called, so a FUSE release is expected soon.
     pub(super) fn closing(&self, id: InodeId, account: &Arc<Account>) {
         self.change(id, account, |lifecycle| {
             lifecycle.closing = (lifecycle.closing + 1).min(lifecycle.opens)
         });
     }
 
-    /// The last reference to a descriptor is gone.
+    /// Records a FUSE release, and frees the inode's space if it has no links or open handles left.
     pub(super) fn released(&self, id: InodeId, account: &Arc<Account>, tree: &Tree) {
         self.change(id, account, |lifecycle| {
             lifecycle.opens = lifecycle.opens.saturating_sub(1);

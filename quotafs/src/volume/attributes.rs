@@ -17,7 +17,7 @@ use crate::quota::BLOCK_BYTES;
 /// An inode's attributes, as `stat(2)` returns them.
 #[derive(Debug, Clone, Copy)]
 pub struct Attributes {
-    /// Its number.
+    /// The inode number.
     pub id: InodeId,
     /// The attributes from the backing filesystem.
     pub stat: Stat,
@@ -49,9 +49,9 @@ pub enum Time {
 pub struct Change {
     /// Permissions.
     pub mode: Option<u32>,
-    /// User.
+    /// The owner's user ID.
     pub uid: Option<u32>,
-    /// Group.
+    /// The group ID.
     pub gid: Option<u32>,
     /// Length in bytes.
     pub size: Option<u64>,
@@ -71,7 +71,7 @@ impl Volume {
         Ok(Attributes::new(id, &stat, &inode.account))
     }
 
-    /// Stat a name on the backing filesystem, without a lookup count.
+    /// Stats a directory entry on the backing filesystem, without incrementing its FUSE lookup count.
     pub fn stat_at(&self, parent: InodeId, name: &OsStr) -> Result<Stat> {
         statat(&*self.inode(parent)?.descriptor(&self.backing)?, name, AtFlags::SYMLINK_NOFOLLOW)
     }
@@ -132,7 +132,7 @@ impl Volume {
 fn drop_privileges(descriptor: &OwnedFd) -> Result<()> {
     let stat = fstat(descriptor)?;
     let mode = Mode::from_raw_mode(stat.st_mode);
-    // Without execute permission for the group, the bit means mandatory locking.
+    // Clear setgid only if the group may execute the file. Otherwise the bit marks mandatory locking.
     let killed = if mode.contains(Mode::XGRP) { Mode::SUID | Mode::SGID } else { Mode::SUID };
     if FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile && mode.intersects(killed) {
         chmod(by_descriptor(descriptor), mode - killed)?;

@@ -49,7 +49,8 @@ impl Volume {
         let path = |inode: &_| self.path_inside(inode).unwrap_or_default();
         let loss = record.loss(survivors, &path)?;
         let root = self.inode(InodeId::ROOT)?;
-        // Restoring entries uses a temporary directory in the root, which changes the root's timestamps.
+        // Save the root's attributes first: restoring entries creates a temporary directory there, which changes
+        // its timestamps.
         self.before_attributes(&root)?;
         record.restore(&*root.descriptor(&self.backing)?, survivors, &path)?;
         self.restart()?;

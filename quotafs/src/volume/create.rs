@@ -21,9 +21,9 @@ use crate::quota::Extents;
 /// The owner of a new inode.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Owner {
-    /// Its user.
+    /// The user ID.
     pub uid: u32,
-    /// Its group, unless it inherits that of a setgid directory.
+    /// The group ID. Ignored if the parent directory is setgid.
     pub gid: u32,
     /// The caller's umask.
     pub umask: u32,
@@ -193,8 +193,8 @@ impl Volume {
     }
 }
 
-/// Remove a new entry that cannot be used, for example for lack of descriptors. The caller gets an error, and
-/// the entry would not be charged.
+/// Removes a just-created entry after a later step failed, for example with `EMFILE`. Otherwise it would exist
+/// without counting against the quota.
 fn undo_create(directory: &OwnedFd, name: &OsStr, made: &New) {
     let flags = if matches!(made, New::Directory(_)) { AtFlags::REMOVEDIR } else { AtFlags::empty() };
     if let Err(errno) = unlinkat(directory, name, flags) {

@@ -33,7 +33,7 @@ pub(super) fn open_flags(flags: i32) -> OFlags {
     kept | OFlags::CLOEXEC | OFlags::NOCTTY | OFlags::NONBLOCK
 }
 
-/// The durability of each write when it returns.
+/// Maps `O_SYNC` and `O_DSYNC` in `flags` to what each write must make durable before it returns.
 pub(super) fn synchronous(flags: i32) -> Synchronous {
     match flags & libc::O_SYNC {
         libc::O_SYNC => Synchronous::Everything,
@@ -61,7 +61,7 @@ pub(crate) fn reopen_as_owner(descriptor: &OwnedFd, flags: OFlags) -> Result<Own
     chmod(&path, mode).and(opened)
 }
 
-/// Blocks that are charged for the duration of one overwrite.
+/// Simulates copy-on-write: extra blocks charged to a quota during an overwrite, and released on drop.
 struct Copies<'a> {
     tree: &'a Tree,
     quota: QuotaId,
@@ -85,7 +85,7 @@ impl Volume {
         Ok(self.handles.insert(Handle { inode, file, synchronous: synchronous(flags) }))
     }
 
-    /// `close(2)` was called on a descriptor of this handle.
+    /// Handles a FUSE flush, which the kernel sends for each `close(2)`.
     pub fn flush(&self, handle: HandleId) -> Result<()> {
         let handle = self.handles.get(handle)?;
         self.accounts.closing(handle.inode.id, &handle.inode.account);
@@ -193,7 +193,8 @@ impl Volume {
         Ok(data)
     }
 
-    /// Copy within the mount. The data is written, never shared, so that it is charged for in full.
+    /// Implements `copy_file_range`. The data is copied rather than reflinked, so it counts fully against the
+    /// quota.
     pub fn copy(
         &self,
         from: (HandleId, u64),
@@ -320,7 +321,7 @@ impl Volume {
         ranges.iter().try_for_each(|bytes| record.sync_range(handle.inode.id, bytes.clone(), data_only))
     }
 
-    /// Whether a sync of a part of this file could leave other changes of it unsynced.
+    /// Whether durability tracking has recorded unsynced data for this file.
     pub(crate) fn has_unsynced_data(&self, id: InodeId) -> bool {
         self.record.as_ref().is_some_and(|record| record.files.contains(id))
     }
@@ -344,7 +345,8 @@ impl Volume {
         }
     }
 
-    /// Charge blocks, after waiting for deleted files that are being closed if there is no room.
+    /// Charges blocks to a quota. If it is full, waits for pending closes of deleted files to free space, and
+    /// retries.
     fn charge_blocks(&self, quota: QuotaId, wanted: u64, privileged: bool) -> Grant {
         let grant = self.tree.charge_blocks(quota, wanted, privileged);
         if grant == Grant::All || !self.accounts.wait_for_releases() {

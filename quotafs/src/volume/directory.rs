@@ -32,7 +32,8 @@ impl Volume {
         Ok(self.handles.insert(Handle { inode, file, synchronous: Synchronous::Nothing }))
     }
 
-    /// Read a directory from `offset` until `take` has no room for an entry. Reads about `bytes` at once.
+    /// Passes each directory entry from `offset` on to `take`, until `take` returns false. `bytes` is the
+    /// approximate size of the read buffer.
     pub fn read_directory(
         &self,
         handle: HandleId,

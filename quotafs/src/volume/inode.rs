@@ -31,9 +31,9 @@ impl InodeId {
 /// An inode that the kernel knows.
 #[derive(Debug)]
 pub struct Inode {
-    /// Its number.
+    /// The inode number.
     pub id: InodeId,
-    /// Its type.
+    /// The file type.
     pub kind: FileType,
     pub(super) account: Arc<Account>,
     location: Mutex<Location>,
@@ -92,12 +92,12 @@ pub(crate) fn by_descriptor(descriptor: &OwnedFd) -> PathBuf {
 }
 
 impl Inode {
-    /// Its `O_PATH` descriptor.
+    /// Returns the inode's `O_PATH` descriptor, opening it if needed.
     pub(super) fn descriptor(&self, backing: &Backing) -> Result<Arc<OwnedFd>, Errno> {
         self.location.lock().open(self.id, backing)
     }
 
-    /// One of its names, and the directory that has it.
+    /// The parent directory and name of one of the inode's hard links.
     pub(super) fn name(&self) -> Option<(InodeId, OsString)> {
         self.location.lock().name.as_ref().map(|(parent, name)| (parent.id, name.clone()))
     }
@@ -107,7 +107,7 @@ impl Inode {
         self.location.lock().keep(backing, descriptor);
     }
 
-    /// Keep the inode reachable by its descriptor alone while its names change.
+    /// Opens the inode's descriptor and locks its location, so that it stays accessible during a rename or unlink.
     pub(super) fn hold(&self, backing: &Backing) -> Result<MutexGuard<'_, Location>, Errno> {
         let mut location = self.location.lock();
         location.open(self.id, backing)?;
@@ -140,7 +140,8 @@ impl Backing {
         self.crashes.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Inodes of the root's own filesystem keep their number; those mounted below it get high bits.
+    /// Maps a backing inode to its inode number in the mount. Inodes of filesystems mounted below the backing
+    /// directory get distinct high bits, to avoid collisions.
     pub(super) fn id(&self, stat: &Stat) -> InodeId {
         if (stat.st_dev, stat.st_ino) == self.root {
             return InodeId::ROOT;

@@ -41,7 +41,7 @@ pub(crate) fn extents(file: impl AsFd) -> Result<Extents, Errno> {
         return Ok(Extents::default());
     }
     match mapped(&file) {
-        // tmpfs and some network filesystems have no extent map.
+        // Fall back to `SEEK_DATA`: tmpfs and some network filesystems do not support FIEMAP.
         Err(Errno::OPNOTSUPP | Errno::NOTTY | Errno::INVAL) => written(&file, &stat),
         extents => extents,
     }

@@ -86,7 +86,7 @@ pub struct Volume {
     past: past::StaleData,
     operations: AtomicU64,
     is_root: bool,
-    /// Syncs do not reach the backing filesystem.
+    /// Whether to skip syncing the backing filesystem, because its content is temporary.
     is_disposable: bool,
     /// Whether to simulate copy-on-write, where an overwrite needs free blocks.
     copies_on_write: bool,
@@ -95,7 +95,7 @@ pub struct Volume {
 /// An inode returned to the kernel. It counts as one lookup until it is [forgotten](Volume::forget).
 #[derive(Debug, Clone, Copy)]
 pub struct Entry {
-    /// Its attributes, with its number.
+    /// The inode's attributes, including its number.
     pub attributes: Attributes,
 }
 
@@ -171,7 +171,8 @@ impl Volume {
         Self { is_disposable: true, ..self }
     }
 
-    /// Held while an operation runs.
+    /// Counts an operation and returns the guard to hold while it runs. The guard blocks simulated crashes and
+    /// other volume-wide changes.
     pub fn running(&self) -> RwLockReadGuard<'_, ()> {
         self.operations.fetch_add(1, Ordering::Relaxed);
         self.running.read()
@@ -182,7 +183,7 @@ impl Volume {
         &self.root
     }
 
-    /// An inode that the kernel knows.
+    /// Returns the inode with this number. The kernel must have looked it up and not yet forgotten it.
     pub fn inode(&self, id: InodeId) -> Result<Arc<Inode>> {
         self.inodes.get(id)
     }
@@ -192,7 +193,7 @@ impl Volume {
         self.inodes.ids()
     }
 
-    /// The path of an inode inside the mount, without a leading slash. A deleted file keeps the last one.
+    /// The path of an inode inside the mount, without a leading slash. For a deleted file, this is its last path.
     pub fn path_of(&self, id: InodeId) -> Result<Arc<Path>> {
         self.paths.get(id, || {
             let inode = self.inode(id)?;

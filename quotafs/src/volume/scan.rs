@@ -106,8 +106,8 @@ pub(super) fn walk<C: Copy>(
 
 const READ_DIRECTORY: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::CLOEXEC);
 
-/// Charge everything that is in the backing directory, each inode once, and bring back the limits of its
-/// directories.
+/// Scans the backing directory, charging each existing inode to its quota once and loading the stored directory
+/// quotas.
 pub(super) fn adopt(
     root: &OwnedFd,
     backing: &Backing,

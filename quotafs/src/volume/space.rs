@@ -69,8 +69,8 @@ pub struct Status {
 }
 
 impl Volume {
-    /// Whether a request for space may have to wait for the release of a deleted file. The thread that reads
-    /// requests must not block on that.
+    /// Whether an allocation may block until a deleted file's pending FUSE release arrives. If so, it must not
+    /// block the thread that would read that release.
     pub fn is_settling(&self) -> bool {
         self.accounts.is_settling()
     }

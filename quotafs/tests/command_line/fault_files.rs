@@ -1,4 +1,4 @@
-//! Files of faults, and the documentation of each effect.
+//! Tests fault rule files and the documented examples of each effect.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ fn code(row: &str) -> Vec<&str> {
     row.split('`').skip(1).step_by(2).collect()
 }
 
-/// Splits as a shell does, as far as the documentation needs it.
+/// Splits a command into words, with just enough shell quoting for the documentation's examples.
 fn words(command: &str) -> Vec<&str> {
     match command.split_once(" '") {
         Some((option, quoted)) => vec![option, quoted.trim_end_matches('\'')],

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::daemon::{Fixture, shell};
 
-/// The exit code and the outputs of a script, which must leave nothing in its temporary directory.
+/// Runs a shell script and returns its exit code, stdout and stderr. Panics if it leaves files in `TMPDIR`.
 #[track_caller]
 fn run(fixture: &Fixture, script: &str) -> (i32, String, String) {
     let output = shell(fixture.path(), &format!("mkdir tmp; export TMPDIR=$PWD/tmp; {script}"));

@@ -19,7 +19,7 @@ fn after_a_power_loss_the_program_and_its_children_cannot_write_but_the_next_one
         "echo new > conf || echo old > conf",
         "echo new > conf || sh -c 'echo old > conf'",
         "echo new > conf || rm conf || mkdir other",
-        // The parent has a file open, and a worker makes the call.
+        // The parent shell holds the file open, and its child makes the write that triggers the power loss.
         "exec 3> conf; sh -c 'echo new >&3' || echo old > conf",
     ] {
         let fixture = cut_at_first_write(&["--power-loss"]);

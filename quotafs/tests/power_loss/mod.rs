@@ -298,7 +298,8 @@ fn a_power_loss_requires_durability_tracking() {
 
 #[test]
 fn a_failed_sync_leaves_data_dirty_clean_or_dropped() {
-    // The content after the failure, and after a later successful sync and a power loss.
+    // `read` is the expected content after the failed sync. `kept` is the expected content after a later
+    // successful sync and a power loss.
     for (aftermath, read, kept) in
         [(Aftermath::Dirty, 2, 2), (Aftermath::Clean, 2, 1), (Aftermath::Dropped, 1, 1)]
     {

@@ -38,7 +38,8 @@ fn write(file: &File, block: usize, byte: u8) {
     file.write_all_at(&[byte; BLOCK], (block * BLOCK) as u64).unwrap();
 }
 
-/// A readable descriptor goes through the page cache, and a write-only one does not.
+/// Runs `test` under each durability model, with a readable descriptor (which uses the page cache) and a
+/// write-only descriptor (which bypasses it).
 fn in_each_mode(test: impl Fn(Model, bool)) {
     for model in [Model::Posix, Model::Ext4] {
         test(model, false);

@@ -8,20 +8,21 @@ use quotafs::sweep::{Fault, Step, Sweep};
 
 use super::{assert_caught, assert_passes};
 
-/// `sync FILE` calls `fsync`.
+/// A script that replaces `conf` atomically and durably. `sync FILE` calls `fsync`.
 const REPLACE: &str = "echo new > tmp; sync tmp; mv tmp conf; sync .; echo saved";
 
 pub(super) fn shell(script: &str) -> Step {
     Step::shell(format!("set -e; {script}"))
 }
 
-/// The check: `conf` has the old or the new content, and the new one once that is acknowledged.
+/// Builds a sweep of `script`. Its check requires `conf` to have the old or new content, and the new content once
+/// the script has printed "saved".
 fn replace(script: &str) -> Sweep {
     let check = r#"read -r conf < conf; [ "$conf" = new ] || { [ "$conf" = old ] && ! read -r saved; }"#;
     Sweep::new(shell(script), shell(check)).setup(shell("echo old > conf"))
 }
 
-/// `log` has every line that was acknowledged.
+/// Builds a sweep that runs `body` for two records, and checks that `log` contains every acknowledged record.
 fn append(body: &str) -> Sweep {
     let check = r#"while read -r n; do grep -aqx "record $n" log; done"#;
     Sweep::new(shell(&format!("for n in 1 2; do {body}; done")), shell(check)).setup(shell(": > log"))
@@ -137,7 +138,8 @@ fn a_commit_marker_without_a_barrier_is_caught() {
 
 #[test]
 fn an_ignored_short_write_is_caught() {
-    // With a header, the first block has room. Without one, only `short-write` lets a part of the record fit.
+    // If `setup` writes a header, the log's first block has room left, so a full disk causes a partial write. With
+    // an empty log, only the `short-write` fault does.
     let append = |is_fixed: bool, setup: &str| {
         let workload = Step::function(move |disk| {
             let mut log = File::options().append(true).open(disk.path().join("log"))?;
