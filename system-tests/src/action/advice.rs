@@ -1,4 +1,4 @@
-//! Follows `plimsoll log-dirs --advise`, and checks that the option does what it says.
+//! Applies a remedy suggested by `plimsoll log-dirs --advise`, and checks that it frees the promised space.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -26,7 +26,8 @@ pub(crate) const RISKS: [&str; 7] = [
     "whole_topic",
 ];
 
-/// The checker cannot tell which records these options delete.
+/// Advice with these risks is followed only for topics that are not checked for data loss, because the checker
+/// cannot tell which records it deletes.
 const RISKS_FOR_UNCHECKED_TOPICS: [&str; 2] = ["removed_segments", "whole_topic"];
 
 #[derive(Deserialize)]
@@ -104,7 +105,8 @@ impl Injector<'_> {
             Remedy::ConfirmRemoval => self.confirm_removal(id)?,
         }
 
-        // Deleted segments appear in no directory listing, so the freed space cannot be measured.
+        // Check the freed space, except for `ConfirmRemoval`: its segment files are already unlinked, so they
+        // cannot be listed and measured.
         if remedy != Remedy::ConfirmRemoval {
             self.wait_until_freed(self.directory_at(id, path)?, option, &before)?;
         }
@@ -118,7 +120,7 @@ impl Injector<'_> {
         self.cluster.find(id)?.directory(path).with_context(|| format!("node {id} has no {}", path.display()))
     }
 
-    /// Sends the requests of `plimsoll partition move`, in its order.
+    /// Moves a partition by sending the same requests as `plimsoll partition move`, in the same order.
     fn reassign(&self, assignment: &Assignment) -> anyhow::Result<()> {
         let Assignment { topic, partition, replicas, directory: (id, path) } = assignment;
         // Ignore the error: a broker that does not host the replica yet rejects the request, but remembers the

@@ -21,8 +21,8 @@ const FILES_LIMITED: &str = "files limited";
 pub(super) const CORRUPTED: &str = "corrupted";
 pub(super) const FILES_DELETED: &str = "files deleted";
 
-/// Zeroes 512 bytes in the middle of the largest segment of a user topic, and prints its name. The newest of
-/// equal size is the least likely to be deleted by retention first.
+/// A script that zeroes 512 bytes in the middle of the largest segment of a user topic, and prints its name. Ties
+/// go to the newest segment, which retention is least likely to delete.
 const CORRUPT: &str = r#"
 find . -mindepth 2 -maxdepth 2 -name '*.log' -path './*-[0-9]*' ! -path './*.*-delete/*' ! -path './__*' -size +2 \
   -printf '%s %T@ %p\n' 2>/dev/null | sort -k1,1nr -k2,2nr | while read -r size _ file; do

@@ -23,8 +23,8 @@ impl Injector<'_> {
         }
     }
 
-    /// Restarts the nodes at their other addresses. The voters are static, so a controller's new address needs
-    /// a restart of every node.
+    /// Restarts the nodes with different IP addresses. The KRaft voter set is static, so changing a controller's
+    /// address restarts every node.
     pub(super) fn change_addresses(&mut self, ids: &[i32]) -> anyhow::Result<()> {
         let is_voter = !self.cluster.has_separate_controller();
         let affected = self.cluster.nodes().iter().filter(|node| is_voter || ids.contains(&node.id));
@@ -34,7 +34,7 @@ impl Injector<'_> {
         for id in &running {
             let node = self.cluster.find(*id)?;
             node.signal(Signal::TERM);
-            // A paused process handles no signal.
+            // Resume the node in case it is paused, so that it can handle SIGTERM.
             node.signal(Signal::CONT);
         }
         // Wait for the nodes to exit before calling `stop`: it sends a second signal, which would abort a
@@ -58,7 +58,7 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// Kills the node and puts the latest copies in place of the selected disks.
+    /// Kills the node and restores the selected disks from the copies that `DiskAction::Copy` last made.
     pub(super) fn restore_copies(
         &mut self,
         id: i32,
@@ -76,7 +76,8 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// Runs a second process on a copy of a broker's disks, and fails if it takes the place of the first.
+    /// Starts a duplicate broker from a copy of broker `id`'s disks. Fails if the duplicate takes over the running
+    /// broker's registration.
     pub(super) fn start_copy(&mut self, id: i32) -> anyhow::Result<()> {
         let operator = self.cluster.operator();
         let node = self.cluster.find(id)?;

@@ -23,7 +23,8 @@ pub(crate) struct Injector<'a> {
     pub(super) deleted_topics: BTreeSet<String>,
     /// The topics whose records are not checked for loss, and so may be deleted.
     pub(crate) unchecked_topics: Vec<String>,
-    /// The consumer groups, whose committed offsets the advice must respect.
+    /// The consumer groups whose committed offsets are used to verify `log-dirs --advise` suggestions that claim
+    /// to delete only consumed records.
     pub(crate) groups: Vec<String>,
     /// Messages from the latest actions that have not been printed yet.
     pub(crate) notes: Vec<String>,
@@ -36,7 +37,7 @@ pub(crate) struct Injector<'a> {
 /// The faults injected into a node that the runner must track itself, because they cannot be queried.
 #[derive(Debug, Default)]
 pub(super) struct NodeState {
-    /// The reason why it is down, such as `killed`.
+    /// Why the node is down, such as `killed`.
     pub(super) down: Option<&'static str>,
     /// A disk has failed under this process, which therefore may exit.
     pub(super) may_exit: bool,
@@ -108,7 +109,7 @@ impl<'a> Injector<'a> {
     /// The ids of the selected nodes, all of which exist.
     pub(crate) fn resolve(&mut self, nodes: &Nodes) -> anyhow::Result<Vec<i32>> {
         let operator = self.cluster.operator();
-        // The metadata names a dead leader until its session has expired.
+        // Wait for a leader that is running: the metadata still names a dead leader until its session expires.
         let running = |id: Option<i32>| match id {
             Some(id) if self.cluster.find(id).map_or(true, Node::is_running) => Probe::Ready(id),
             _ => Probe::NotYet(format!("{nodes} is not elected")),

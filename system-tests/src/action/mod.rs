@@ -65,7 +65,7 @@ pub(crate) enum Action {
     ElectLeaders,
     ConfigureBrokers(Settings),
     Store(StoreAction),
-    /// Takes the first option of `log-dirs --advise` with at least this risk, which is one of [`RISKS`].
+    /// Applies the first remedy suggested by `log-dirs --advise` with at least this risk level, one of [`RISKS`].
     FollowAdvice(Nodes, &'static str),
     /// Adds a fault between clients and the selected nodes, or all nodes.
     Client(ClientFault, Option<Nodes>),
@@ -158,7 +158,7 @@ pub(crate) enum TopicAction {
 }
 
 impl Action {
-    /// Its name in scenario files.
+    /// The action's name in scenario files.
     pub(crate) const fn name(&self) -> &'static str {
         match self {
             Self::Disk(action, ..) => action.name(),
@@ -174,7 +174,7 @@ impl Action {
         }
     }
 
-    /// The nodes that it selects.
+    /// The nodes that the action targets.
     pub(crate) const fn nodes(&self) -> Option<&Nodes> {
         match self {
             Self::Disk(_, nodes, _)

@@ -11,9 +11,10 @@ use super::{Injector, NodeAction};
 use crate::cluster::{Disk, MountedStore, tail};
 use crate::wait::{self, Probe};
 
-/// A controlled shutdown waits up to 30 s for replicas to catch up.
+/// The minimum timeout for stopping a node. It allows for a controlled shutdown, which waits up to 30 s for
+/// replicas to catch up.
 pub(super) const STOP_TIMEOUT_MIN: Duration = Duration::from_secs(45);
-/// A node cannot finish its shutdown while a disk hangs.
+/// The timeout for stopping a node with a hung disk. It is short, because such a node cannot finish its shutdown.
 const STOP_TIMEOUT_HANGING: Duration = Duration::from_secs(10);
 /// The exit code of a JVM after SIGTERM.
 const TERMINATED: i32 = 143;
@@ -70,7 +71,8 @@ impl Injector<'_> {
                 Ok(())
             }
             NodeAction::PowerLoss => {
-                // The filler file is never synced, so the disk is no longer full after a power loss.
+                // Clear the "filled" mark: the file that filled the disk was never synced, so the power loss
+                // discards it.
                 self.state(id).marks.retain(|(_, mark)| *mark != FILLED);
                 self.cluster.find(id)?.disks().try_for_each(Disk::lose_power)
             }

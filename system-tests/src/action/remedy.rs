@@ -1,4 +1,4 @@
-//! Reads the shell command of an option of `plimsoll log-dirs --advise`.
+//! Parses the shell commands that `plimsoll log-dirs --advise` suggests.
 //!
 //! The runner sends the command's requests itself, so that the checker knows which records may be deleted.
 

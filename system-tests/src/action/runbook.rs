@@ -53,7 +53,8 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// Runs `log-dirs` with `option` for each partition that the node lists, until it lists none.
+    /// Runs `log-dirs` with `option` on each partition that `select` picks from the node's report, until none
+    /// remains.
     fn follow_runbook(&mut self, id: i32, option: &str, select: Selector) -> anyhow::Result<()> {
         let node = self.cluster.find(id)?;
         let listed = || {

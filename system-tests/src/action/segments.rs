@@ -25,7 +25,7 @@ pub(super) enum Measure {
 
 pub(super) fn list(disk: &Disk, topic: &str, measure: Measure) -> anyhow::Result<Segments> {
     let quoted = shlex::try_quote(topic)?;
-    // `find` fails if the broker deletes a file meanwhile.
+    // Ignore the exit status of `find`, which fails if the broker deletes a file during the listing.
     let find = format!("{{ find ./{quoted}-* -mindepth 1 -printf '%s %b %p\\n' 2>/dev/null; true; }}");
     Ok(parse(&disk.output(&find)?, topic, measure))
 }

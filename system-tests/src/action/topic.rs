@@ -45,7 +45,7 @@ impl Injector<'_> {
         })
     }
 
-    /// `nodes` are those that the action selects.
+    /// Applies an admin action to `topic`. `nodes` holds the IDs of the nodes that the action targets.
     pub(super) fn on_topic(
         &mut self,
         action: &TopicAction,
@@ -84,7 +84,7 @@ impl Injector<'_> {
             }
             TopicAction::Reassign(replicas) => self.for_each_partition(topic, |operator, partition| {
                 let mut replicas = replicas.clone();
-                // Spreads the preferred leaders.
+                // Rotate the replica list by the partition index, to spread the preferred leaders across brokers.
                 let turns = usize::try_from(partition.partition).unwrap_or(0) % replicas.len().max(1);
                 replicas.rotate_left(turns);
                 operator.reassign(topic, partition.partition, &replicas)

@@ -62,7 +62,8 @@ impl Auditor {
         Self { expectation: expectation.clone(), operator: cluster.operator(), state }
     }
 
-    /// Reads all input that is acknowledged now. Returns the offsets up to which it must be processed.
+    /// Reads the input topic up to its current high watermarks. Returns the offsets up to which the application
+    /// must process it.
     pub(crate) fn goal(&self, timeout: Duration) -> anyhow::Result<Offsets> {
         let ends = self.offsets(&self.expectation.input, |offsets| offsets.high_watermark, timeout)?;
         Ok(wait::until(timeout, || {

@@ -26,7 +26,7 @@ pub(crate) enum Delivery {
 }
 
 impl Delivery {
-    /// Its name in scenario files.
+    /// The guarantee's name in scenario files.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::AtLeastOnce => "at-least-once",

@@ -16,7 +16,7 @@ use crate::wait::Probe;
 
 const SEND_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The producer stops when this is dropped.
+/// A background producer that writes an application's input records. It stops on drop.
 pub(crate) struct Feeder(Arc<Mutex<Progress>>);
 
 #[derive(Default)]
@@ -58,7 +58,7 @@ impl Feeder {
         Ok(Self(progress))
     }
 
-    /// Ends an input that has no limit. Returns the number of records in the whole input.
+    /// If no record limit was set, stops producing now. Returns the total number of input records.
     pub(crate) fn close(&self) -> u32 {
         let mut progress = self.0.lock();
         let sent = progress.sent;

@@ -11,7 +11,8 @@ const EXAMPLES: usize = 3;
 type Match<'a> = (&'a Label, &'a InputEntry, &'a OutputEntry);
 
 impl Ledger {
-    /// A paragraph for each kind of violation. Only the inputs before the offsets of `goal` need an output.
+    /// Returns one message per kind of violation found. Input records at or after the `goal` offsets need not have
+    /// an output yet.
     pub(super) fn findings(&self, goal: &Offsets) -> Vec<String> {
         if let Some(reason) = self.inconclusive(goal) {
             return vec![reason];
@@ -34,7 +35,7 @@ impl Ledger {
         findings
     }
 
-    /// The reason why the absence of violations would prove nothing.
+    /// Returns why the comparison is inconclusive, if it is: for example, because there was no input.
     fn inconclusive(&self, goal: &Offsets) -> Option<String> {
         let topic = &self.expectation.input;
         if self.error.is_some() {
@@ -87,7 +88,8 @@ impl Ledger {
         for (id, input, output) in matches {
             let Some(key) = &input.key else { continue };
             let position = output.first;
-            // Records in different partitions have no order, neither in the input nor in the output.
+            // Compare only records from the same input partition. If their outputs are in different partitions,
+            // the order is lost, which counts as a violation.
             if let Some((earlier_id, earlier)) =
                 previous.insert((input.position.partition, key), (id, position))
                 && (earlier.partition != position.partition || earlier.offset > position.offset)

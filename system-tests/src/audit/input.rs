@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use super::Record;
 
-/// In the templates, `{id}` stands for the record's number from 0, and `{key}` for that number modulo `keys`.
+/// The records to generate as an application's input. In the key, value and header templates, `{id}` expands to
+/// the record's number from 0, and `{key}` to that number modulo `keys`.
 #[derive(Clone, Debug)]
 pub(crate) struct Input {
     pub(crate) topic: String,
-    /// Without a limit, records are written until the last step has ended.
+    /// The number of records to write. With `None`, writing continues until the scenario's last step ends.
     pub(crate) records: Option<u32>,
     pub(crate) records_per_second: u32,
     pub(crate) keys: u32,

@@ -7,12 +7,12 @@ use std::hash::{DefaultHasher, Hash, Hasher as _};
 
 use super::{Expectation, Offsets, Record};
 
-/// The most records of either topic. Each takes up to 300 bytes of memory.
+/// The maximum number of records tracked per topic. Each takes up to 300 bytes of memory.
 const RECORDS_MAX: u64 = 2_000_000;
 /// The most bytes of an id or a key that are kept for messages.
 const LABEL_BYTES: usize = 40;
 
-/// An id or a key of any length, in bounded space.
+/// A record ID or key, stored as a prefix and a hash of the rest to bound memory use.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Label {
     start: Box<[u8]>,
@@ -53,7 +53,7 @@ impl Position {
 pub(super) struct InputEntry {
     pub(super) position: Position,
     pub(super) key: Option<Label>,
-    /// More than 1 if the input's own producer has repeated the record.
+    /// How many times the record appears in the input topic; more than 1 if its producer sent duplicates.
     pub(super) copies: u32,
     content_hash: u64,
 }

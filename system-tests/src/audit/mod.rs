@@ -27,9 +27,9 @@ pub(crate) type Offsets = BTreeMap<i32, i64>;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Record {
-    /// The index of its partition.
+    /// The partition index.
     pub partition: i32,
-    /// Its offset in that partition.
+    /// The record's offset.
     pub offset: i64,
     /// Its key, unless that is null.
     pub key: Option<Vec<u8>>,

@@ -14,7 +14,7 @@ fn expectation(delivery: Delivery) -> Expectation {
     }
 }
 
-/// A record for each word, whose first letter is the key. `|` separates partitions.
+/// Builds one record per word of `text`, keyed by the word's first letter. `|` separates partitions.
 fn records(text: &str) -> impl Iterator<Item = Record> {
     (0..).zip(text.split('|')).flat_map(|(partition, words)| {
         (0..).zip(words.split_whitespace()).map(move |(offset, word)| Record {

@@ -12,7 +12,7 @@ use quotafs::fault::Faults;
 use quotafs::quota::Limits;
 use quotafs::volume::Volume;
 
-/// Unmounted when dropped. Its files are removed with the run's directory.
+/// A quotafs mount with a control socket, unmounted on drop. Its files are removed with the test run's directory.
 ///
 /// The runner must make no system call on it: a process that is killed during a call on its own mount cannot
 /// exit.

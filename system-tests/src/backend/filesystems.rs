@@ -47,7 +47,8 @@ impl Backend for RealFilesystems {
         Ok(self.machines.hosts(folder, nodes)?.into_iter().zip(nodes).map(wrap).collect())
     }
 
-    /// Always true, so that the runner does not switch to a backend without these disks.
+    /// Always claims to support network faults. Otherwise the runner would switch to another backend, which would
+    /// not use real filesystems.
     fn has_links(&self) -> bool {
         true
     }

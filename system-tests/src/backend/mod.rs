@@ -52,7 +52,7 @@ pub trait Backend: fmt::Debug + Send + Sync {
 
 /// One node's machine.
 pub trait Host: fmt::Debug + Send + Sync {
-    /// Where other nodes and clients reach it.
+    /// The IP address at which other nodes and clients reach this host.
     fn address(&self) -> IpAddr;
 
     /// Makes an empty disk.
@@ -88,7 +88,7 @@ pub trait Host: fmt::Debug + Send + Sync {
     /// When it cannot be run.
     fn start(&self, command: Command, log: &Path) -> anyhow::Result<Box<dyn Process>>;
 
-    /// The offset of its clock from the runner's.
+    /// How many seconds the host's clock is ahead of the runner's.
     ///
     /// # Errors
     /// When the host does not respond.
@@ -120,7 +120,7 @@ pub enum Medium {
     Folder,
     /// A quotafs mount.
     Quota {
-        /// Its size.
+        /// The disk's size.
         bytes: u64,
         /// Whether to track durability for simulated power losses, which costs memory for unsynced changes.
         power_loss: bool,
@@ -129,7 +129,7 @@ pub enum Medium {
 
 /// A disk on a host. It is unmounted and removed when dropped.
 pub trait Volume: fmt::Debug + Send + Sync {
-    /// Where it is mounted.
+    /// The disk's mount point.
     fn path(&self) -> &Path;
 
     /// The current usage.
@@ -156,7 +156,8 @@ pub trait Volume: fmt::Debug + Send + Sync {
     /// When the disk does not support faults, or a rule is invalid.
     fn set_faults(&self, rules: Vec<Rule>) -> anyhow::Result<()>;
 
-    /// The current fault rules, if anything other than [`Self::set_faults`] can change them.
+    /// The current fault rules, including those added through a quotafs control socket. `None` if only
+    /// [`Self::set_faults`] can change them.
     fn faults(&self) -> Option<Vec<Rule>> {
         None
     }
@@ -189,7 +190,7 @@ pub trait Process: fmt::Debug + Send + Sync {
     /// The process's id on its host.
     fn id(&self) -> u32;
 
-    /// Sends a signal to it, unless it has ended.
+    /// Sends a signal to the process, unless it has exited.
     fn signal(&self, signal: Signal);
 
     /// The exit status, if it has exited.

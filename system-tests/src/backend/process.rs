@@ -32,7 +32,7 @@ impl LocalProcess {
     ) -> io::Result<Self> {
         let output = File::options().create(true).append(true).open(log)?;
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
-        // The child inherits the descriptor, which stays open until `exec`.
+        // Pass the namespace as a raw descriptor: the forked child inherits it, and it stays open until `exec`.
         let namespace = namespace.map(|namespace| namespace.as_raw_fd());
         let set_up_child = move || {
             setpgid(None, None)?;
@@ -56,7 +56,7 @@ impl Process for LocalProcess {
 
     fn signal(&self, signal: Signal) {
         let mut child = self.child.lock();
-        // Once the child is reaped, its PID may be reused.
+        // Signal only a child that has not been reaped, because its PID may be reused afterwards.
         if matches!(child.try_wait(), Ok(None)) {
             let _ = kill_process_group(self.group, signal);
         }

@@ -20,14 +20,14 @@ pub(super) enum QuotaVolume {
 }
 
 impl QuotaVolume {
-    /// Mounts it somewhere in `home`.
+    /// Mounts a quotafs in a temporary directory under `home`.
     pub(super) fn mount(home: &Path, bytes: u64, power_loss: bool) -> anyhow::Result<Self> {
         let builder = QuotaDir::builder().parent(home).quota(bytes);
         let builder = if power_loss { builder.power_loss() } else { builder };
         builder.build().map(Self::Private).context("mounting quotafs")
     }
 
-    /// Mounts it at `home/name`, with the socket that the `quotafs` command looks for.
+    /// Mounts a quotafs at `home/name`, with a control socket for the `quotafs` command.
     pub(super) fn mount_with_control_socket(
         home: &Path,
         name: &str,

@@ -56,7 +56,7 @@ pub(crate) fn chart(figures: &[Stored]) -> String {
 
     let times_better = |&(name, is_more_better): &(&str, bool), nodes: &Option<u8>| {
         let (own, other) = comparison.pair(name, *nodes, other)?;
-        // A figure of zero has no place on a logarithmic axis.
+        // Skip zero, infinite and NaN ratios, which a logarithmic axis cannot show.
         Some(if is_more_better { own / other } else { other / own }).filter(|ratio| ratio.is_normal())
     };
     let ratios =

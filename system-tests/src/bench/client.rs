@@ -33,8 +33,8 @@ impl ProducerContext for Failure {
     }
 }
 
-/// Sleeps briefly to leave the CPUs to the brokers. The client's own waits busy-loop for their last
-/// millisecond.
+/// Sleeps briefly, then polls without blocking. A blocking poll would busy-loop for its last millisecond and take
+/// CPU from the brokers.
 fn back_off(producer: &BaseProducer<Failure>) {
     std::thread::sleep(Duration::from_millis(1));
     producer.poll(Duration::ZERO);

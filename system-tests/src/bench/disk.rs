@@ -16,7 +16,8 @@ use super::{Measured, PARTITIONS};
 use crate::cluster::{MIB, Node};
 use crate::wait::{self, Probe, TIMEOUT};
 
-/// A producer for each partition, with one batch of 16 records in flight.
+/// Measures produce throughput with `flush.messages=1`. Each partition has one producer with one batch of 16
+/// records in flight.
 pub(super) fn flush(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
     subject.create(&subject.topic(&round.topic).config("flush.messages", 1))?;
     let shape = Shape::new(16, round.plan.record_bytes);
@@ -26,7 +27,8 @@ pub(super) fn flush(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<
     Ok(produced.in_bytes(["flush: produced, MiB/s", "flush: broker CPU s per GiB"]))
 }
 
-/// The latency of a live topic alone, and while a consumer reads another topic from the disk at full speed.
+/// Measures a topic's latency twice: with no other load, and while a consumer reads another, uncached topic from
+/// disk at full speed.
 pub(super) fn cold_reads(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
     let live = &round.topic;
     let backlog = &format!("backlog-{}", round.topic);
@@ -101,7 +103,7 @@ pub(super) fn compaction(subject: &mut Subject, round: &Round<'_>) -> anyhow::Re
     Ok(compacted.in_bytes(["compaction: compacted, MiB/s", "compaction: broker CPU s per GiB"]))
 }
 
-/// Kills the leader while nothing is synced, and starts it at once.
+/// Measures crash recovery: kills the leader while its log is unflushed, and restarts it at once.
 pub(super) fn recovery(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
     let topic = &round.topic;
     subject.create(&subject.topic(topic))?;

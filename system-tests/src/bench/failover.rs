@@ -31,7 +31,8 @@ pub(super) fn layout() -> Layout {
     Layout { quick: false, ..Layout::new(3, 1) }.directory_bytes(LARGE_DISK_BYTES)
 }
 
-/// Injects each fault in each round, on one node after another, so that some hit the active controller.
+/// Measures the producer's longest stall for each fault, once per round. The failing leader rotates between
+/// rounds, so that it is sometimes also the active controller.
 pub(super) fn measure(cluster: &mut Cluster, rounds: u32) -> anyhow::Result<Vec<(&'static str, f64)>> {
     let mut figures = Vec::new();
     for (_, replicas) in (0..rounds).zip([[1, 2, 3], [2, 3, 1], [3, 1, 2]].into_iter().cycle()) {

@@ -1,5 +1,5 @@
-//! The least that a broker must do for a produce request: receive it, checksum it, write it and forward it to
-//! the followers, which do the same. Each node is one blocking thread, and nothing waits for a follower.
+//! A baseline server that does only the minimum for a Produce request: receive, checksum, write and forward it to
+//! the followers. Each node is one blocking thread, and the leader does not wait for its followers.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read as _, Write as _};

@@ -63,7 +63,7 @@ struct Group {
     last_heartbeat_at: Instant,
 }
 
-/// The groups of one connection.
+/// A connection and the consumer groups whose members share it.
 struct GroupClient {
     connection: Connection,
     groups: Vec<Group>,

@@ -43,13 +43,15 @@ fn output(command: &mut Command) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// The rate in the summary line, if all records were sent. The tools' MB are MiB.
+/// Parses the MiB/s (printed as "MB/sec") from `ProducerPerformance`'s summary line. Returns `None` unless all
+/// records were sent.
 fn producer_rate(output: &str, records: u64) -> Option<f64> {
     let summary = output.lines().last()?.strip_prefix(&format!("{records} records sent"))?;
     summary.split_once('(')?.1.split_once(" MB/sec")?.0.parse().ok()
 }
 
-/// The rate without the time to join the group, if all records were read.
+/// Parses the fetch rate, which excludes rebalance time, from `ConsumerPerformance`'s output. Returns `None`
+/// unless all records were read.
 fn consumer_rate(output: &str, records: u64) -> Option<f64> {
     let mut lines = output.lines().rev();
     let values = lines.next()?;

@@ -30,7 +30,7 @@ pub(super) fn end_to_end(subject: &mut Subject, round: &Round<'_>) -> anyhow::Re
     ])
 }
 
-/// Measures at 500 records a second.
+/// Measures produce and end-to-end latency at 500 records a second.
 pub(super) fn steady(leader: SocketAddr, topic: &str, round: &Round<'_>) -> anyhow::Result<Latencies> {
     measure(leader, topic, round.plan, (INTERVAL, round.latency_time.div_duration_f64(INTERVAL) as u32))
 }
@@ -87,7 +87,7 @@ pub(super) fn single_records(subject: &mut Subject, round: &Round<'_>) -> anyhow
     pipelined(subject.leader, round)
 }
 
-/// [`single_records`] against a server that only responds.
+/// Runs the [`single_records`] benchmark against a stub server that only acknowledges requests, as a baseline.
 pub(super) fn echo(round: &Round<'_>) -> anyhow::Result<Measured> {
     super::echo::serve(|address| pipelined(address, round))
 }

@@ -94,7 +94,7 @@ pub enum Solo {
     Partitions(u32),
 }
 
-/// Measures every target alone.
+/// Runs a benchmark on each cluster in `specs`, with only one cluster running at a time.
 ///
 /// # Errors
 /// When a cluster does not start, or a client fails.

@@ -8,7 +8,8 @@ use crate::operator::{NewTopic, PartitionView};
 use crate::wait::{self, Probe, TIMEOUT};
 
 const NODES: u8 = 3;
-/// Apache Kafka's controller refuses a request that takes more than 10,000 records.
+/// The maximum partitions per topic. Apache Kafka's controller rejects a request that generates more than 10,000
+/// metadata records.
 const TOPIC_PARTITIONS_MAX: u16 = 5_000;
 /// The duration of the idle measurement.
 const IDLE: Duration = Duration::from_secs(10);
@@ -20,7 +21,7 @@ pub(super) fn layout() -> Layout {
     Layout { plain: true, quick: false, ..Layout::new(NODES, 1) }
 }
 
-/// The restart is measured `rounds` times, the rest once.
+/// Measures topic creation and idle cost once, and restart time `rounds` times.
 pub(super) fn measure(
     cluster: &mut Cluster,
     partitions: u32,

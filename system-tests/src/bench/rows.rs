@@ -41,7 +41,7 @@ type Baseline = (&'static str, fn(&Round<'_>) -> anyhow::Result<Measured>);
 pub(super) struct Round<'a> {
     pub(super) plan: Plan,
     pub(super) latency_time: Duration,
-    /// A topic name for the row to use. The topic is deleted afterwards.
+    /// A topic name for the workload to use. The topic is deleted afterwards.
     pub(super) topic: String,
     /// A directory on the same filesystem as the brokers' data.
     pub(super) directory: &'a Path,
@@ -97,7 +97,7 @@ pub(crate) static ROWS: [Row; 17] = [
     row("recovery", disk::recovery, "On disk: from kill -9 until all records are served").on_disk().without_warm_up(),
 ];
 
-/// The rows to run, and their settings.
+/// The benchmark workloads to run, and their settings.
 pub(crate) struct Selection {
     pub(crate) rows: Vec<&'static Row>,
     pub(crate) disk: PathBuf,
@@ -159,7 +159,7 @@ impl Run<'_> {
         for spec in self.specs {
             (self.report)(&format!("starting {}", spec.name()));
             let mut subject = Subject::start(directory, spec, self.plan.nodes, has(TLS))?;
-            // Restarts come before the warm-up, which they would undo.
+            // Measure restarts first, because a restart would undo the JVM's JIT warm-up.
             for _ in (0..RESTARTS).filter(|_| has(RESTART)) {
                 let measured = subject.restart()?;
                 self.add(&subject.target, measured);

@@ -21,7 +21,8 @@ const FIGURES: [[&str; 3]; 2] = [
     ["raw: consumed when healthy, MiB/s", "raw: consumed when saturated, MiB/s", "raw: saturated / healthy"],
 ];
 
-/// Measures one node of each target, healthy and saturated in turn in every round.
+/// Measures the consume rate of a single node of each broker. Every round measures it with a healthy log directory
+/// and with a saturated (full) one.
 ///
 /// # Errors
 /// When a cluster does not start, a client fails, or the target has no saturated state.
@@ -65,7 +66,7 @@ fn prepare(cluster: &Cluster, plan: Plan) -> anyhow::Result<()> {
     consume(cluster).map(drop)
 }
 
-/// The rates of librdkafka and of the raw client, in MiB/s.
+/// Consumes the topic with librdkafka and with the raw protocol client, and returns both rates in MiB/s.
 fn consume(cluster: &Cluster) -> anyhow::Result<[f64; 2]> {
     let rate = |(bytes, took): (u64, Duration)| bytes as f64 / MIB as f64 / took.as_secs_f64();
     let by_client = client::consume(&cluster.bootstrap(), TOPIC, PARTITIONS)?;

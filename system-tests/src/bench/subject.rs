@@ -18,7 +18,7 @@ use crate::wait::{self, Probe, TIMEOUT};
 pub(super) struct Subject {
     pub(super) target: String,
     pub(super) cluster: Cluster,
-    /// The first node, which leads every partition unless a row says otherwise.
+    /// The address of the first node, which by default leads every partition.
     pub(super) leader: SocketAddr,
     /// The first node's TLS listener, if it has one.
     pub(super) tls: Option<Endpoint>,

@@ -1,4 +1,4 @@
-//! Stored figures of several runs as one Markdown table.
+//! Renders the saved results of several benchmark runs as one Markdown table.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

@@ -85,7 +85,7 @@ pub(super) fn transactions(subject: &mut Subject, round: &Round<'_>) -> anyhow::
     subject.create(&subject.topic(topic))?;
     let producers = in_parallel(0..PRODUCERS, |number| {
         let producer = Transactional::open(&bootstrap, topic, &format!("{topic}-{number}"))?;
-        // The first transaction opens the connections.
+        // Commit one transaction before measuring, so that connection setup is not timed.
         producer.commit(topic, PARTITIONS, RECORDS, &value).map(|()| producer)
     })?;
     let each = (round.plan.round_bytes / 16).div_ceil(PRODUCERS * (RECORDS * value.len().max(1)) as u64);
@@ -98,7 +98,8 @@ pub(super) fn transactions(subject: &mut Subject, round: &Round<'_>) -> anyhow::
     Ok(committed.in_operations(["transactions: committed/s", "transactions: broker CPU µs for each"]))
 }
 
-/// Each group is one raw consumer that reads the backlog and then commits.
+/// Measures five consumer groups reading one topic. Each group has one consumer, which reads the whole topic and
+/// then commits its offsets.
 pub(super) fn five_groups(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
     let topic = &round.topic;
     let broker = subject.leader.into();
@@ -108,7 +109,7 @@ pub(super) fn five_groups(subject: &mut Subject, round: &Round<'_>) -> anyhow::R
 
     let groups = [1, 2, 3, 4, 5].map(|number| format!("group-{number}"));
     for group in &groups {
-        // The first commit waits for the offsets topic.
+        // Commit once before measuring, retrying until `__consumer_offsets` is available.
         wait::until(TIMEOUT, || {
             Ok(Probe::Ready(operator.commit_offsets(group, (topic, PARTITIONS), 0, "")?))
         })?;

@@ -18,7 +18,7 @@ const CLIENT_LATENCY: Duration = Duration::from_millis(500);
 /// The number of requests for which one key press resets the connection or loses the response.
 const CLIENT_FAULT_COUNT: u32 = 10;
 
-/// The keys, in lines of at most 80 columns.
+/// The help text for the key bindings, in lines of at most 80 columns.
 pub(super) const KEYS: [&str; 6] = [
     "space  f fill  e free  s shrink  z squeeze  g grow  n no inodes  D delete files",
     "disk   w slow  h hang  b break  L lose writes  a corrupt  W wipe  m repair",
@@ -94,7 +94,7 @@ impl Console {
         Self { bootstrap, ..Self::default() }
     }
 
-    /// Takes a step from the queue.
+    /// Marks the next queued step as running.
     pub(super) fn begin(&mut self, name: String, now: Instant) {
         self.running = Some((name, now));
         self.queued = self.queued.saturating_sub(1);

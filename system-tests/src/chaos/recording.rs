@@ -1,4 +1,4 @@
-//! Saves a console session, in new files only.
+//! Saves a chaos console session as a scenario file, without overwriting existing files.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
@@ -47,7 +47,8 @@ impl Recording {
         self.write()
     }
 
-    /// Appends the new steps, which are at the end of the text.
+    /// Serializes the plan and appends the part not yet written to the file. This works because new steps only
+    /// extend the TOML text.
     pub(super) fn write(&mut self) -> anyhow::Result<()> {
         let text = self.plan.to_toml()?;
         let new = text.as_bytes().get(self.written_bytes..).unwrap_or_default();
@@ -56,7 +57,7 @@ impl Recording {
         Ok(())
     }
 
-    /// Records the end of the session, and returns a line about each file.
+    /// Records the end of the session, and returns a message for the user about each output file.
     pub(super) fn finish(&mut self, at: Duration) -> anyhow::Result<Vec<String>> {
         let steps = self.plan.steps.iter().filter(|step| !step.may_fail).map(|step| match &step.task {
             Task::Do(action) => Step::of(action),

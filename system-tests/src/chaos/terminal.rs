@@ -15,7 +15,7 @@ use crate::wait;
 
 const FRAME: Duration = Duration::from_millis(200);
 
-/// Sends the steps that keys ask for, until the user quits.
+/// Draws the console and sends the action for each key press to `steps`, until the user quits.
 pub(super) fn serve(
     console: &Mutex<Console>,
     recorder: &Recorder,

@@ -50,9 +50,9 @@ pub(crate) fn rewound(
     findings
 }
 
-/// The highest commit above `offset` that was acknowledged before `at`. Returns `None` if the client itself
-/// may have overwritten it with one of the `candidates`: it retries commits out of order, and a failed commit
-/// may still take effect.
+/// Finds a lost offset commit: the highest one above `offset` that was acknowledged before `at`. Returns `None` if
+/// the client itself may have overwritten it with an offset in `candidates`, since retries can reorder commits and
+/// a failed commit may still take effect.
 fn lost_commit(
     commits: &[Commit],
     offset: i64,

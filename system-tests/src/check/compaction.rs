@@ -49,7 +49,8 @@ impl Compaction {
     pub(super) fn may_remove(&self, sent: &Sent, rules: &Rules) -> bool {
         let Some(latest) = self.latest(sent, rules) else { return false };
         let sequence = sent.stamp.id.sequence;
-        // The retries of a producer that is not idempotent can put an earlier sequence at a later offset.
+        // Compare offsets as well as sequences: a non-idempotent producer's retries can put an earlier sequence at
+        // a later offset.
         let is_later = |(offset, record): (i64, RecordId)| {
             record.sequence > sequence || sent.offset().is_some_and(|own| offset > own)
         };

@@ -68,7 +68,8 @@ impl<'a> Explanations<'a> {
             let earlier =
                 last.get(&writer).filter(|(sequence, _)| history.idempotent && *sequence < id.sequence);
             let offset = sent.offset().or(earlier.map(|(_, offset)| offset.saturating_add(1))).unwrap_or(0);
-            // Being below the log start offset is necessary for a deletion, but not sufficient.
+            // A record counts as legitimately deleted only if it is below the log start offset and retention or
+            // DeleteRecords allowed its removal.
             let is_before_start = history.starts.get(&sent.partition).is_some_and(|start| offset < *start);
             let is_deleted = is_before_start && self.may_be_deleted(sent, (sent.partition, offset));
             if !is_deleted && !self.compaction.may_remove(sent, self.rules) {

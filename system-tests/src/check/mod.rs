@@ -1,4 +1,4 @@
-//! The invariants of a history, under any faults.
+//! Checks the recorded history of produced and consumed records for guarantees that must hold under any fault.
 //!
 //! The anomalies are those of Jepsen's Kafka tests. Every check is a pure function of a [`History`], and
 //! reports the records, partitions, offsets and times involved.
@@ -140,7 +140,7 @@ fn misplaced(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
         .collect()
 }
 
-/// A record that should not be readable: damaged, never sent, or of an aborted transaction.
+/// Finds records that were read but are corrupt, were never sent, or belong to an aborted transaction.
 fn unaccounted(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
     let check_read = |read: &Read| {
         let partition = read.partition;
@@ -160,7 +160,7 @@ fn unaccounted(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
     history.read.iter().filter_map(check_read).collect()
 }
 
-/// Two reads of one offset that found different records.
+/// Finds offsets at which two reads returned different records.
 fn disagreements(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
     let mut anomalies = Vec::new();
     for read in &history.read {

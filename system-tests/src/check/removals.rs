@@ -114,7 +114,8 @@ impl Removals {
     /// Whether retention or DeleteRecords may have removed a record by `now`.
     pub(super) fn permit(&self, record: Candidate, now: Duration) -> bool {
         let Candidate { partition, offset, sent_at, bytes_from } = record;
-        // A partitioned broker may still apply an old limit, so compare it with the current age and size.
+        // Apply replaced retention limits to the record's current age and size too, because a broker cut off from
+        // the controller may still use them.
         let exceeds = |limits: &[Limit], value: u64| {
             limits.iter().any(|limit| sent_at <= limit.until && value >= limit.value)
         };

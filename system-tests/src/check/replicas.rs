@@ -28,7 +28,8 @@ pub(crate) fn differences(
     let mut findings = Vec::new();
     for replica in replicas {
         let ReplicaContents { node, start, local_start, .. } = *replica;
-        // The size of remote segments is unknown.
+        // If part of the log is only in remote storage, its size is unknown, so assume that it exceeds any
+        // `retention.bytes`.
         let bytes = if local_start > start { u64::MAX } else { replica.bytes };
         let may_start = removals.permit_start(partition, start, bytes, now);
 

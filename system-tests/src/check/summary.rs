@@ -8,7 +8,8 @@ use super::{Anomaly, Finding};
 const KINDS_NAMED: usize = 3;
 const PARTITIONS_NAMED: usize = 3;
 
-/// The number of findings of each kind, with the first of them. `step_at` names the step at a time.
+/// Formats the count and the first example of each kind of finding. `step_at` returns the name of the scenario
+/// step that was running at a given time.
 pub(crate) fn summary(
     topic: &str,
     findings: &[Finding],

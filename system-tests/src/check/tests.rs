@@ -203,7 +203,7 @@ fn a_skipped_record_is_found() {
     assert_eq!(check(&history), []);
 }
 
-/// Rules under which nothing may be missing from what reader 1 has read.
+/// Rules that allow no record to be removed, with reader 1 doing the final full read.
 fn strict() -> Rules {
     Rules { final_reader: Some(1), ..Rules::default() }
 }

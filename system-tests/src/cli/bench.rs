@@ -85,7 +85,7 @@ fn write(path: &Path, text: String) -> anyhow::Result<()> {
 }
 
 impl Arguments {
-    /// Measures and prints.
+    /// Runs the selected benchmarks and prints the results.
     pub(super) fn run(&self) -> anyhow::Result<bool> {
         if !self.summarize.is_empty() {
             return self.summarize();

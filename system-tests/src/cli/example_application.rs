@@ -58,7 +58,7 @@ impl Arguments {
 
         while !wait::is_interrupted() {
             let polled = std::iter::from_fn(|| consumer.poll(POLL_TIMEOUT)).take(BATCH_RECORDS);
-            // The client recovers from fetch errors by itself.
+            // Skip poll errors: librdkafka recovers from fetch errors by itself.
             let invoices =
                 polled.flatten().map(|order| Invoice::new(&order)).collect::<Result<Vec<_>, _>>()?;
             if invoices.is_empty() {
@@ -90,7 +90,8 @@ impl Arguments {
     fn producer(&self) -> anyhow::Result<BaseProducer<Failures>> {
         let mut config = self.client();
         config.set("enable.idempotence", (self.bug != Some(Bug::RetryWithoutIdempotence)).to_string());
-        // A broker accepts any sequence from a new producer, so a second batch could overtake a refused first one.
+        // Allow only one request in flight. A broker accepts any sequence number from a new producer, so the
+        // second batch could otherwise overtake a rejected first batch.
         config.set("max.in.flight", "1");
         for property in &self.properties {
             let (key, value) =
@@ -163,7 +164,7 @@ impl ProducerContext for Failures {
     }
 }
 
-/// Returns the invoices that were not delivered.
+/// Produces the invoices, waits for their delivery reports, and returns those that failed.
 fn send(producer: &BaseProducer<Failures>, invoices: &[Invoice]) -> anyhow::Result<Vec<Invoice>> {
     for Invoice { key, value } in invoices {
         producer.send(BaseRecord::to(OUTPUT).key(key).payload(value)).map_err(|(error, _)| error)?;

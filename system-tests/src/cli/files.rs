@@ -50,7 +50,8 @@ impl Arguments {
     }
 }
 
-/// Reads a scenario file or a `steps.json`, whatever its name. No TOML document begins with a brace.
+/// Reads a TOML scenario file or a `steps.json`. The format is detected from the content: only JSON starts with a
+/// brace.
 pub(super) fn read(path: &Path) -> anyhow::Result<Plan> {
     read_with(path, plan::parse)
 }
@@ -66,12 +67,12 @@ fn read_with(path: &Path, parse: fn(&str, &Path) -> anyhow::Result<Plan>) -> any
     })
 }
 
-/// Whether the plan passed.
+/// Runs the scenario in `plan`, and returns whether it passed.
 pub(super) fn run(suite: &mut Suite, plan: &Plan) -> anyhow::Result<bool> {
     suite.run_as(&plan.name, &plan.description, |context| session::run(context, plan))
 }
 
-/// A path as one argument of a suggested command.
+/// Shell-quotes a path for use in a command that is shown to the user.
 pub(super) fn quoted(path: &Path) -> String {
     let text = path.to_string_lossy();
     let text = if text.starts_with('-') { format!("./{text}") } else { text.into_owned() };

@@ -223,7 +223,8 @@ impl Chosen {
 fn write_report(suite: &Suite) -> anyhow::Result<()> {
     let directory = match suite.report_directory() {
         Some(directory) => {
-            // Each scenario updates the report when it ends, but an interrupted run may have none.
+            // The report is written whenever a scenario ends, so write it here only if the run was interrupted
+            // before any did.
             if suite.record().scenarios.is_empty() {
                 suite.write_report(directory)?;
             }
@@ -242,7 +243,7 @@ fn write_report(suite: &Suite) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Prepares the brokers that a name stands for.
+/// Prepares the broker implementation that `name` selects, and returns the spec for starting a cluster of it.
 pub(super) fn cast(name: TargetName, view: &View) -> anyhow::Result<ClusterSpec> {
     prepare(name, Build::Complete, view)
 }

@@ -121,8 +121,8 @@ impl Arguments {
         let mut without = self.without.clone();
         without.extend((!has_libfaketime()).then_some(ClockStep));
         if self.target != TargetName::Plimsoll || self.sabotage.is_some() {
-            // These features need Plimsoll's own commands, its remote storage, or a listener without a sabotage
-            // proxy.
+            // Exclude the features that this target cannot run. They need Plimsoll's own commands, its remote
+            // storage, or a listener without the `--sabotage` proxy.
             without.extend([Advice, ConfirmRemoval, DropDamaged, Tiering]);
             without.extend(self.sabotage.map(|_| Security));
         }
@@ -164,7 +164,8 @@ impl Arguments {
     fn shrink(&self, suite: &mut Suite, name: &str, draw: &Draw, started: Instant) -> anyhow::Result<()> {
         let mut attempts = 0;
         let fewer = soak::shrink(draw.events.clone(), |events| {
-            // An event whose removal was not tried is kept.
+            // Once shrinking is disabled, out of time or interrupted, report each candidate as not failing, so
+            // that no more events are removed.
             if self.no_shrink
                 || started.elapsed() >= self.duration.saturating_mul(2)
                 || wait::is_interrupted()
@@ -202,7 +203,8 @@ fn next_draw(selection: &Selection, first: u64, events: usize) -> anyhow::Result
     })
 }
 
-/// Whether every known failure still occurs. One without a seed is tried on the first seeds with its features.
+/// Reruns the known failures, and returns whether all still fail. An entry without a seed is tried on the first
+/// seeds that generate its features.
 fn recheck(suite: &mut Suite, known: &[KnownFailure]) -> anyhow::Result<bool> {
     let mut stale = Vec::new();
     'entries: for entry in known {

@@ -56,7 +56,8 @@ pub(super) fn notes(run: &RunRecord) -> Vec<String> {
     notes.collect()
 }
 
-/// One line if the reason fits there, or else a heading and a few indented lines.
+/// Formats the reason for a scenario's failure or skip: on one line if it fits, otherwise indented under a
+/// heading.
 fn note(scenario: &ScenarioRecord, reason: &str) -> String {
     let heading = format!("{} on {}:", scenario.name, scenario.target);
     let line = terminal_text(&format!("{heading} {reason}"), 0);

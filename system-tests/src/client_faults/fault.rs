@@ -38,7 +38,7 @@ impl ClientFault {
         Self { effect, apis: Vec::new(), topic: None, client_id: None, every: 1, count: None }
     }
 
-    /// The name of its step in scenario files.
+    /// The fault's step name in scenario files.
     pub(crate) const fn name(&self) -> &'static str {
         match self.effect {
             Effect::Delay(_) => "delay-responses",

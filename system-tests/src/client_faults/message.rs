@@ -4,7 +4,7 @@
 
 use crate::conformance::protocol::schema::{Field, Kind};
 
-/// Bounds the memory for one message.
+/// The maximum number of values decoded from one message, to bound memory use.
 const VALUES_MAX: usize = 1 << 20;
 
 #[derive(Debug)]
@@ -99,7 +99,7 @@ impl<'a> Decoder<'a> {
         Some(())
     }
 
-    /// A length, which has `width` bytes unless the version is flexible. Null counts as 0.
+    /// Reads a length prefix: a varint in flexible versions, otherwise `width` bytes. Returns 0 for null.
     fn length(&mut self, width: usize) -> Option<usize> {
         if self.is_flexible {
             return Some(self.varint()?.saturating_sub(1));

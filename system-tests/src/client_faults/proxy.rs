@@ -1,4 +1,5 @@
-//! Carries client connections to a broker frame by frame, and applies the decisions of the rules.
+//! A proxy that forwards Kafka requests and responses between clients and a broker, injecting the configured
+//! faults.
 
 use std::io;
 use std::net::SocketAddr;
@@ -32,7 +33,8 @@ pub(crate) async fn serve(
     let proxy = Arc::new(Proxy { node, broker, rules, on_end: Box::new(on_end) });
     while let Ok((client, _)) = listener.accept().await {
         let proxy = Arc::clone(&proxy);
-        // After an error, such as a node that is down, the client sees its connection close.
+        // Ignore the task's result: on an error, such as the broker being down, the client's connection just
+        // closes.
         tokio::spawn(async move { proxy.connect(client).await });
     }
 }
@@ -67,7 +69,7 @@ impl Proxy {
         let (from_broker, to_broker) = broker.split();
         let (requests, in_flight) = mpsc::channel(QUEUE_LENGTH);
         let (responses, scheduled) = mpsc::channel(QUEUE_LENGTH);
-        // The client gets the earlier responses before the connection ends.
+        // Wait for `deliver` too, so that queued responses reach the client before the connection is closed.
         let respond = async {
             tokio::join!(self.collect(from_broker, in_flight, responses), deliver(scheduled, to_client)).0
         };

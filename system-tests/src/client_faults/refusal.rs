@@ -52,7 +52,7 @@ pub(super) fn refuse(request: &Request<'_>, error: ErrorCode) -> Option<Vec<u8>>
     encode(request, error, mirrors)
 }
 
-/// The response that makes a consumer list all its partitions in its next Fetch request.
+/// Encodes a `FETCH_SESSION_ID_NOT_FOUND` response, which makes the consumer send a full Fetch request next.
 pub(super) fn end_fetch_session(request: &Request<'_>) -> Option<Vec<u8>> {
     encode(request, ResponseError::FetchSessionIdNotFound.into(), &[])
 }
@@ -114,7 +114,8 @@ impl Encoder {
         let length = (!is_null).then_some(0);
         match field.kind {
             _ if field.is_array => self.length(length, 4),
-            // A broker sends -1 for these, although their default is 0.
+            // Write -1 for these fields, as a broker does in an error response, although their schema default is
+            // 0.
             Kind::Int(width) if matches!(field.name, "BaseOffset" | "HighWatermark" | "NodeId") => {
                 self.frame.put_int(-1, width);
             }

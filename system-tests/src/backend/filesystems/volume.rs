@@ -19,8 +19,8 @@ use crate::backend::{Skip, Usage, Volume};
 
 /// The image size, which limits how far a disk can grow.
 const IMAGE_BYTES: u64 = 1280 << 20;
-/// The maximum size of a spacer file. Space is freed by deleting whole spacers, because Btrfs cannot free
-/// part of an extent.
+/// The maximum size of a spacer, a file that takes up space to make the disk smaller. The disk grows by deleting
+/// whole spacers, because Btrfs cannot free part of an extent.
 const SPACER_BYTES: u64 = 16 << 20;
 const BLOCK_BYTES: u64 = 4096;
 /// ext4's internal reserve, which not even root can allocate.
@@ -55,7 +55,7 @@ impl Filesystem {
     }
 }
 
-/// Unmounted when dropped, which also frees its loop device.
+/// A mounted real filesystem. Dropping it unmounts it and frees its loop device.
 #[derive(Debug)]
 pub(super) struct RealVolume {
     filesystem: Filesystem,
@@ -69,7 +69,7 @@ pub(super) struct RealVolume {
 #[derive(Debug, Default)]
 struct Size {
     bytes: u64,
-    /// The size of each spacer file, indexed by the number in its name.
+    /// The sizes of the padding files that shrink the disk, indexed by the number in each file's name.
     spacers: Vec<u64>,
 }
 
@@ -95,7 +95,7 @@ impl RealVolume {
         fs::create_dir(&volume.path)?;
         std::os::unix::fs::chown(&volume.path, Some(user), Some(user))?;
         volume.size.lock().bytes = volume.free_bytes()?;
-        // Btrfs corrects its estimate of the free space as it allocates.
+        // Resize twice, because Btrfs revises its free space estimate as it allocates.
         for _ in 0..2 {
             volume.resize(bytes)?;
             volume.size.lock().bytes = volume.free_bytes()?;
@@ -117,7 +117,7 @@ impl RealVolume {
         self.mount.join(format!("spacer-{index}"))
     }
 
-    /// Occupies up to `bytes` with spacer files, and returns the bytes occupied.
+    /// Shrinks the disk by allocating up to `bytes` in padding files. Returns the bytes allocated.
     fn add_spacers(&self, spacers: &mut Vec<u64>, bytes: u64) -> anyhow::Result<u64> {
         let mut left_bytes = bytes;
         let mut file_bytes = SPACER_BYTES;
@@ -141,7 +141,8 @@ impl RealVolume {
         Ok(bytes - left_bytes)
     }
 
-    /// Deletes spacer files until `bytes` are freed or none is left. Returns the bytes freed.
+    /// Grows the disk by deleting the padding files that `add_spacers` created, until `bytes` are freed or none is
+    /// left. Returns the bytes freed.
     fn remove_spacers(&self, spacers: &mut Vec<u64>, bytes: u64) -> anyhow::Result<u64> {
         let mut freed_bytes = 0;
         while freed_bytes < bytes
@@ -172,7 +173,7 @@ impl Volume for RealVolume {
         Ok(Usage { used_bytes: size_bytes.saturating_sub(self.free_bytes()?), size_bytes, files })
     }
 
-    /// The disk cannot shrink below the space in use.
+    /// Resizes the disk to `bytes`, or to the space in use if that is larger.
     fn resize(&self, bytes: u64) -> anyhow::Result<()> {
         let mut size = self.size.lock();
         let smallest_bytes = size.bytes.saturating_sub(self.free_bytes()?);

@@ -153,7 +153,7 @@ impl<W: Write + Send + 'static> Agent<W> {
         let Ok(mut line) = serde_json::to_vec(message) else { return };
         line.push(b'\n');
         let mut output = lock(&self.output);
-        // If the runner is gone, the agent exits at the EOF of its requests.
+        // Ignore write errors: if the runner is gone, the agent reads EOF on its input and exits.
         let _ = output.write_all(&line).and_then(|()| output.flush());
     }
 
@@ -164,7 +164,8 @@ impl<W: Write + Send + 'static> Agent<W> {
         }
         let disks: Vec<_> = lock(&self.disks).drain().collect();
         for (_, disk) in disks {
-            // Release blocked calls. A plain directory has none.
+            // Clear the fault rules to release hung calls. Ignore the error from a plain directory, which does not
+            // support faults.
             let _ = disk.set_faults(Vec::new());
         }
     }

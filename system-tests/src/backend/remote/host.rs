@@ -131,7 +131,7 @@ impl Volume for RemoteVolume {
 
 impl Drop for RemoteVolume {
     fn drop(&mut self) {
-        // An agent that has exited has already unmounted the disk.
+        // Ignore errors: if the remote agent has exited, it has already unmounted the disk.
         let _ = self.agent.call::<()>(Request::Unmount(self.path.clone()));
     }
 }

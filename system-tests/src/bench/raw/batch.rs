@@ -88,7 +88,7 @@ impl Shape {
     }
 }
 
-/// Text like JSON events, which compresses to between an eighth and a half.
+/// Generates a JSON-like record value that compresses to between an eighth and a half of its size.
 fn value(rng: &mut StdRng, bytes: usize) -> Bytes {
     let mut text = Vec::new();
     while text.len() < bytes {

@@ -22,7 +22,7 @@ pub(super) use producer::Producer;
 
 use super::{PARTITIONS, in_parallel};
 
-/// A Produce version that both brokers support and that identifies topics by name.
+/// A Produce version that both Kafka and Plimsoll support, and that identifies topics by name.
 pub(super) const PRODUCE_VERSION: i16 = 12;
 
 /// Producers that divide a topic's partitions among them.
@@ -62,7 +62,7 @@ impl Load {
         Ok(requests * round_bytes)
     }
 
-    /// Connects and writes.
+    /// Connects the producers and writes about `bytes` of record values to `topic`. Returns the exact byte count.
     pub(super) fn fill(&self, broker: SocketAddr, topic: &str, bytes: u64) -> anyhow::Result<u64> {
         self.write(self.open(&broker.into(), topic)?, bytes)
     }

@@ -34,7 +34,8 @@ struct Prepared {
 }
 
 impl Producer {
-    /// Prepares a request for each partition and shape, and sends each one once.
+    /// Connects, encodes a Produce request for each entry of `batches`, and sends each request once to check that
+    /// its leader is ready.
     pub(in crate::bench) fn open(
         broker: &Endpoint,
         topic: &str,
