@@ -75,7 +75,7 @@ pub(crate) mod lifecycle {
 }
 
 pub(crate) mod node {
-    // A type alias would not keep the variants importable.
+    // Re-export the enum under its old name, because variants cannot be imported through a type alias.
     #[deprecated(note = "renamed to `InitialVotersError`")]
     pub use crate::node::InitialVotersError as FoundersError;
     use crate::node::Node;

@@ -12,7 +12,7 @@ pub(crate) fn join_all<F: Future>(futures: impl IntoIterator<Item = F>) -> JoinA
     futures::future::join_all(futures.into_iter().map(|future| WithinBudget(Box::pin(future))))
 }
 
-/// A future that is not polled while its task has no budget.
+/// A future that is not polled while its task's Tokio cooperative budget is exhausted.
 pub(crate) struct WithinBudget<F>(Pin<Box<F>>);
 
 impl<F: Future> Future for WithinBudget<F> {
@@ -22,7 +22,8 @@ impl<F: Future> Future for WithinBudget<F> {
         if has_budget_remaining() {
             return self.0.as_mut().poll(context);
         }
-        // `FuturesUnordered` yields when futures wake themselves, which ends the task's turn.
+        // Wake immediately: that makes `FuturesUnordered` yield to the runtime instead of polling the remaining
+        // futures.
         context.waker().wake_by_ref();
         Poll::Pending
     }

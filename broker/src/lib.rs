@@ -1,6 +1,7 @@
 //! A Kafka-compatible broker that stays up when its disks fill.
 
-// Unlike the standard macros, these ignore a closed pipe, so a command finishes its work and keeps its exit code.
+// Use anstream's print macros. Unlike the standard ones, they ignore a closed pipe, so a command finishes its work
+// and keeps its exit code.
 #[macro_use(eprintln, print, println)]
 extern crate anstream;
 

@@ -22,11 +22,11 @@ pub(crate) use repeats::report_suppressed;
 const ROOT: &str = "root";
 /// Each crate has a logger of its name.
 const LOGGERS: [&str; 6] = ["broker", "coordinator", "metadata", "security", "storage", "wire"];
-/// openraft logs each failed call as an error, also while the other controllers are starting. The controller
-/// itself reports lost contact and failed storage, so this logger is off unless it or the root is lowered.
+/// The openraft logger. It is off unless it is set explicitly or the root level is DEBUG or TRACE, because it logs
+/// every failed RPC as an error, even during start-up. The controller logs real failures itself.
 const OPENRAFT: &str = "openraft";
 
-/// A change that cannot be made.
+/// An invalid log level change.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LogLevelError {
     /// There is no such logger.
@@ -65,7 +65,7 @@ pub fn start(level: Level, json: bool) -> WorkerGuard {
     } else {
         registry.with(lines.with_ansi(std::io::stderr().is_terminal()).with_target(false)).try_init()
     };
-    // In tests, a subscriber may already be installed.
+    // Skip the remaining setup if another subscriber was already installed, as happens in tests.
     if started.is_ok() {
         let _ = LOG.set(Log { levels: Mutex::new(levels), filter: handle });
         if let Err(error) = repeats::report_periodically() {
@@ -126,7 +126,8 @@ fn changed(
 
 fn targets(levels: &BTreeMap<String, LevelFilter>) -> Targets {
     let root = levels.get(ROOT).copied().unwrap_or(LevelFilter::INFO);
-    // The INFO messages of dependencies are of no use to operators.
+    // Limit dependencies to WARN when the root level is INFO, because their INFO messages are of no use to
+    // operators.
     let others = if root == LevelFilter::INFO { LevelFilter::WARN } else { root };
     let own = levels.iter().filter(|(name, _)| *name != ROOT);
     Targets::new()

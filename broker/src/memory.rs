@@ -5,8 +5,9 @@ use std::sync::LazyLock;
 
 use rustix::process::{Resource, getrlimit};
 
-/// A broker's requests and responses, a controller's, and compaction's keys each get the budget divided by
-/// this. Each can briefly exceed its share, because buffers grow by doubling and started work is finished.
+/// The broker's network buffers, the controller's network buffers and the log cleaner's offset maps are each
+/// limited to the memory budget divided by this. Each can briefly exceed its limit, because buffers grow by
+/// doubling and work in progress is not interrupted.
 const SHARE_DIVISOR: u64 = 8;
 
 /// The lowest of the limits on the process's memory.
@@ -37,7 +38,7 @@ impl Budget {
         self.limit(usize::MAX) / 2
     }
 
-    /// A configured size, or its part of the budget if that is less.
+    /// Caps a configured buffer size at one eighth of the memory budget.
     pub(crate) fn limit(self, configured_bytes: usize) -> usize {
         configured_bytes.min(usize::try_from(self.bytes / SHARE_DIVISOR).unwrap_or(usize::MAX))
     }
@@ -59,7 +60,8 @@ fn cgroup_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
             }
             _ => continue,
         };
-        // A container can have its own cgroup mounted as the root, although its path is that of the host.
+        // Check every ancestor including the root: a container's own cgroup may be mounted at the root, while
+        // `/proc/self/cgroup` shows its path on the host.
         for group in Path::new(group.trim_start_matches('/')).ancestors() {
             files.extend(names.iter().map(|name| Path::new(root).join(group).join(name)));
         }

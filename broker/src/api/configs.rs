@@ -27,8 +27,8 @@ use crate::log_levels;
 const LOGGER_SOURCE: i8 = 6;
 /// The source of a value that a client metrics subscription sets.
 const CLIENT_METRICS_SOURCE: i8 = 7;
-/// The maximum number of resources in a request, not counting each topic once. It bounds the response: each
-/// result is about 1,000 times the size of its name, and any group name gets one.
+/// The maximum number of non-topic or repeated resources in a request. It bounds the response size: a result is
+/// about 1,000 times as large as the resource name, and even a nonexistent group gets a result.
 const EXTRA_RESOURCES_MAX: usize = 2_000;
 
 /// Describes resources as the node with this id and these static properties sees them.
@@ -146,8 +146,8 @@ impl View<'_> {
         keys.into_iter().map(|key| self.result(&key.key, entry(key))).collect()
     }
 
-    /// The cluster-wide defaults list only the keys that are set at that level, without synonyms from other
-    /// levels.
+    /// Describes the cluster-wide broker defaults. Lists only the keys that are set at that level, without
+    /// synonyms from other levels.
     fn cluster_defaults(&self) -> Vec<DescribeConfigsResourceResult> {
         let levels = Levels { cluster: self.levels.cluster.clone(), ..Levels::default() };
         let set = BROKER.iter().chain(INERT).filter(|key| levels.cluster.contains_key(key.name));
@@ -180,7 +180,7 @@ impl View<'_> {
     }
 }
 
-/// A group key that inherits from no broker key has its own default as a synonym.
+/// Adds a group config's default value as a synonym, unless the config inherits from a broker config.
 fn with_own_default(key: &TopicKey, mut entry: Entry) -> Entry {
     let value = key.key.default.map(str::to_owned);
     entry.settings.extend(key.synonyms.is_empty().then_some(Setting {

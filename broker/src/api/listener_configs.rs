@@ -1,5 +1,5 @@
-//! Validates a dynamic change of a node's TLS and SASL settings by loading them. That reads files, so only
-//! authorized resources may come here.
+//! Validates a dynamic change of a node's TLS and SASL settings by loading them. That reads files, so callers must
+//! authorize the request first.
 
 use std::collections::HashMap;
 
@@ -58,7 +58,8 @@ impl<L: Fn() -> Levels> Validator<'_, L> {
         self.load(&levels, own.iter().map(|resource| resource.resource_name.clone()).collect()).await
     }
 
-    /// AlterConfigs replaces all of a node's dynamic configs.
+    /// Validates the TLS and SASL settings in an AlterConfigs request, which replaces all of a node's dynamic
+    /// configs.
     pub(super) async fn whole(&self, request: &AlterConfigsRequest) -> Refusals {
         let own: Vec<_> =
             request.resources.iter().filter(|it| self.is_own(it.resource_type, &it.resource_name)).collect();

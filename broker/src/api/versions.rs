@@ -19,7 +19,7 @@ pub(super) struct Finalized<'a> {
     pub(super) has_dynamic_quorum: bool,
 }
 
-/// The APIs of a broker or controller, with the cluster's features.
+/// Builds the ApiVersions response from the node's APIs and the cluster's features.
 pub(super) fn served(
     apis: &[Api],
     context: &RequestContext,
@@ -29,7 +29,7 @@ pub(super) fn served(
     if !is_valid(request, context.api_version) {
         return refused(ResponseError::InvalidRequest);
     }
-    // Clients before version 4 refuse a range that begins at 0 (KAFKA-17011).
+    // Before version 4, omit features whose minimum level is 0, because clients reject such a range (KAFKA-17011).
     let supported =
         SUPPORTED_FEATURES.iter().filter(|(_, levels)| context.api_version >= 4 || *levels.start() > 0);
     let supported = supported.map(|(name, levels)| SupportedFeatureKey {

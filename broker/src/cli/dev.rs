@@ -37,7 +37,7 @@ pub(super) struct Dev {
 
 const NODE: BrokerId = BrokerId(1);
 const ADVERTISED: &str = "advertised.listeners";
-/// The keys that the data directory's identity and layout depend on.
+/// The keys that cannot be overridden, because the data directory's identity and layout depend on them.
 const FIXED: [&str; 8] = [
     "process.roles",
     "node.id",
@@ -117,7 +117,7 @@ impl Dev {
     }
 }
 
-/// Parses `HOST[:PORT]`. Port 0 stands for the listener's own.
+/// Parses `HOST[:PORT]`. A missing port is returned as 0, which means the port that the listener is bound to.
 fn advertised_address(text: &str) -> anyhow::Result<(String, u16)> {
     let bare = text.trim_start_matches('[').trim_end_matches(']');
     let is_bare = !text.contains(':') || bare.parse::<Ipv6Addr>().is_ok();
@@ -133,8 +133,8 @@ fn advertised_address(text: &str) -> anyhow::Result<(String, u16)> {
     }
 }
 
-/// Refuses a directory whose metadata is lost, unless a new quorum is forced. Intact metadata is never
-/// replaced, since the flag is easily repeated from the shell's history.
+/// Fails if the directory has lost its metadata, unless `--force-new-quorum` is given. The flag never replaces
+/// intact metadata, because it is easily repeated by accident from the shell history.
 fn check_metadata(directory: &Path, is_forced: bool) -> anyhow::Result<()> {
     let directories = [directory.to_owned()];
     let metadata = directory.join(QUORUM_DIRECTORY);

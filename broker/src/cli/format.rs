@@ -82,7 +82,8 @@ impl Format {
         let node = NodeConfig::read(&config)?;
         let initial_voters = self.quorum.initial_voters(node_id, &node)?;
 
-        // Brokers, and controllers that have metadata, get the feature levels from their cluster.
+        // Only a controller that starts a new quorum needs initial feature levels. Other nodes get them from the
+        // cluster.
         let is_new = node.is_controller && (self.force_new_quorum || !has_begun(&quorum_path(&config)));
         let levels = if is_new { self.features.levels(node.voters.is_empty())? } else { Vec::new() };
         let users = self.add_scram.iter().map(|argument| parse_scram_argument(argument.expose()));
@@ -171,7 +172,8 @@ impl Quorum {
     ) -> anyhow::Result<Option<BTreeMap<BrokerId, Voter>>> {
         let flag = match self {
             Self { standalone: true, .. } => "--standalone",
-            // With a static quorum, the flag matters only to a controller that is not one of the voters.
+            // Ignore `--no-initial-controllers` unless this node is a controller that `controller.quorum.voters`
+            // does not list.
             Self { no_initial_controllers: true, .. } => {
                 let is_voter = node.voters.iter().any(|voter| voter.id == node_id.0);
                 return Ok((node.is_controller && !is_voter).then(BTreeMap::new));
@@ -230,8 +232,8 @@ fn add_users(
         .with_context(|| format!("cannot record the SCRAM users in {}", directory.display()))
 }
 
-/// Describes the loss, if `quorum` has no files although the cluster is not new. Apache Kafka's metadata is
-/// an error.
+/// Returns a message if the metadata is lost: `quorum` has no files although the cluster has run before. Fails if
+/// it finds Apache Kafka's metadata instead.
 pub(super) fn lost_metadata(
     directories: &[PathBuf],
     quorum: &Path,
@@ -327,7 +329,7 @@ fn record(
     if !is_new && (has_begun(quorum) || recorded_initial_voters(quorum).with_context(place)?.is_some()) {
         return Ok(());
     }
-    // Only meta.properties was lost: the quorum still knows this voter by its old directory id.
+    // If only `meta.properties` was lost, reuse the old directory id, by which the quorum still knows this voter.
     if has_begun(quorum)
         && let Ok(Some(recorded)) = recorded_initial_voters(quorum)
         && let Some(own) = recorded.get(&identity.node_id).filter(|own| !own.directory.is_nil())

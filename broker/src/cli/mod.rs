@@ -218,7 +218,8 @@ async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow
     };
     started(&node);
     notify_systemd(NotifyState::Ready);
-    // A closing terminal sends several SIGHUPs, so none counts as a second signal.
+    // SIGHUP can start the shutdown, but a repeated SIGHUP does not force it, because a closing terminal sends
+    // several.
     tokio::select! {
         () = stop_signal() => {}
         () = hang_up => tracing::info!("received SIGHUP; shutting down"),
@@ -234,7 +235,7 @@ async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow
     }
 }
 
-/// Does nothing where systemd did not start the process.
+/// Reports the service state to systemd. Does nothing if systemd did not start the process.
 fn notify_systemd(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::warn!(%error, "cannot notify systemd");

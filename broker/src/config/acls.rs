@@ -12,7 +12,7 @@ const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.Standard
 keys! {
     /// The typed values of the keys for authorization.
     AclsConfig,
-    /// The definitions of those keys.
+    /// The definitions of the authorization keys.
     ACLS,
     []
 
@@ -46,7 +46,7 @@ pub(super) fn check(properties: &Properties) -> Result<(), ConfigError> {
     errors(properties).into_iter().next().map_or(Ok(()), Err)
 }
 
-/// Everything that [`check`] refuses.
+/// Returns all errors in the authorization configs, whereas [`check`] returns only the first.
 pub(super) fn errors(properties: &Properties) -> Vec<ConfigError> {
     let config = match AclsConfig::read(properties) {
         Ok(config) if config.is_enabled() => config,

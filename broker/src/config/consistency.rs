@@ -10,7 +10,7 @@ use super::directories::{log_dirs, metadata_dir, not_a_directory};
 use super::key::ConfigError;
 use super::node::NodeConfig;
 
-/// The contradictions that do not concern listeners or the quorum.
+/// Finds conflicting config values, other than those of listeners and the quorum.
 pub(super) fn errors(config: &BrokerConfig) -> Vec<ConfigError> {
     let mut errors = Vec::new();
     let is_broker = config.process_roles.iter().any(|role| role == "broker");
@@ -32,7 +32,8 @@ pub(super) fn errors(config: &BrokerConfig) -> Vec<ConfigError> {
     errors
 }
 
-/// The contradictions among listeners and voters, each with whether it stops start-up. Kafka refuses all of them.
+/// Finds conflicts in the listener and quorum configs, each with whether it is fatal. In Kafka all of them are
+/// fatal.
 pub(super) fn of_node(config: &BrokerConfig, node: &NodeConfig) -> Vec<(bool, ConfigError)> {
     let mut errors = Vec::new();
     let served = || node.listeners.iter().chain(&node.controller_listeners);
@@ -46,7 +47,7 @@ pub(super) fn of_node(config: &BrokerConfig, node: &NodeConfig) -> Vec<(bool, Co
     }
     let is_voter = node.voters.iter().any(|voter| voter.id == config.node_id);
     if !node.voters.is_empty() && is_voter != node.is_controller {
-        // Plimsoll can add a controller to a static quorum, after `format --no-initial-controllers`.
+        // Unlike Kafka, Plimsoll can add a controller to a static quorum, so the message mentions how.
         let allowed = if node.is_controller {
             "a controller must be among controller.quorum.voters, unless it is formatted with \
              --no-initial-controllers to join them"
@@ -60,7 +61,8 @@ pub(super) fn of_node(config: &BrokerConfig, node: &NodeConfig) -> Vec<(bool, Co
     }
     if node.is_broker && !node.listeners.iter().any(|endpoint| endpoint.is_named(&node.inter_broker_listener))
     {
-        // Release 0.1.0 let a single node run without an inter-broker listener.
+        // A missing inter-broker listener is only a warning for an existing single-node cluster, because release
+        // 0.1.0 allowed it.
         let is_alone = node.is_controller && node.voters.len() <= 1 && node.controllers.len() <= 1;
         let allowed = "one of listeners is expected, for replication and transaction markers";
         errors.push((

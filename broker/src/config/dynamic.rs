@@ -9,7 +9,7 @@ const POSITIVE: [&str; 3] = ["log.retention.ms", "max.connections", "max.connect
 const PER_IP: &str = "max.connections.per.ip";
 const OVERRIDES: &str = "max.connections.per.ip.overrides";
 
-/// Checks the `changed` keys in the `levels` that result from a change.
+/// Validates a dynamic broker config update. `levels` holds the configs as they would be after the update.
 pub(crate) fn check_dynamic(levels: &Levels, changed: &[&str]) -> Result<(), ConfigError> {
     let value =
         |key: &str| broker_key(key).and_then(|key| levels.broker_entry(key).value).unwrap_or_default();

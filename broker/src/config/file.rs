@@ -26,7 +26,7 @@ pub enum FileError {
     Override(String),
 }
 
-/// A configuration, and what is known of its origin.
+/// The loaded properties, with details of their source for diagnostics.
 #[derive(Default)]
 pub(super) struct Loaded {
     pub(super) properties: Properties,

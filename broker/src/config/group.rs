@@ -116,7 +116,8 @@ pub fn duration_of(value: &str) -> Option<Duration> {
     (date.is_empty() && time.is_empty()).then_some(days + hours + minutes + seconds)
 }
 
-/// Takes the number before `unit` off the front, if the text has that unit.
+/// Consumes a leading component such as `5H` from `text`, and returns its duration. Returns zero if `unit` is
+/// absent.
 fn part(text: &mut &str, unit: char, unit_s: f64) -> Option<Duration> {
     let Some((number, rest)) = text.split_once(unit) else { return Some(Duration::ZERO) };
     *text = rest;

@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 
 use super::{BrokerConfig, ConfigError, GroupsConfig, Properties};
 
-/// Checks a group's own configs after a change: the bounds of the changed keys, and the order of the timeouts.
-/// A value that was stored under other bounds stays in effect.
+/// Validates a group config update: changed values must be within the broker's bounds, and heartbeat intervals
+/// below session timeouts. Unchanged values are not checked against the bounds.
 ///
 /// # Errors
 /// At the first value that is not allowed.

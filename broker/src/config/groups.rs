@@ -9,7 +9,7 @@ const IN_MEMORY_DESCRIPTIONS: &str = "org.apache.kafka.server.streams.InMemoryTo
 keys! {
     /// The typed values of the keys for group protocols and the limits of group configs.
     GroupsConfig,
-    /// The definitions of those keys.
+    /// The definitions of the broker keys for groups.
     GROUPS,
     []
     /// Time for which an offset commit waits for the replicas of its partition of __consumer_offsets.

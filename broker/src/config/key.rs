@@ -8,13 +8,13 @@ pub type Properties = BTreeMap<String, String>;
 /// One configuration key: a row of [`BROKER`](super::BROKER) or [`TOPIC`](super::TOPIC).
 #[derive(Clone, Copy, Debug)]
 pub struct Key {
-    /// Kafka's name for it.
+    /// The key's name, as in Kafka.
     pub name: &'static str,
     /// The allowed values.
     pub kind: Kind,
     /// The default value.
     pub default: Option<&'static str>,
-    /// Whether it can be changed while the broker runs.
+    /// Whether the key can be changed while the broker runs.
     pub update: Update,
     /// The description, for DescribeConfigs and the manual.
     pub documentation: &'static str,
@@ -46,11 +46,11 @@ pub enum Kind {
 /// When a new value of a broker's key takes effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Update {
-    /// At the next start.
+    /// A change requires a restart.
     ReadOnly,
-    /// At once, for one broker.
+    /// Can be updated dynamically for each broker.
     PerBroker,
-    /// At once, for one broker or for all.
+    /// Can be updated dynamically, for one broker or as a cluster-wide default.
     ClusterWide,
 }
 
@@ -77,7 +77,7 @@ impl Key {
     /// Checks a value that was given for this key.
     ///
     /// # Errors
-    /// When the key does not take it.
+    /// When the value is invalid for this key.
     pub fn check(&self, value: &str) -> Result<(), ConfigError> {
         let value = value.trim();
         let valid = match self.kind {
@@ -96,7 +96,7 @@ impl Key {
         checked.map_err(|allowed| ConfigError::new(self.name, value, allowed))
     }
 
-    /// A valid value as Kafka prints it after parsing.
+    /// Normalizes a valid value to the form that Kafka reports, such as `true` for `TRUE`.
     pub(crate) fn canonical(&self, value: &str) -> String {
         let value = value.trim();
         let parsed = match self.kind {

@@ -28,7 +28,7 @@ pub(super) fn translate(properties: &mut Properties) {
     if properties.get("broker.id") == properties.get("node.id") {
         properties.remove("broker.id");
     }
-    // Kafka ignores a listener name before the address of a controller.
+    // Strip any `LISTENER://` prefix from the bootstrap servers, because Kafka ignores it.
     if let Some(servers) = properties.get_mut("controller.quorum.bootstrap.servers") {
         let addresses =
             items(servers).map(|text| text.split_once("://").map_or(text, |(_, address)| address));

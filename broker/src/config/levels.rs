@@ -29,11 +29,11 @@ pub enum Source {
 /// One place where a value is set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting {
-    /// The key that it is set by.
+    /// The name of the config key that supplies the value.
     pub key: &'static str,
     /// The value as it was written.
     pub value: Option<String>,
-    /// The level that it is set at.
+    /// The value's source, such as the topic config or `server.properties`.
     pub source: Source,
 }
 
@@ -65,7 +65,8 @@ impl std::fmt::Debug for Levels {
 }
 
 impl Levels {
-    /// The levels of a node with these static properties. Without `node`, only the cluster-wide ones.
+    /// Combines the static properties in `file` with the dynamic broker configs in `image`. Per-broker configs are
+    /// omitted if `node` is `None`.
     pub(crate) fn of(file: &Properties, image: &MetadataImage, node: Option<BrokerId>) -> Self {
         let configs = |id| {
             let resource = ConfigResource::Broker(id);
@@ -157,12 +158,13 @@ impl Levels {
     }
 }
 
-/// The broker keys that a key inherits from, each with the factor to its unit.
+/// The broker keys that `key` inherits from, each with the multiplier that converts its value to the unit of
+/// `key`.
 fn synonyms(key: &TopicKey) -> impl Iterator<Item = (&'static Key, i64)> {
     key.synonyms.iter().filter_map(|(name, factor)| Some((broker_key(name)?, *factor)))
 }
 
-/// Kafka does not show the defaults of these keys among the synonyms of others.
+/// Whether DescribeConfigs lists this key's default among the synonyms of other keys. The exceptions match Kafka.
 fn lists_default(key: &Key) -> bool {
     !["log.roll.hours", "log.roll.jitter.hours"].contains(&key.name)
 }

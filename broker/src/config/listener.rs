@@ -34,7 +34,8 @@ impl SecurityProtocol {
         if let Some(name) = mapped(config, listener) {
             return Self::parse(name).ok_or_else(|| refused(Self::EXPECTED.to_owned()));
         }
-        // On a node with a secured listener, a missing entry is more likely a mistake than a wish for plaintext.
+        // An unmapped controller listener defaults to PLAINTEXT only if no listener is secured. Otherwise the
+        // missing mapping is probably a mistake.
         let is_controller =
             config.controller_listener_names.iter().any(|name| name.eq_ignore_ascii_case(listener));
         if is_controller && Self::in_use(config).all(|protocol| protocol == Self::Plaintext) {
@@ -45,7 +46,7 @@ impl SecurityProtocol {
         )))
     }
 
-    /// The protocols that the map gives to the node's listeners.
+    /// The security protocols of the node's listeners, according to `listener.security.protocol.map`.
     pub(super) fn in_use(config: &BrokerConfig) -> impl Iterator<Item = Self> {
         let served = config.listeners.iter().filter_map(|endpoint| Some(endpoint.split_once("://")?.0));
         let names = served.chain(config.controller_listener_names.iter().map(String::as_str));
@@ -88,7 +89,8 @@ pub(crate) fn security_properties(levels: &Levels) -> Properties {
     let dynamic =
         levels.broker.iter().filter(|(key, _)| split_prefix(key).is_some() && listener_key(key).is_some());
     let normal = |key: &String| {
-        // The rest of a key may be case-sensitive, as an OAuth extension's name is.
+        // Lowercase only the prefix of a known key. Other text, such as an OAuth extension name, may be
+        // case-sensitive.
         let name = listener_key(key).map_or("", |known| known.name);
         match key.strip_suffix(name).filter(|_| !name.is_empty()) {
             Some(prefix) => prefix.to_lowercase() + name,
@@ -104,7 +106,8 @@ pub(crate) fn listener_properties(
     listener: &str,
     protocol: SecurityProtocol,
 ) -> Properties {
-    // KIP-684: a SASL_SSL listener requests client certificates only if that is set for it by name.
+    // KIP-684: a SASL_SSL listener requests client certificates only if `ssl.client.auth` is set with its listener
+    // prefix.
     let applies =
         |key: &str| split_prefix(key).is_none() && !(protocol.has_sasl() && key == "ssl.client.auth");
     let general = properties.iter().map(|(key, value)| (key.as_str(), value)).filter(|(key, _)| applies(key));

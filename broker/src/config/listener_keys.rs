@@ -4,7 +4,8 @@ use super::key::{Key, Kind, Update};
 use super::listener::split_prefix;
 use Kind::{Boolean, Int, List, Long, Ratio, Text};
 
-/// A row has the documentation, name, kind, default, and when a change takes effect.
+/// Declares the `LISTENER` table of config keys. A row has the documentation, name, kind, default, and when a
+/// change takes effect.
 macro_rules! table {
     ($($(#[doc = $doc:literal])+ $name:literal, $kind:expr, $default:expr, $update:ident;)*) => {
         /// The TLS and SASL keys. A dynamic change needs a listener prefix.

@@ -18,7 +18,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Kafka compares listener names in any letter case.
+    /// Whether this listener is called `name`, ignoring case as Kafka does.
     pub(super) fn is_named(&self, name: &str) -> bool {
         self.listener.eq_ignore_ascii_case(name)
     }
@@ -48,9 +48,9 @@ pub struct Voter {
 /// The parts of a [`BrokerConfig`] that depend on each other, checked together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeConfig {
-    /// Whether it serves clients.
+    /// Whether `process.roles` includes `broker`.
     pub is_broker: bool,
-    /// Whether it is one of the controllers.
+    /// Whether `process.roles` includes `controller`.
     pub is_controller: bool,
     /// The listeners for clients and brokers.
     pub listeners: Vec<Endpoint>,
@@ -67,10 +67,10 @@ pub struct NodeConfig {
 }
 
 impl NodeConfig {
-    /// Checks and combines the keys.
+    /// Parses and cross-checks the role, listener and quorum configs.
     ///
     /// # Errors
-    /// When one is missing or contradicts another.
+    /// When a config is missing or contradicts another.
     pub fn read(config: &BrokerConfig) -> Result<Self, ConfigError> {
         let has_role = |role: &str| config.process_roles.iter().any(|given| given == role);
         let is_broker = has_role("broker");
@@ -95,7 +95,8 @@ impl NodeConfig {
         }
 
         let served = || listeners.iter().chain(&controller_listeners);
-        // A node without the controller role connects through the first controller listener.
+        // Check that every listener has a security protocol. Include the first controller listener name, which a
+        // broker-only node uses for outgoing connections.
         for name in served().map(|endpoint| &endpoint.listener).chain(controller_names.first()) {
             SecurityProtocol::of(config, name)?;
         }
@@ -156,7 +157,7 @@ impl NodeConfig {
     }
 }
 
-/// The malformed addresses in every key that has some. [`NodeConfig::read`] stops at the first.
+/// Collects the parse errors of all listener and quorum address configs. [`NodeConfig::read`] stops at the first.
 pub(super) fn listener_errors(config: &BrokerConfig) -> Vec<ConfigError> {
     let errors = [
         endpoints("listeners", &config.listeners).err(),

@@ -7,7 +7,7 @@ use super::table::keys;
 keys! {
     /// The typed values of the keys for a log directory that is filling.
     PressureConfig,
-    /// The definitions of those keys.
+    /// The definitions of the disk pressure keys.
     PRESSURE,
     []
 

@@ -13,8 +13,8 @@ const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
 static VARIABLE: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\$\{([^}]*?):(?:([^}]*?):)?([^}]*?)\}").expect("a valid pattern"));
 
-/// Replaces every variable of a provider in `config.providers`, if the value has any. An unresolved one is an
-/// error, because its text would otherwise serve as a password.
+/// Substitutes the `${provider:path:key}` variables in `value`, or returns `None` if it has none. An unresolved
+/// variable is an error, because its literal text could otherwise become a password.
 pub(super) fn resolve(properties: &Properties, key: &str, value: &str) -> Result<Option<String>, String> {
     let names = properties.get("config.providers").map_or("", String::as_str);
     let mut text = String::new();
@@ -30,7 +30,7 @@ pub(super) fn resolve(properties: &Properties, key: &str, value: &str) -> Result
         copied = whole.end();
     }
     text.push_str(value.get(copied..).unwrap_or_default());
-    // Kafka trims every value, so the line ending of a file that holds a password is no part of it.
+    // Trim the value as Kafka does, so that a password read from a file has no trailing newline.
     Ok((copied > 0).then(|| text.trim().to_owned()))
 }
 

@@ -26,7 +26,7 @@ const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareRepl
 pub(crate) struct Finding {
     /// The key, or `line N` if its text might be a secret.
     pub(crate) key: String,
-    /// Whether it stops start-up.
+    /// Whether the problem is fatal at start-up, rather than a warning.
     pub(crate) blocks: bool,
     /// A sentence that names the key, and holds no secret.
     pub(crate) message: String,
@@ -44,7 +44,8 @@ pub(crate) fn review(path: &Path) -> Result<Vec<Finding>, FileError> {
     load_reviewed(path, &[]).map(|(_, findings)| findings)
 }
 
-/// Loads a configuration with its findings. The properties are complete only if none of them blocks.
+/// Loads a configuration, and returns it with its errors and warnings. If there are errors, properties may be
+/// missing.
 pub(crate) fn load_reviewed(
     path: &Path,
     overrides: &[String],
@@ -54,7 +55,7 @@ pub(crate) fn load_reviewed(
     Ok((loaded.properties, findings))
 }
 
-/// Reviews properties that come from no file.
+/// Returns the errors and warnings for properties that were built in memory.
 pub(crate) fn review_properties(properties: &Properties) -> Vec<Finding> {
     findings(&Loaded { properties: properties.clone(), ..Loaded::default() })
 }
@@ -91,7 +92,7 @@ impl Review<'_> {
         }
     }
 
-    /// Returns whether the value can be used.
+    /// Validates one property, records any problem, and returns whether the value can be used.
     fn check_key(&mut self, key: &str, value: &str) -> bool {
         match support(key) {
             None => self.unknown(key),

@@ -5,7 +5,7 @@ use super::key::{ConfigError, Properties};
 use super::listener::SecurityProtocol;
 use super::support::{Support, is_harmless, support};
 
-/// Fails at the first restriction that would be ignored.
+/// Fails if `properties` has a security or safety setting that this broker would not enforce.
 pub(crate) fn check_enforced(properties: &Properties) -> Result<(), ConfigError> {
     super::acls::check(properties)?;
     properties.iter().try_for_each(|(key, value)| check_supported(key, value))

@@ -37,7 +37,7 @@ pub(super) fn support(name: &str) -> Option<Support> {
         let reason = "Connection limits apply to all listeners together.";
         return Some(Support::Unsupported { reason, harmless: "" });
     }
-    // A mechanism's prefix may follow the listener's.
+    // Also try without a SASL mechanism prefix, as in `listener.name.LISTENER.MECHANISM.KEY`.
     let found = general(rest).or_else(|| general(rest.split_once('.')?.1))?;
     let is_read = listener_key(name).is_some() || security::sasl::reads_key(name);
     (found != Support::Implemented || is_read).then_some(found)
@@ -97,14 +97,14 @@ pub(super) fn nearest(name: &str) -> Option<String> {
         let (mechanism, rest) = rest.split_once('.')?;
         Some(format!("listener.name.{listener}.{mechanism}.{}", nearest_general(rest)?)).filter(is_known)
     };
-    // A key that takes no prefix is suggested without it.
+    // Keep the listener prefix in the suggestion only if the suggested key accepts one.
     let own = nearest_general(rest).map(|key| (format!("listener.name.{listener}.{key}"), key));
     let own = own.map(|(prefixed, key)| if is_known(&prefixed) { prefixed } else { key.to_owned() });
     own.or_else(with_mechanism)
 }
 
 fn nearest_general(name: &str) -> Option<&'static str> {
-    // Container images write keys as KAFKA_LOG_DIRS.
+    // Normalize the environment variable spelling, so that `KAFKA_LOG_DIRS` suggests `log.dirs`.
     let name = name.to_lowercase().replace(['_', '-'], ".");
     let name = name.strip_prefix("kafka.").filter(|rest| !rest.starts_with("metrics.")).unwrap_or(&name);
     let inherited = TopicKey::find(name).and_then(|key| key.synonyms.first()).map(|(broker, _)| *broker);

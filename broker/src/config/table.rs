@@ -2,8 +2,9 @@
 
 use super::key::{ConfigError, Key, Kind, Properties, Update, Value};
 
-/// Takes the struct's name, the table's name, the tables that it includes, and its own rows. A row has the
-/// documentation, field, type, key name, kind, default, and when a change takes effect.
+/// Declares a table of config keys and a struct of their parsed values. Takes the struct's name, the table's name,
+/// the tables that it includes, and its own rows. A row has the documentation, field, type, key name, kind,
+/// default, and when a change takes effect.
 macro_rules! keys {
     (
         $(#[doc = $config_doc:literal])+ $config:ident,
@@ -35,7 +36,7 @@ macro_rules! keys {
             /// Reads the keys from `properties`; those that are not there have their defaults.
             ///
             /// # Errors
-            /// At the first value that its key does not take.
+            /// When a value is invalid for its key.
             pub fn read(properties: &$crate::config::Properties) -> Result<Self, $crate::config::ConfigError> {
                 let mut keys = $table.iter();
                 Ok(Self {

@@ -9,14 +9,14 @@ use super::key::Kind::{Boolean, Int, Long, Text};
 use super::key::{ConfigError, Properties};
 use super::table::keys;
 
-/// The prefix of the options for the store's client.
+/// The prefix of the config keys that are passed to the object store client.
 pub(super) const OPTION_PREFIX: &str = "rsm.config.";
 const URL: &str = "remote.log.storage.url";
 
 keys! {
     /// The typed values of the keys of tiered storage.
     TieringConfig,
-    /// The definitions of those keys.
+    /// The definitions of the tiered storage keys.
     TIERING,
     []
 

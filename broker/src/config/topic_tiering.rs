@@ -152,7 +152,8 @@ impl TopicTiering {
     }
 
     pub(crate) fn policy(&self) -> Policy {
-        // Coordinators and compaction read the whole log from the local disk.
+        // Never tier internal or compacted topics: coordinators and the log cleaner read the whole log from local
+        // disk.
         let stays_local = self.is_internal || self.is_compacted;
         Policy {
             mode: if stays_local && self.mode != Mode::Delete { Mode::Off } else { self.mode },

@@ -1,10 +1,10 @@
 //! Kafka's broker keys that are not implemented, of releases 3.9 to 4.4.
 
-/// Keys that share a reason.
+/// Kafka config keys that are unimplemented for the same reason.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct KeyGroup<T: 'static> {
-    /// Why they have no effect, or what to do instead.
+    /// Why the keys have no effect, or what to do instead.
     pub reason: &'static str,
     /// The keys.
     pub keys: &'static [T],

@@ -12,14 +12,15 @@ const BATCH_BYTES: usize = 256 << 10;
 /// The limit on a batch's decompressed size. Coordinator records are far smaller.
 const INFLATED_BYTES_MAX: usize = 256 << 20;
 
-/// A batch, and the completions of its entries.
+/// A record batch to append, with the actions to run once its outcome is known.
 #[derive(Debug)]
 pub(super) struct PendingBatch<T> {
     pub(super) batch: Bytes,
     pub(super) origin: Origin,
     /// Whether every entry in the batch helps to free disk space.
     pub(super) frees_space: bool,
-    /// Each entry's completion, with the offset delta of its first record.
+    /// For each coordinator write in the batch: the offset delta of its first record, and the action to run
+    /// afterwards.
     pub(super) completions: Vec<(i64, T)>,
 }
 
@@ -30,8 +31,8 @@ impl<T> PendingBatch<T> {
     }
 }
 
-/// Packs entries into as few batches as their order and their transactions allow. On a full disk, entries
-/// that free space get their own batches, so that they are not rejected with the others.
+/// Packs a coordinator's pending writes into as few batches as their order and transactions allow. On a full disk,
+/// writes that free space get their own batches, so that they are not rejected with the others.
 pub(super) fn pack<M: CoordinatorShard>(
     entries: Vec<Entry<M::Then>>,
     is_saturated: bool,

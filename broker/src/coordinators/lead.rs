@@ -130,7 +130,8 @@ async fn append<M: CoordinatorShard>(
     tracing::debug!(partition = %replica.name(), %error, "cannot append coordinator records");
     let refusal = match error.response_error() {
         ResponseError::NotEnoughReplicas => AppendError::Unavailable,
-        // The disk has no space left even for coordinator writes, but this broker remains the coordinator.
+        // Report a full disk as `Unavailable` rather than `NotLeader`, because this broker remains the
+        // coordinator.
         ResponseError::KafkaStorageError if replica.log().is_saturated() => AppendError::Unavailable,
         ResponseError::MessageTooLarge | ResponseError::RecordListTooLarge => AppendError::TooLarge,
         ResponseError::InvalidProducerEpoch => AppendError::Fenced,

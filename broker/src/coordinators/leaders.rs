@@ -18,8 +18,8 @@ const LATEST: i64 = -1;
 
 const PRODUCE_TIMEOUT_MS: i32 = 20_000;
 
-/// The client has its own connections, because a produce request that waits for replicas delays the responses
-/// behind it.
+/// A client for partition leaders. It does not share the coordinators' connections, because a Produce request that
+/// waits for replication delays all later responses on its connection.
 #[derive(Debug)]
 pub(crate) struct Leaders {
     peers: Peers,

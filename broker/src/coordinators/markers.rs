@@ -24,7 +24,8 @@ use crate::network::Backoff;
 /// The maximum backoff before markers are sent again.
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
-/// An attempt that took this long probably waited for followers, so the next one uses the retry connection.
+/// A WriteTxnMarkers attempt that took this long probably waited for followers. It is retried on a separate
+/// connection, so that it does not delay other requests.
 const SLOW_ATTEMPT: Duration = Duration::from_secs(1);
 
 /// Writes the markers of a coordinator's ending transactions, for as long as it leads.
@@ -51,7 +52,7 @@ pub(super) async fn end_transactions(
     }
 }
 
-/// Retries until every partition has its marker or has been deleted.
+/// Sends WriteTxnMarkers for a transaction, and retries until every partition has its marker or has been deleted.
 async fn write_markers(
     ending: &Ending,
     epoch: LeaderEpoch,
@@ -133,7 +134,7 @@ fn marked(response: &WriteTxnMarkersResponse) -> Vec<TopicPartition> {
         topics.flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
     let done = partitions.filter(|(_, partition)| match partition.error_code.err() {
         None => true,
-        // A newer producer epoch or coordinator has already ended the transaction.
+        // Do not retry: a newer producer epoch or coordinator has already ended the transaction.
         Some(ResponseError::InvalidProducerEpoch | ResponseError::TransactionCoordinatorFenced) => true,
         Some(_) => false,
     });

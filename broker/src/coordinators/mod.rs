@@ -191,7 +191,7 @@ impl Coordinators {
     /// Collects results from every group coordinator on this broker.
     ///
     /// # Errors
-    /// When one is still loading.
+    /// When any coordinator is still loading.
     pub fn all_groups<T>(&self, read: impl Fn(&Groups) -> Vec<T>) -> Result<Vec<T>, ResponseError> {
         let shards = self.groups.all()?;
         Ok(shards.iter().flat_map(|shard| shard.with(|groups, _| read(groups))).collect())
@@ -238,7 +238,7 @@ impl Coordinators {
     /// Collects results from every transaction coordinator on this broker.
     ///
     /// # Errors
-    /// When one is still loading.
+    /// When any coordinator is still loading.
     pub fn all_transactions<T>(
         &self,
         read: impl Fn(&Transactions, Millis) -> Vec<T>,
@@ -342,7 +342,8 @@ async fn forget_deleted_topics(
             id(&known, name).is_some_and(|former| id(&image, name) != Some(former))
         };
         for topic in image.changed_topics(&known).filter(is_gone) {
-            // A coordinator that is still loading recognizes stale state by its topic id.
+            // Notify only the loaded coordinators of the topic's deletion. One that is still loading detects stale
+            // state by its topic id.
             for shard in groups.serving() {
                 shard.step(|groups, _| groups.forget_topic(topic));
             }

@@ -57,7 +57,7 @@ impl Pool {
     }
 }
 
-/// Keeps the calls that wait for one stuck partition from taking every connection.
+/// Limits concurrent requests per set of partitions, so that a stalled partition cannot occupy every connection.
 #[derive(Debug, Default)]
 struct PartitionLimits(Mutex<HashMap<Vec<TopicPartition>, Weak<Semaphore>>>);
 

@@ -36,8 +36,9 @@ const IN_FLIGHT_MAX: usize = 256;
 /// FindCoordinator's key type for a share partition.
 const SHARE_PARTITION: i8 = 2;
 
-/// A tagged field of ReadShareGroupState, which asks for the state's write token in place of its epoch. Other
-/// coordinators ignore it.
+/// A private tagged field of ReadShareGroupState. It asks the coordinator to return, instead of the state epoch, a
+/// fencing token that does not repeat when a group is deleted and recreated. Coordinators that do not know the tag
+/// ignore it.
 pub(crate) const WRITE_TOKEN_TAG: i32 = 10_932;
 
 /// The persisted state of a share partition.
@@ -133,7 +134,7 @@ impl Persister {
         run_all(each.collect()).await
     }
 
-    /// Reads the state for the partition's leader, which fences earlier leaders.
+    /// Sends ReadShareGroupState for a partition leader. The request also fences leaders with an older epoch.
     pub(crate) async fn read(
         &self,
         key: &SharePartitionKey,
@@ -238,7 +239,8 @@ impl Persister {
         }
     }
 
-    /// Finds a share partition's coordinator. The first FindCoordinator creates the topic.
+    /// Finds a share partition's coordinator. If `__share_group_state` is missing, sends FindCoordinator to create
+    /// it.
     async fn locate(&self, key: &SharePartitionKey) -> Option<BrokerId> {
         let key = coordinator_key(key);
         let known = {

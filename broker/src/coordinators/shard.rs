@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 
 use super::clock::Clock;
 
-/// A failed write is reported for this long, unless another write follows.
+/// A failed write is reported as a health problem for this long, unless another write follows.
 const FAILURE_EXPIRY: Duration = Duration::from_secs(30);
 
 /// A state machine, shared by request handlers and the task that writes its records.

@@ -41,7 +41,7 @@ enum ShardState<M> {
     Serving(Arc<Shard<M>>),
 }
 
-/// The coordinators of one kind.
+/// This broker's group, transaction or share coordinators: one for each partition of `topic` that it leads.
 pub(super) struct Shards<M> {
     topic: &'static str,
     clock: Clock,
@@ -133,7 +133,7 @@ impl<M: CoordinatorShard> Shards<M> {
         let (reply, response) = Reply::channel();
         shard.step(|machine, now| step(machine, reply, now));
         drop(shard);
-        // The reply is dropped when the coordinator is unloaded.
+        // A closed channel means that the coordinator was unloaded, so return NOT_COORDINATOR.
         response.await.map_err(|_| ResponseError::NotCoordinator)
     }
 
@@ -210,7 +210,7 @@ impl<M: CoordinatorShard> Shards<M> {
         };
     }
 
-    /// Loads the partition, and writes for its coordinator until the epoch is over.
+    /// Loads the coordinator from its partition, then appends its records until the leader epoch changes.
     async fn lead(&self, partition: i32, epoch: LeaderEpoch, led: &mut watch::Receiver<Option<LeaderEpoch>>) {
         let mut backoff = Backoff::default();
         let (replica, mut machine) = loop {

@@ -21,8 +21,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The timeout of an attempt, and the time for which its failure is reported.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The limits of one request to the controller, which refuses larger ones. A larger topology takes several
-/// heartbeats.
+/// The maximum topics and partitions per CreateTopics request, so that the controller accepts it. Any remaining
+/// topics of a streams group are created on later heartbeats.
 const REQUEST_TOPICS_MAX: usize = 500;
 const REQUEST_PARTITIONS_MAX: i64 = 5_000;
 
@@ -53,7 +53,8 @@ impl TopicCreator {
         Arc::new(Self { controllers, attempts: Mutex::default(), tasks, stop })
     }
 
-    /// Starts the attempts that are due. Returns each topic whose last attempt failed, with the reason.
+    /// Starts creating `topics` in the background, except those in flight or backing off. Returns each topic whose
+    /// last attempt failed, with the reason.
     pub(crate) fn create(self: &Arc<Self>, topics: Vec<CreatableTopic>) -> Vec<String> {
         let controllers = Arc::clone(&self.controllers);
         self.create_by(topics, move |request| async move {

@@ -104,7 +104,8 @@ impl Topics for LiveTopics {
     }
 }
 
-/// Whether the broker runs release 0.1.0. No other release of Plimsoll or Kafka registers this range.
+/// Whether the broker runs release 0.1.0. No other release of Plimsoll or Kafka supports exactly
+/// `metadata.version` 25 to 30.
 fn is_of_first_release(broker: &BrokerImage) -> bool {
     broker.features.iter().any(|feature| {
         feature.name == "metadata.version"

@@ -78,7 +78,8 @@ impl RecordFile {
         let cause = match fs::read(&path).map(|bytes| decode(bytes, select)) {
             Ok(Some(records)) => return Ok(records),
             Ok(None) => "it is damaged".to_owned(),
-            // An inaccessible directory also ends up here. The code that opens the directory reports that error.
+            // Fall back to Kafka's bootstrap records if the file is missing. An inaccessible directory also
+            // matches, and is reported when it is opened.
             Err(_) if !path.exists() => {
                 return Ok(kafkas_first_records(metadata_dir).filter_map(select).collect());
             }

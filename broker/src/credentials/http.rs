@@ -19,7 +19,8 @@ const RESPONSE_BYTES_MAX: usize = 4 << 20;
 pub(super) struct HttpClient;
 
 impl Http for HttpClient {
-    /// Has its own runtime, because its callers are on the blocking pool and may outlive the node's.
+    /// Sends the request and blocks for the response. It uses a temporary Tokio runtime, because the calling
+    /// thread may outlive the node's runtime.
     fn send(&self, request: &HttpRequest) -> io::Result<Vec<u8>> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let response = runtime.block_on(async { tokio::time::timeout(request.timeout, send(request)).await });

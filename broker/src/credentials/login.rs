@@ -8,7 +8,7 @@ use super::CredentialStore;
 use super::http::HttpClient;
 use crate::config::{ConfigError, Properties, with_jvm_options};
 
-/// The mechanisms of one listener. Fails unless their keys and keytabs can be loaded.
+/// Builds the SASL server for one listener. Fails if a mechanism's keys or keytabs cannot be loaded.
 pub(crate) async fn sasl_server(
     properties: &Properties,
     listener: &str,
@@ -26,7 +26,8 @@ pub(crate) async fn sasl_server(
     loaded.map(Arc::new)
 }
 
-/// A node's login to `listener` on other nodes, by the mechanism that `mechanism_key` names.
+/// Builds the SASL client with which this node authenticates to `listener` on other nodes. `mechanism_key` is the
+/// config that selects the mechanism.
 pub(crate) fn node_client(
     properties: &Properties,
     listener: &str,
@@ -37,7 +38,7 @@ pub(crate) fn node_client(
         .map_err(|error| explain(error, &properties))
 }
 
-/// The login of `--command-config`.
+/// Builds a command-line tool's SASL client from its `--command-config` properties.
 pub(crate) fn command_client(properties: &Properties) -> Result<SaslClient, ConfigError> {
     let properties = with_jvm_options(properties)?;
     SaslClient::new(&properties, None, "sasl.mechanism", &http()).map_err(|error| explain(error, &properties))
@@ -52,7 +53,7 @@ fn http() -> Arc<dyn Http> {
 }
 
 fn explain(error: SettingError, properties: &Properties) -> ConfigError {
-    // A URL may hold a password.
+    // Hide secrets in the error message, including a URL with `@`, which may contain a password.
     let is_hidden =
         |value: &str| is_secret(&error.key) || (error.key.ends_with(".url") && value.contains('@'));
     let value =

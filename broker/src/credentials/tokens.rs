@@ -7,9 +7,10 @@ use security::sasl::TokenSettings;
 use wire::ids::{random_uuid, uuid_to_string};
 use wire::records::metadata::{DelegationTokenRecord, RemoveDelegationTokenRecord};
 
-/// The longest text of a token's owner and renewers together. Any authenticated user may create tokens.
+/// The maximum combined length of a token's owner and renewer names. It is limited because any authenticated user
+/// may create tokens.
 const PRINCIPALS_BYTES_MAX: usize = 16 << 10;
-/// The most tokens that one batch removes.
+/// The maximum number of expired tokens removed in one batch of metadata records.
 const SWEEP_MAX: usize = 1000;
 
 /// One principal's request about tokens.
@@ -52,7 +53,8 @@ impl TokenOperation {
         Ok(token)
     }
 
-    /// Returns the new expiry. A `period_ms` that is not positive means the longest.
+    /// Renews a token and returns its new expiry time. A `period_ms` of 0 or less means the maximum renewal
+    /// period.
     pub(crate) fn renew(
         &self,
         draft: &mut Draft<'_>,
@@ -65,7 +67,7 @@ impl TokenOperation {
         Ok(set_expiry(draft, token, self.after(period_ms, self.settings.expiry_time_ms)))
     }
 
-    /// Returns the new expiry. A negative `period_ms` removes the token at once.
+    /// Changes a token's expiry time and returns it. A negative `period_ms` removes the token at once.
     pub(crate) fn expire(
         &self,
         draft: &mut Draft<'_>,

@@ -25,7 +25,8 @@ const CHANGES_MAX: usize = 10_000;
 /// The longest user name and the longest salt.
 const FIELD_BYTES_MAX: usize = 4096;
 
-/// The mechanisms and iteration counts of the named users, or of all.
+/// Handles DescribeUserScramCredentials: lists the mechanisms and iteration counts of the requested users, or of
+/// all users.
 pub(crate) fn describe(
     image: &MetadataImage,
     request: &DescribeUserScramCredentialsRequest,
@@ -67,7 +68,7 @@ pub(crate) fn refuse_describe(
         .with_results(results.collect())
 }
 
-/// Makes at most one change for each user, as Kafka does.
+/// Handles AlterUserScramCredentials. As in Kafka, a request may make at most one change per user.
 pub(crate) fn alter(
     draft: &mut Draft<'_>,
     request: &AlterUserScramCredentialsRequest,

@@ -1,7 +1,7 @@
 //! A lasting connection to another broker, which follows the address in its registration.
 //!
-//! A connection that still works may be the wrong one: a process with the broker's id can respond at the old address,
-//! such as the original of a restored copy.
+//! It reconnects when the address changes, even if the old connection still works. After a restore from backup,
+//! for example, the original broker may still respond at the old address.
 
 use std::sync::Arc;
 
@@ -23,7 +23,8 @@ impl BrokerConnection {
         (dialled == address && !client.is_closed()).then(|| Arc::clone(client))
     }
 
-    /// The connection to the broker's current `address`. One to another address closes when its calls have ended.
+    /// Returns the connection to `address`, connecting if needed. A connection to a previous address closes once
+    /// its in-flight requests finish.
     pub(crate) async fn get_or_connect(
         &mut self,
         connector: &Connector,

@@ -33,7 +33,7 @@ pub enum ControllerError {
     /// The request timed out.
     #[error("the request to the controller at {0} timed out")]
     Timeout(Arc<str>),
-    /// It cannot be reached.
+    /// Connecting to the controller failed.
     #[error("cannot connect to the controller at {address}: {source}")]
     Connect {
         /// The controller's address.

@@ -1,8 +1,8 @@
 //! The log directory ids that a broker has registered with the controller.
 //!
-//! A heartbeat takes a whole directory id offline, which moves all its leaderships at once. A saturated
-//! directory does that with its own id, and registers its [reserve id](DirectoryId::reserve) for the replicas
-//! that keep serving.
+//! Reporting a directory id as offline in a heartbeat moves all its leaderships at once. When a directory fills,
+//! the broker reports its id as offline, and registers a second id, the [reserve id](DirectoryId::reserve), for
+//! the replicas that must keep serving.
 
 use std::collections::HashSet;
 
@@ -36,8 +36,8 @@ impl DirectoryIds {
         for (id, status) in directories.iter().filter_map(|status| Some((status.id?, status))) {
             let is_online = status.unavailable().is_none();
             let is_saturated = status.state == State::Saturated && !status.stalled;
-            // Keep the reserve id registered until its replicas have moved back to the directory's own id, so
-            // that they stay in the ISR.
+            // After a full directory recovers, keep its reserve id (the second id used while it was full)
+            // registered until all replicas are reassigned to its normal id, so that they stay in the ISR.
             let is_returning = is_online
                 && registered.contains(&id.reserve())
                 && (!registered.contains(&id) || has_replicas(image, me, id.reserve()));

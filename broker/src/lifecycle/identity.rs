@@ -31,7 +31,8 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// `lock` has the device and inode of a file that the process has locked.
+    /// Creates this process's identity. The incarnation id is derived from `lock`, the device and inode of its
+    /// lock file, or is random without one.
     pub(super) fn new(id: BrokerId, lock: Option<(u64, u64)>) -> Self {
         Self {
             id,

@@ -34,7 +34,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 const FETCH_BYTES: i32 = 8 << 20;
 /// The delay between attempts while no controller leads.
 const BACKOFF: Duration = Duration::from_millis(50);
-/// The delay after an authorization failure. It is longer, because both nodes log each one.
+/// The delay after an authorization failure. It is long because both the broker and the controller log every
+/// failure.
 const UNAUTHORIZED_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The metadata as far as this broker has applied it.
@@ -80,7 +81,7 @@ enum FetchError {
     Moved(Option<Arc<str>>),
 }
 
-/// The task that follows the log.
+/// The task that fetches the metadata log from the active controller.
 #[derive(Debug)]
 pub(super) struct MetadataFetcher {
     pub(super) node_id: BrokerId,
@@ -100,7 +101,7 @@ pub(super) struct MetadataFetcher {
 }
 
 impl MetadataFetcher {
-    /// Runs until dropped.
+    /// Fetches the metadata log, switching controllers after an error. Runs until dropped.
     pub(super) async fn run(mut self) {
         let mut others = BTreeSet::new();
         let mut next = None;
@@ -171,8 +172,9 @@ impl MetadataFetcher {
         }
     }
 
-    /// Checks that the controller has a batch that this broker has applied. If a snapshot has replaced that
-    /// batch, the snapshot replaces the whole image, so that two histories are never mixed.
+    /// Checks that the controller's log contains `anchor`, a batch that this broker has applied. If the controller
+    /// has only a snapshot for that offset, the image is rebuilt from it, so that records of different logs are
+    /// never mixed.
     async fn verify(
         &mut self,
         client: &Client,
@@ -229,14 +231,14 @@ impl MetadataFetcher {
         Ok(self.load(snapshot, at)?)
     }
 
-    /// Directs the broker's other requests to this controller.
+    /// Publishes the controller at `address` as the active one, so that heartbeats and other requests go to it.
     fn announce(&self, partition: &PartitionData, address: &Arc<str>) {
         let id = BrokerId(partition.current_leader.leader_id.0);
         let active = ActiveController { id, epoch: self.epoch, address: Arc::clone(address) };
         self.active.send_if_modified(|known| known.replace(active) != *known);
     }
 
-    /// One fetch from the leader.
+    /// Sends one Fetch for the metadata log, and returns the partition's data.
     async fn read(&mut self, client: &Client, from: Position) -> Result<PartitionData, FetchError> {
         let request = self.request(client.version::<FetchRequest>()?, from);
         let response = tokio::time::timeout(RESPONSE_TIMEOUT, client.call(request)).await;

@@ -36,8 +36,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The timeout of ElectLeaders.
 const ELECTION_MS: i32 = 5000;
 
-/// Extensions of the protocol. Level 0 is included so that a controller which does not know them accepts the
-/// broker.
+/// Plimsoll-specific features in the broker's registration. Each range includes level 0, so that a controller that
+/// does not know the feature still accepts the broker.
 const EXTENSIONS: [(&str, RangeInclusive<i16>); 1] = [(LOG_REPORT_FEATURE, 0..=1)];
 
 /// A listener in the broker's registration.
@@ -56,9 +56,9 @@ pub struct AdvertisedListener {
 /// The broker's registration status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BrokerStatus {
-    /// Its state.
+    /// The broker's lifecycle state.
     pub state: State,
-    /// The epoch of its registration.
+    /// The broker epoch that the controller assigned at registration.
     pub epoch: Option<BrokerEpoch>,
     /// Whether no log directory can serve a replica, which keeps the broker fenced. A saturated directory can
     /// serve.
@@ -122,7 +122,7 @@ impl Registrar {
         }
     }
 
-    /// Runs until the controller allows the shutdown.
+    /// Registers the broker and sends heartbeats, until the controller allows the shutdown.
     pub(super) async fn run(mut self, stop: CancellationToken) {
         let mut refused = None;
         let mut backoff = Backoff::default();
@@ -263,8 +263,8 @@ impl Registrar {
             if error == ResponseError::DuplicateBrokerRegistration {
                 self.identity.set_duplicate(true);
             }
-            // Only a process that has never registered can be the copy. One that has is the original, even if a
-            // copy has since taken its broker id.
+            // The controller reports another running broker with the same directory ids. Treat this process as the
+            // clone only if it has never registered; otherwise it is the original.
             if response.unknown_tagged_fields.contains_key(&IS_COPY_TAG)
                 && self.broker_status.borrow().epoch.is_none()
             {
@@ -283,8 +283,8 @@ impl Registrar {
     fn registration(&self, directories: &HashSet<DirectoryId>) -> BrokerRegistrationRequest {
         let text = |text: &str| StrBytes::from_string(text.to_owned());
         let listeners = self.config.listeners.iter().flat_map(|listener| {
-            // Register both spellings: Kafka looks a listener up in upper case, and release 0.1.0 as it was
-            // written.
+            // Register each listener name both in upper case, which Kafka looks up, and as configured, which
+            // release 0.1.0 looks up.
             let names = BTreeSet::from([listener.name.to_ascii_uppercase(), listener.name.clone()]);
             names.into_iter().map(move |name| {
                 Listener::default()

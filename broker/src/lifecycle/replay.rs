@@ -34,7 +34,7 @@ pub(super) enum ReplayError {
 pub(super) struct Position {
     /// The next offset.
     pub(super) offset: Offset,
-    /// The epoch of the record before it.
+    /// The leader epoch of the record before `offset`.
     pub(super) epoch: LeaderEpoch,
 }
 

@@ -12,9 +12,10 @@ use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
 
 const WINDOW: Duration = Duration::from_secs(60);
-/// The number of equal lines that are written in a window.
+/// The maximum number of identical log lines written per `WINDOW`.
 const EQUAL_MAX: u64 = 10;
-/// The number of different lines that clients can cause with one message in a window.
+/// The maximum number of client-triggered log lines per `WINDOW` that share a message, whatever their field
+/// values.
 const FROM_CLIENTS_MAX: u64 = 100;
 /// The maximum number of distinct lines tracked. Further lines are logged without rate limiting.
 const TRACKED_MAX: usize = 4096;

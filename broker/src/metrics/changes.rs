@@ -64,7 +64,8 @@ pub(super) fn changed_partitions<'a>(
 /// there was no other to elect.
 pub(super) fn is_unclean_election(old: &PartitionImage, new: &PartitionImage) -> bool {
     let is_outsider = |leader| !old.isr.contains(&leader) && !old.eligible.contains(&leader);
-    // Being outside the old ISR is not proof: the replica may have joined the ISR between the two images.
+    // Also require a recovering or previously leaderless partition. A leader from outside the old ISR may simply
+    // have joined the ISR between the two images.
     let is_forced = new.recovering || old.leader.is_none();
     new.replicas.len() > 1 && is_forced && new.leader.is_some_and(is_outsider)
 }

@@ -14,11 +14,11 @@ use super::exposition::Exposition as _;
 use crate::api::broker::Broker;
 use crate::network::Admission;
 
-/// A broker's directories, partitions and queues.
+/// Collects metrics on a broker's log directories, partitions and queues.
 pub struct BrokerCollector {
     /// The broker.
     pub broker: Arc<Broker>,
-    /// Its connections.
+    /// The source of the broker's connection metrics.
     pub admission: Arc<Admission>,
 }
 
@@ -198,7 +198,7 @@ fn encode_io_times(encoder: &mut DescriptorEncoder<'_>, directories: &[IoTimes])
     Ok(())
 }
 
-/// The connections of a node without a broker.
+/// Collects the connection metrics of a controller-only node.
 #[derive(Debug)]
 pub(crate) struct AdmissionCollector(pub(crate) Arc<Admission>);
 

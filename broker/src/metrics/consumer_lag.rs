@@ -71,7 +71,8 @@ fn commits(groups: &Groups) -> Vec<Commits> {
     groups.list().map(|group| group.group_id.0).map(of_group).collect()
 }
 
-/// Sends one request to each leader. `clients` keeps the connections that have worked.
+/// Fetches the high watermarks of the partitions in `commits`, with one ListOffsets request per leader. `clients`
+/// caches the connections.
 async fn end_offsets(
     broker: &Broker,
     commits: &[Commits],
@@ -140,7 +141,7 @@ async fn request_ends(
 }
 
 impl Measurement {
-    /// Partitions whose end is unknown are left out of the sums.
+    /// Sums the lag per group and topic, skipping partitions whose end offset is unknown.
     fn new(commits: &[Commits], ends: &Ends) -> Self {
         let mut lags = BTreeMap::<(&str, &TopicName), i64>::new();
         for (group, offsets) in commits {

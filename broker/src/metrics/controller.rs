@@ -32,8 +32,8 @@ impl ControllerCollector {
         Self { controller, unclean_elections: Arc::default() }
     }
 
-    /// Counts the unclean elections that are committed while this controller is active. Otherwise it may be
-    /// replaying old ones.
+    /// Counts the unclean elections that are committed while this controller is active. A standby does not count
+    /// them, because it may be replaying old records.
     pub(crate) async fn count_elections(self) {
         let member = self.controller.member();
         let mut committed = member.log().committed();

@@ -1,4 +1,4 @@
-//! The content of the HTTP endpoints, which grows as the parts of a node start.
+//! The metrics and health checks served over HTTP. Each component of a node adds its own when it starts.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -11,7 +11,8 @@ use prometheus_client::registry::Registry;
 /// A check of whether the node does its work. The error is the reason why not.
 pub type Health = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
-/// Lists what needs an operator although the node serves its clients.
+/// A callback that lists problems which need an operator's attention but do not stop the node from serving
+/// clients.
 pub(crate) type Problems = Arc<dyn Fn() -> Vec<String> + Send + Sync>;
 
 /// The metrics and the probes of one node.
@@ -39,7 +40,7 @@ impl Endpoints {
         })
     }
 
-    /// Serves further metrics.
+    /// Adds a registry's metrics to `/metrics`.
     pub(crate) fn publish(&self, registry: impl Into<Arc<Registry>>) {
         self.registries.lock().push(registry.into());
     }

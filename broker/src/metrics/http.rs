@@ -58,7 +58,7 @@ pub(crate) async fn serve_endpoints(
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(IDLE_TIMEOUT)
-            // A client may close its side once it has sent the request, as `nc` does.
+            // Still respond if the client shuts down its write side after sending the request, as `nc` does.
             .half_close(true)
             .serve_connection(TokioIo::new(stream), service);
         connections.spawn(stop.clone().run_until_cancelled_owned(connection));
@@ -82,7 +82,7 @@ async fn respond(
     })
 }
 
-/// A scrape visits every replica. Scrapes run one at a time, and not on the threads that serve clients.
+/// Serves `/metrics`. Scrapes run one at a time on the blocking pool, because each visits every replica.
 async fn scrape(endpoints: Arc<Endpoints>, scraping: Arc<Mutex<()>>) -> Response<Full<Bytes>> {
     let turn = scraping.lock_owned().await;
     let scraped = tokio::task::spawn_blocking(move || {

@@ -57,7 +57,8 @@ impl Finding {
         tiered.map(move |topic| Self::blocker(format!("topic {}", topic.name), message))
     }
 
-    /// The findings in the metadata of an Apache Kafka cluster.
+    /// Lists the features and configs in an Apache Kafka cluster's metadata that Plimsoll rejects or treats
+    /// differently.
     pub(crate) fn in_kafka_metadata(image: &MetadataImage) -> Vec<Self> {
         let features = image.features().filter_map(|(name, level)| feature(name, level));
         let configs = image.configured().flat_map(|resource| {

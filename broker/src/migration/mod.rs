@@ -42,14 +42,15 @@ pub(crate) enum MoveError {
     NoRoom { path: PathBuf, needed_bytes: u64, free_bytes: u64, spare_bytes: u64 },
 }
 
-/// Imports `handover` into a stopped node, after making room for it. Returns where Kafka's files are kept.
+/// Writes the converted metadata in `handover` to a stopped node, freeing disk space first if needed. Returns the
+/// directory in which Kafka's original files are kept.
 pub(crate) fn import(node: &Stopped, handover: &Handover) -> Result<PathBuf, MoveError> {
     let file_bytes = Room::plan(&node.directory, handover.footprint())?.make()?;
     Ok(handover.import(&node.directory.quorum, file_bytes)?)
 }
 
-/// Imports the log of a Kafka node that is its quorum's only voter. The log of a larger quorum is left alone,
-/// because another voter's may be newer.
+/// Imports Kafka's metadata log if this node is the only voter. With several voters it is not imported, because
+/// another voter's log may be newer.
 pub(crate) fn import_if_sole_voter(directory: MetadataDirectory) -> Result<(), MoveError> {
     if directory.owner() != Some(Owner::Kafka) && !is_interrupted(&directory.quorum) {
         return Ok(());

@@ -94,7 +94,8 @@ impl Room {
         Ok(())
     }
 
-    /// Frees the space, and returns the size for the log and snapshot files.
+    /// Deletes and truncates the planned files, and returns the size to preallocate for the quorum's log and
+    /// snapshot files.
     pub(super) fn make(self) -> Result<u64, MoveError> {
         for step in &self.steps {
             match step {
@@ -103,7 +104,8 @@ impl Room {
             }
         }
         if !self.steps.is_empty() {
-            // Some filesystems return the blocks only when their journal is committed.
+            // Sync the directory, because some filesystems release freed blocks only when their journal is
+            // committed.
             let synced = std::fs::File::open(&self.path).and_then(|directory| directory.sync_all());
             synced.map_err(FileError::of("sync", &self.path))?;
             tracing::warn!(

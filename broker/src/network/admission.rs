@@ -14,8 +14,8 @@ use super::connection_limits::ConnectionLimits;
 use super::descriptors::Priority;
 use crate::memory::BUDGET;
 
-/// Responses may take half of the budget, but at least this much, so that a small budget does not disconnect
-/// slow consumers.
+/// The lower bound of the memory limit for unsent responses, which is otherwise half of
+/// `queued.max.request.bytes`. It keeps a small setting from disconnecting slow consumers.
 const RESPONSE_BYTES_MIN: usize = 16 << 20;
 
 /// The limits of a broker or of a controller, over all its listeners.
@@ -54,7 +54,8 @@ pub struct Admission {
     overrides: HashMap<IpAddr, usize>,
     /// Whether this is for controller listeners, whose connections may use the reserved file descriptors.
     is_controller: bool,
-    /// The dynamic limits, and the time at which the creation rate admitted the last connection.
+    /// The dynamically configured connection limits, and the time slot that the rate limiter gave the last
+    /// connection.
     dynamic: Mutex<Option<(ConnectionLimits, Instant)>>,
     connections: Mutex<Connections>,
     queued_bytes: AtomicUsize,
@@ -65,7 +66,7 @@ pub struct Admission {
     has_response_room: Notify,
     /// The part of `queued_bytes` that is requests other than Produce.
     non_produce_bytes: AtomicUsize,
-    /// Held by the one request that may continue to be read while the limit is exceeded.
+    /// Lets one request at a time be read beyond the memory limit, so that partly read requests cannot deadlock.
     exception: Arc<Semaphore>,
 }
 
@@ -82,7 +83,7 @@ pub(super) struct ConnectionPermit {
     ip: IpAddr,
 }
 
-/// The bytes received of one request; released on drop.
+/// Counts a request's received bytes against the memory limit until it is dropped.
 #[derive(Debug)]
 pub(super) struct RequestMemory {
     admission: Arc<Admission>,
@@ -202,12 +203,12 @@ impl Admission {
         (self.limits.queued_bytes_max / 2).max(RESPONSE_BYTES_MIN)
     }
 
-    /// Whether unsent responses take all of their part of the budget.
+    /// Whether unsent responses have reached their memory limit.
     pub(super) fn is_full_of_responses(&self) -> bool {
         self.response_bytes.load(Ordering::Acquire) >= self.response_bytes_max()
     }
 
-    /// Waits until unsent responses are below their part of the budget.
+    /// Waits until unsent responses are below their memory limit.
     pub(super) async fn wait_for_response_capacity(&self) {
         wait_until(&self.has_response_room, || !self.is_full_of_responses()).await;
     }

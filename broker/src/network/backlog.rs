@@ -106,7 +106,8 @@ impl Drop for ResponseMemory<'_> {
     }
 }
 
-/// Whether an API is needed for writes, group membership, broker liveness or the quorum. Its responses are small.
+/// Whether an API is exempt from the node's limit on response memory. These APIs have small responses, and writes,
+/// group membership, broker liveness or the quorum depend on them.
 fn is_urgent(api_key: i16) -> bool {
     use ApiKey::*;
     /// StreamsGroupHeartbeat, which kafka-protocol does not know, and the quorum's own API.

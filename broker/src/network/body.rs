@@ -15,7 +15,7 @@ use super::admission::{Admission, RequestMemory};
 /// The minimum rate at which a frame must be transferred after a grace period, because it holds memory that others
 /// need.
 pub(super) const PACE_BYTES_PER_S: u64 = 64 << 10;
-/// The furthest ahead that a peer can push its read deadline by sending faster than `PACE_BYTES_PER_S`.
+/// Receiving bytes extends a request's read deadline, but to no more than this far in the future.
 const CREDIT_MAX: Duration = Duration::from_secs(2);
 
 /// Reads a frame whose length is known; `None` if the peer is too slow. A short frame that is already buffered does

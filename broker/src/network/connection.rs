@@ -68,7 +68,8 @@ pub(super) async fn serve<S: Service>(
     let backlog = Backlog::new(&server.admission);
     let in_flight = TaskQueue::new(IN_FLIGHT_MAX);
     let frames = FrameReader::new(reader, server.admission.limits().request_bytes_max);
-    // The grace period lets a failed login get its delayed response.
+    // Allow extra time after the authentication deadline, so that a failed login still gets its delayed error
+    // response.
     let login_overdue = session.login_overdue(peer.security.failure_delay + DRAIN_TIMEOUT);
 
     // Reading and writing share one task, so that a ready response needs no cross-thread wake-up.
@@ -90,7 +91,8 @@ pub(super) async fn serve<S: Service>(
         biased;
         served = both => served.map(drop),
         () = login_overdue => Err(ConnectionError::Refused(peer.failed("timed out"))),
-        // Bound the drain, because some responses depend on other parties, such as the rest of a group.
+        // At shutdown, wait only briefly for pending responses, because some, such as JoinGroup's, wait for other
+        // clients.
         () = async { stop.cancelled().await; sleep(DRAIN_TIMEOUT).await } => Ok(()),
     };
 

@@ -21,14 +21,15 @@ pub(crate) struct ConnectionLimits {
 }
 
 impl ConnectionLimits {
-    /// The limits in total and for `ip`.
+    /// Returns the maximum number of connections in total, and from `ip`.
     pub(super) fn counts(&self, listener: &str, ip: IpAddr) -> (usize, usize) {
         let total = if self.is_inter_broker(listener) { usize::MAX } else { self.total };
         let per_ip = self.overrides.get(&ip.to_canonical()).copied().unwrap_or(self.per_ip);
         (total, per_ip)
     }
 
-    /// Advances `turn`, the time at which the previous connection was due, and returns this one's delay.
+    /// Returns how long a new connection must wait to respect `max.connection.creation.rate`. `turn` is the
+    /// previous connection's time slot, and is advanced by one slot.
     pub(super) fn delay(&self, listener: &str, turn: &mut Instant, now: Instant) -> Duration {
         if self.is_inter_broker(listener) {
             return Duration::ZERO;

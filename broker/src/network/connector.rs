@@ -71,8 +71,8 @@ impl Connector {
         connected.map_err(io::Error::from)?.inspect_err(|error| self.warn(address, error))
     }
 
-    /// Like [`connect`](Self::connect), for a broker's host and port from the metadata. It fails if another node has
-    /// that address, unless that node is too old to say so.
+    /// Like [`connect`](Self::connect), for a broker's host and port from the metadata. Fails if a different node
+    /// responds there, which can be detected only if that node supports KIP-1242.
     pub(crate) async fn connect_to(
         &self,
         broker: BrokerId,

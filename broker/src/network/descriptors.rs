@@ -18,8 +18,8 @@ pub(crate) enum Priority {
     Quorum,
 }
 
-/// Whether a new connection may keep its descriptor. The kernel hands out the lowest free one, so all below it are
-/// in use.
+/// Whether enough file descriptors remain to accept this connection. The kernel assigns the lowest free
+/// descriptor, so the socket's number is a lower bound on how many are in use.
 pub(crate) fn may_keep(connection: &impl AsRawFd, priority: Priority) -> bool {
     let Some(limit) = getrlimit(Resource::Nofile).current else { return true };
     let kept = (limit / KEPT_DIVISOR).min(KEPT_MAX);

@@ -71,8 +71,9 @@ impl<'a> Subject<'a> {
     }
 }
 
-/// Visits a list of items. `field` is an error code. `list(setter = field, ...) { items }` is an array, whose
-/// elements pass these fields to [`Subject`]'s setters.
+/// Generates code that visits a response's error codes. In its input, `field` names an error code field, and
+/// `list(setter = field, ...) { items }` descends into an array, passing each element's fields to [`Subject`]'s
+/// setters.
 macro_rules! walk {
     ($value:ident $subject:ident $visit:ident;) => {};
     ($value:ident $subject:ident $visit:ident;

@@ -58,7 +58,8 @@ impl SocketOptions {
         Err(error)
     }
 
-    /// As in Kafka, the IPv4 wildcard address also accepts IPv6 connections, where the machine has IPv6.
+    /// Binds `address`. As in Kafka, the IPv4 wildcard address also accepts IPv6 connections, where the machine
+    /// has IPv6.
     fn listen(self, address: SocketAddr) -> io::Result<TcpListener> {
         if address.ip() == Ipv4Addr::UNSPECIFIED
             && let Ok(listener) = self.listen_at((Ipv6Addr::UNSPECIFIED, address.port()).into())
@@ -68,7 +69,7 @@ impl SocketOptions {
         self.listen_at(address)
     }
 
-    /// Connections inherit the buffers of the socket that they are accepted from.
+    /// Creates the listening socket and sets its buffer sizes, which accepted connections inherit.
     fn listen_at(self, address: SocketAddr) -> io::Result<TcpListener> {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         if address.is_ipv6() {
@@ -107,7 +108,7 @@ impl Listener {
         Ok(Self { name: name.into(), socket, address, security: Arc::default() })
     }
 
-    /// Serves it with these settings instead of as PLAINTEXT.
+    /// Sets the listener's TLS and SASL settings. The default is PLAINTEXT.
     pub(crate) fn secured(self, security: Arc<ListenerSecurity>) -> Self {
         Self { security, ..self }
     }
@@ -137,7 +138,8 @@ impl Listener {
                 accepted = self.socket.accept() => accepted,
             };
             let (stream, address) = match accepted {
-                // ACLs, quotas and limits name an IPv4 client by its own address, not by the mapped one.
+                // Convert an IPv4-mapped IPv6 address to plain IPv4, the form that ACLs, quotas and connection
+                // limits use.
                 Ok((stream, address)) => {
                     (stream, SocketAddr::new(address.ip().to_canonical(), address.port()))
                 }

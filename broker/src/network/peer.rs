@@ -17,7 +17,7 @@ pub(super) struct Peer {
     pub(super) address: SocketAddr,
     pub(super) listener: Arc<str>,
     pub(super) security: Arc<ListenerSecurity>,
-    /// The client id of its first request that has one, for the log.
+    /// The first client id seen on this connection, for log messages.
     pub(super) client_id: OnceLock<String>,
 }
 

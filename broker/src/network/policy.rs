@@ -28,7 +28,7 @@ impl<T: Send + 'static> Screening<T> {
         Self::Amend(Box::new(change))
     }
 
-    /// Turns the handler's answer into the one that is sent.
+    /// Applies this authorization outcome to the handler's response.
     pub(crate) fn finish(self, answer: Answer<T>) -> Answer<T> {
         let amended = |change: Box<dyn FnOnce(&mut T) + Send>, mut response| {
             change(&mut response);
@@ -41,8 +41,8 @@ impl<T: Send + 'static> Screening<T> {
             (Self::Amend(change), Answer::Later(response)) => {
                 Answer::Later(response.map(move |response| amended(change, response)).boxed())
             }
-            // An already encoded response cannot be filtered, and may contain resources that the client must not
-            // see.
+            // Disconnect, because an already encoded response cannot be filtered and may contain unauthorized
+            // resources.
             (Self::Amend(_), Answer::Encoded(_)) => {
                 Answer::Disconnect("an encoded response cannot be filtered".to_owned())
             }

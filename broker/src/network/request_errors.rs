@@ -17,10 +17,10 @@ use super::{Api, RequestContext};
 /// The maximum number of characters logged of a client-supplied string.
 const TEXT_MAX: usize = 255;
 
-/// The errors that one service has sent. A response without any takes no lock.
+/// Counts the error codes in a broker's or controller's responses. Responses without errors take no lock.
 pub(crate) struct RequestErrors {
     apis: &'static [Api],
-    /// By API key and error code. The protocol bounds both.
+    /// Counts by API key and error code. The protocol has few of each, so the map stays small.
     counts: Mutex<BTreeMap<(i16, i16), u64>>,
     /// Resolves topic ids to names for the log.
     image: Box<dyn Fn() -> Arc<MetadataImage> + Send + Sync>,
@@ -105,12 +105,13 @@ impl RequestErrors {
     }
 }
 
-/// The start of a text that a client chose, for the log.
+/// Truncates a client-supplied string to `TEXT_MAX` characters for logging.
 pub(super) fn shortened(text: &str) -> &str {
     text.char_indices().nth(TEXT_MAX).and_then(|(end, _)| text.get(..end)).unwrap_or(text)
 }
 
-/// Kafka's name of an error, such as `NOT_ENOUGH_REPLICAS`. One that is newer than the library has its number.
+/// Kafka's name of an error, such as `NOT_ENOUGH_REPLICAS`. Falls back to the numeric code if kafka-protocol does
+/// not know it.
 fn error_name(code: i16) -> String {
     let error = match ResponseError::try_from_code(code) {
         None | Some(ResponseError::Unknown(_)) => return code.to_string(),

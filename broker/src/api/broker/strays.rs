@@ -47,7 +47,7 @@ pub(crate) enum StrayCommand {
     Delete {
         path: PathBuf,
     },
-    /// Makes the log start at its first local record.
+    /// Drops the log's reference to remote storage, so that it starts at its first local record.
     ForgetRemote {
         path: PathBuf,
     },
@@ -75,7 +75,8 @@ pub(crate) struct StrayLog {
     /// The latest leader epoch and the end offset. The greatest pair marks the most complete replica.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) end: Option<(i32, i64)>,
-    /// Whether its topic id is needed to find records in remote storage. Known once it is inspected.
+    /// Whether the log has records in remote storage, where they are found by topic id. False for a local log
+    /// until it is inspected.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_remote_records: bool,
     /// Set for a partition in remote storage, which has no path.
@@ -111,7 +112,7 @@ enum CommandError {
 }
 
 impl StraysRequest {
-    /// Whether it only lists stray logs.
+    /// Whether the request only lists stray logs.
     pub(super) fn is_listing(&self) -> bool {
         matches!(serde_json::from_slice(&self.0), Ok(StrayCommand::List))
     }

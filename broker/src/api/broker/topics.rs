@@ -21,8 +21,8 @@ pub(crate) fn is_valid_name(topic: &str) -> bool {
     TopicName::is_valid(topic)
 }
 
-/// Whether a broker is listed to clients. One that is fenced because it is full stays listed, since operators
-/// need to reach it.
+/// Whether a broker is listed to clients. A broker that is fenced because its disks are full stays listed, since
+/// operators need to reach it.
 pub(super) fn is_listed(broker: &BrokerImage) -> bool {
     !broker.fenced || broker.is_full()
 }

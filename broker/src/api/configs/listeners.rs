@@ -28,7 +28,7 @@ impl View<'_> {
         let mut entry = self.levels.broker_entry(key);
         let prefixed = own.len();
         entry.settings.splice(0..0, own);
-        // A URL may hold a password.
+        // Hide a URL that contains `@`, because it may include a password.
         let has_user = |setting: &Setting| setting.value.as_ref().is_some_and(|url| url.contains('@'));
         let is_secret = is_sensitive(name) || (name.ends_with(".url") && entry.settings.iter().any(has_user));
         if is_secret {

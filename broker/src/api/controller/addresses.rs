@@ -49,7 +49,7 @@ impl AddressBook {
         }
     }
 
-    /// Whether a stored address may be dialled.
+    /// Whether to connect to `stored`, the address that the quorum's files have for controller `id`.
     ///
     /// A bootstrap list that contains this controller's address is assumed to list the others too. A stored
     /// address that is not in it is then dialled only if an operator added it, or every entry is known to

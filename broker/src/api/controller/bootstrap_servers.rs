@@ -8,7 +8,7 @@ use metadata::quorum::Voter;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
-/// A name that does not resolve in time is assumed to be another controller's.
+/// The DNS lookup timeout. A host name that does not resolve in time is assumed to be another controller's.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The `servers` that are neither this controller's `advertised` address nor one of its `listeners`.

@@ -1,4 +1,4 @@
-//! The processes that were refused a broker id because another one has a session.
+//! Tracks broker registrations that were rejected because another process has an active session with the same id.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -26,7 +26,8 @@ struct Claim {
 pub(super) struct BrokerClaims(Mutex<BTreeMap<(BrokerId, Uuid), Claim>>);
 
 impl BrokerClaims {
-    /// Records a refusal, and returns whether the registered process is known to be running.
+    /// Records a rejected duplicate registration, and returns whether the already registered broker is known to be
+    /// running.
     pub(super) fn refused(&self, id: BrokerId, incarnation: Uuid, now: Instant) -> bool {
         let mut claims = self.0.lock();
         claims.retain(|_, claim| now - claim.last < EXPIRY);

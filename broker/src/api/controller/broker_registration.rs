@@ -52,7 +52,7 @@ pub(super) async fn handle(
     }
 }
 
-/// Whether the request names a directory of the registered process.
+/// Whether the request shares a log directory with the existing registration of the same broker id.
 fn shares_directory(node: &ControllerNode, request: &BrokerRegistrationRequest) -> bool {
     let image = node.committed_image();
     let registered =

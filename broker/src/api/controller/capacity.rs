@@ -1,5 +1,5 @@
-//! The size of the quorum's log and snapshot files. An import on a full disk makes them as small as possible,
-//! and they get their usual size once there is space.
+//! Sizes the quorum's log and snapshot files. Importing Kafka's metadata on a full disk creates them at the
+//! minimum size, and they are extended once there is space.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,7 +8,8 @@ use std::time::Duration;
 use metadata::quorum::{Member, capacity_bytes};
 use tokio::task::spawn_blocking;
 
-/// The usual size. The files grow beyond it with the metadata.
+/// The normal preallocated size of the quorum's log and snapshot files. They grow further if the metadata needs
+/// it.
 pub(crate) const FILE_BYTES: u64 = 4 << 20;
 /// The free space required before the log and snapshot files are extended. It leaves room for a default-sized
 /// ballast, the space reserved for recovery from a full disk.
@@ -20,7 +21,8 @@ pub(crate) fn free_bytes(path: &Path) -> u64 {
     rustix::fs::statvfs(path).map_or(0, |stat| stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 
-/// The size that the files in `directory` must have now.
+/// The size to preallocate for the quorum's files in `directory`. Undersized files keep their size while free
+/// space is low.
 pub(super) fn file_bytes(directory: &Path) -> u64 {
     match capacity_bytes(directory) {
         small @ 1..FILE_BYTES if free_bytes(directory) < AMPLE_BYTES => small,

@@ -9,7 +9,7 @@ use tokio::task::spawn_blocking;
 
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Keeps the checkpoint at the last applied entry. Runs until dropped.
+/// Updates the checkpoint file with the index of the last applied Raft entry. Runs until dropped.
 pub(super) async fn maintain(member: Arc<Member>, checkpoint: Checkpoint) {
     let mut applied = member.applied_index();
     loop {
@@ -26,7 +26,7 @@ pub(super) async fn maintain(member: Arc<Member>, checkpoint: Checkpoint) {
     }
 }
 
-/// Withdraws the permission of `--force-new-quorum` once the quorum has committed its first records.
+/// Ends the effect of `--force-new-quorum` once the new quorum has committed its first records.
 pub(super) async fn finish_forced(member: Arc<Member>, directory: PathBuf) {
     let mut committed = member.log().committed();
     // Wait for `metadata.version`: the batch that sets it also sets the new quorum's first producer id.

@@ -31,7 +31,7 @@ pub(super) enum Decision {
     Duplicate,
 }
 
-/// The result of probing the addresses of a claimed id.
+/// What was found at the known addresses of a controller id that a connecting process claims.
 enum Holder {
     Process(Process),
     /// A controller of an earlier release, which cannot identify itself and so is not the process claiming the id.
@@ -41,7 +41,7 @@ enum Holder {
     Nobody,
 }
 
-/// The claims of other controllers that this one has seen.
+/// Tracks the controller ids that connecting processes claim, to detect duplicates.
 #[derive(Debug, Default)]
 pub(super) struct ControllerClaims {
     /// For each id whose holder is unresponsive, the latest claimant and the time of its first claim.

@@ -61,7 +61,7 @@ macro_rules! refused {
     };
 }
 
-/// Requests whose response has an error code for each item.
+/// Implements `Decision` for requests whose response has an error code for each item.
 macro_rules! by_part {
     ($($request:ident -> $response:ident: $decide:expr, $elsewhere:expr;)*) => {$(
         impl Decision for $request {
@@ -76,7 +76,7 @@ macro_rules! by_part {
     )*};
 }
 
-/// Requests whose response has a top-level error code.
+/// Implements `Decision` for requests whose response has a top-level error code.
 macro_rules! as_a_whole {
     ($($request:ident -> $response:ident: $decide:expr;)*) => {$(
         impl Decision for $request {

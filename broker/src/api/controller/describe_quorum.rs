@@ -98,7 +98,7 @@ fn voter(node: &ControllerNode, state: &VoterState, leader: BrokerId, end: i64) 
         .with_replica_directory_id(state.voter.directory)
         .with_log_end_offset(end.saturating_sub(behind).max(0))
         .with_last_fetch_timestamp(time_ms)
-        // The quorum does not record when a voter that is behind was last caught up.
+        // Report -1 for a lagging voter, because the time when it was last caught up is not tracked.
         .with_last_caught_up_timestamp(if is_leader || behind == 0 { time_ms } else { -1 })
 }
 

@@ -52,7 +52,8 @@ async fn open(
         api_key: header.api_key,
         api_version: header.api_version,
         correlation_id: header.correlation_id,
-        // A client's throttle must not pause the connection of the broker that forwards for it.
+        // Use a separate throttle, so that a client's quota violation does not mute the forwarding broker's
+        // connection.
         throttle: Throttle::default(),
     };
 

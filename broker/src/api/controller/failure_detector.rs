@@ -11,7 +11,8 @@ use tokio::time::sleep;
 use super::ControllerNode;
 use crate::network::connector;
 
-/// A running broker fetches the metadata log at least every half second.
+/// A broker is probed if it has not fetched metadata for this long. A running broker fetches at least every 500
+/// ms.
 const FETCH_GAP_MAX: Duration = Duration::from_millis(750);
 /// The interval between checks.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -31,7 +32,8 @@ pub(super) async fn watch(node: Arc<ControllerNode>) {
     }
 }
 
-/// `since` is when this controller became the leader. Brokers did not fetch from it before then.
+/// Probes the brokers that have stopped fetching metadata, and fences the dead ones. Only the time after `since`,
+/// when this controller became the leader, counts as silence.
 async fn check_brokers(node: &ControllerNode, since: Instant) {
     let image = Arc::clone(&node.member.log().committed().borrow().image);
     let is_silent = |broker: &&BrokerImage| {
@@ -42,7 +44,8 @@ async fn check_brokers(node: &ControllerNode, since: Instant) {
         if is_dead(broker).await {
             let id = broker.id;
             let epoch = broker.epoch;
-            // This fails only if another controller now leads, and that one detects the failure itself.
+            // Ignore errors: fencing fails only after a leader change, and the new leader detects the dead broker
+            // itself.
             let _ = node.controller.decide(move |draft| draft.fence_dead(id, epoch)).await;
         }
     }))

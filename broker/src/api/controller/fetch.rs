@@ -28,7 +28,7 @@ pub(super) async fn handle(
     request: FetchRequest,
 ) -> Answer<FetchResponse> {
     let node = Arc::clone(node);
-    // Other requests on the connection do not wait for this fetch.
+    // Respond asynchronously, so that this long poll does not block other requests on the connection.
     Answer::Later(async move { fetch(&node, request).await }.boxed())
 }
 
@@ -58,7 +58,8 @@ async fn fetch(node: &ControllerNode, request: FetchRequest) -> FetchResponse {
     FetchResponse::default().with_responses(vec![topic]).with_node_endpoints(endpoints(node, &leadership))
 }
 
-/// A request has the topic's id or its name, depending on its version, and may have neither.
+/// Whether a fetch targets the metadata partition. Depending on the request version, the topic id or name is
+/// unset.
 fn is_metadata_log((topic, partition): &(&FetchTopic, &FetchPartition)) -> bool {
     partition.partition == 0
         && (topic.topic_id.is_nil() || topic.topic_id == METADATA_TOPIC_ID)

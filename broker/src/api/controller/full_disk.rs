@@ -16,9 +16,9 @@ use rustix::fs::{FsWord, IFlags, ioctl_getflags, ioctl_setflags};
 
 use super::capacity::{AMPLE_BYTES, free_bytes};
 
-/// The reserve's name in the quorum's directory.
+/// The name of a file in the quorum's directory that reserves disk space for overwrites.
 pub(crate) const RESERVE_FILE: &str = "reserve";
-/// The reserve is released in steps of this size, because another program may take whatever is free.
+/// The reserve file shrinks in steps of this size, so that another program cannot take all of its space at once.
 const STEP_BYTES: u64 = 256 << 10;
 /// The extra size of the reserve file, beyond the space needed to rewrite the largest log at start-up.
 const SPARE_BYTES: u64 = 1 << 20;
@@ -37,7 +37,7 @@ pub(super) struct ReclaimingDisk {
     folder: Folder,
     directory: PathBuf,
     release_ballast: Option<ReleaseBallast>,
-    /// Held while the reserve changes.
+    /// Serializes resizing of the reserve file.
     resizing: Arc<Mutex<()>>,
 }
 
@@ -51,7 +51,8 @@ impl ReclaimingDisk {
         Self { folder, directory: directory.to_owned(), release_ballast, resizing: Arc::default() }
     }
 
-    /// Gives the reserve its full size, if the filesystem may need one and has ample space. It blocks.
+    /// Extends the reserve file to its full size, if the filesystem may be copy-on-write and has ample space. Does
+    /// blocking I/O.
     pub(super) fn fill_reserve(&self) {
         if filesystem_type(&self.directory).is_none_or(|kind| OVERWRITES_IN_PLACE.contains(&kind)) {
             return;
@@ -167,8 +168,8 @@ impl DiskFile for ReclaimingFile {
         }
     }
 
-    /// A failed fsync is not retried. The controller rewrites its state, into the released space, when it rejoins
-    /// the quorum.
+    /// Syncs the file. On a full disk, it frees reserved space but still returns the error. The controller uses
+    /// that space to rewrite its state when it rejoins the quorum.
     fn sync(&self) -> io::Result<()> {
         self.file.sync().inspect_err(|error| {
             if is_full(error) {

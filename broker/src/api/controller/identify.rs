@@ -47,19 +47,20 @@ pub(super) struct Process {
     pub(super) id: i32,
     pub(super) directory: Uuid,
     pub(super) incarnation: Uuid,
-    /// The `host:port` at which it expects to be reached; empty if it does not know.
+    /// The controller's advertised `host:port`; empty if unknown.
     pub(super) address: String,
     /// Whether the process has left the quorum after finding that it duplicates a running controller.
     pub(super) is_withdrawn: bool,
 }
 
 impl Process {
-    /// Whether it is the controller that the quorum knows as `id` and `voter`.
+    /// Whether this process is the controller that the quorum knows as `id` and `voter`.
     pub(super) fn is(&self, id: BrokerId, voter: &Voter) -> bool {
         (id == BrokerId::NONE || id.0 == self.id) && voter.is_in(self.directory) && !self.is_withdrawn
     }
 
-    /// Whether it has the same cluster id and node id as `other`, and has not withdrawn.
+    /// Whether this process has the same cluster id and node id as `other`, and has not left the quorum as a
+    /// duplicate.
     pub(super) fn is_namesake_of(&self, other: &Self) -> bool {
         (&self.cluster_id, self.id) == (&other.cluster_id, other.id) && !self.is_withdrawn
     }
@@ -71,7 +72,7 @@ struct Claim {
     sender: Option<Process>,
 }
 
-/// The response to a claim.
+/// The response to an Identify request: the receiver's identity, and whether it accepts the sender's node id.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Verdict {
     pub(super) receiver: Process,

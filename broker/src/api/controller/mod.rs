@@ -138,7 +138,7 @@ pub struct ControllerNode {
     peers: Arc<Peers>,
     broker_claims: BrokerClaims,
     controller_claims: ControllerClaims,
-    /// Absent if the controller was started outside a node.
+    /// The node's TLS and SASL state. `None` for a standalone controller.
     security: Option<Arc<NodeSecurity>>,
     member: Arc<Member>,
     controller: Controller,
@@ -317,13 +317,14 @@ impl ControllerNode {
         Arc::clone(&self.member.log().committed().borrow().image)
     }
 
-    /// A source of the metadata that logins are checked against, even before there is a quorum.
+    /// Returns a function that supplies the metadata image for authenticating clients. It works even without a
+    /// quorum.
     pub(crate) fn images(&self) -> impl Fn() -> Arc<MetadataImage> + Send + Sync + use<> {
         let images = Arc::clone(&self.images);
         move || images()
     }
 
-    /// This node's configs at each level, as far as they are committed.
+    /// This node's static configs, and its committed per-node and cluster-wide dynamic configs.
     pub(crate) fn levels(&self) -> Levels {
         let image = self.member.log().committed().borrow().image.clone();
         Levels::of(&self.properties, &image, Some(self.id))

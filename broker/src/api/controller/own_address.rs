@@ -42,7 +42,7 @@ pub(super) async fn announce(node: Arc<ControllerNode>, id: BrokerId, own: Voter
     }
 }
 
-/// Asks another controller to store the address, which only the leader does.
+/// Sends UpdateRaftVoter with this controller's address to another voter. Only the leader accepts the request.
 async fn request_update(node: &ControllerNode, own: &Voter, other: &VoterState) {
     let text = |text: &str| StrBytes::from_string(text.to_owned());
     let listener =
@@ -65,7 +65,7 @@ async fn request_update(node: &ControllerNode, own: &Voter, other: &VoterState) 
             .open_apart(id, &Voter { host: leader.host.to_string(), port, ..Voter::default() })
             .await
     {
-        // The next round checks whether the update was committed.
+        // Ignore the result: the caller retries until the new address is committed.
         let _ = link.client.call(request).await;
     }
 }

@@ -18,8 +18,8 @@ use crate::network::Backoff;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_MAX: Duration = Duration::from_secs(1);
 
-/// Retries until the registration is committed. A leader of release 0.1.0 refuses it, so that can take until
-/// the end of an upgrade.
+/// Registers this controller, retrying until the registration is committed. A leader running release 0.1.0 rejects
+/// the request, so the retries may last until a rolling upgrade ends.
 pub(super) async fn register(
     node: Arc<ControllerNode>,
     incarnation: Uuid,
@@ -63,7 +63,7 @@ fn request(
         .with_features(features.collect())
 }
 
-/// Returns whether the active controller has committed the registration.
+/// Sends the registration to the active controller, and returns whether it was committed.
 async fn send(node: &ControllerNode, request: ControllerRegistrationRequest) -> bool {
     let leader = node.member.leadership().borrow().leader.clone();
     let Some((leader, at)) = leader else { return false };

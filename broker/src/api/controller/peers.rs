@@ -1,4 +1,5 @@
-//! A controller's connections to the others. Each begins with a [claim](super::identify).
+//! A controller's connections to the other controllers. Each connection starts with an [Identify
+//! request](super::identify).
 
 use std::collections::HashMap;
 use std::io;
@@ -80,7 +81,7 @@ impl Peers {
         self.is_withdrawn.load(Ordering::Relaxed)
     }
 
-    /// Whether a controller has refused this one's claim.
+    /// Whether a peer has rejected this controller because another process has the same node id.
     pub(super) fn was_refused(&self) -> bool {
         self.is_withdrawn() || self.addresses.lock().distrusts_stored()
     }
@@ -109,7 +110,7 @@ impl Peers {
         connected.await?
     }
 
-    /// A new connection, for a request that must not delay the quorum's RPCs.
+    /// Opens a separate connection, for a request that must not delay the quorum's RPCs.
     pub(super) async fn open_apart(&self, id: BrokerId, voter: &Voter) -> io::Result<Link> {
         if self.is_withdrawn() {
             return Err(io::Error::other("this process is a copy of a running controller"));
@@ -196,7 +197,7 @@ impl Peers {
         }
     }
 
-    /// Sends this controller's claim to every known address, and records which controller responds at each.
+    /// Sends an Identify request to every known address, and records which controller responds at each.
     pub(super) async fn claim_everywhere(&self, voters: &[VoterState]) {
         let mut targets = self.addresses.lock().all_configured();
         for VoterState { id, voter, .. } in voters {
@@ -219,7 +220,7 @@ impl Peers {
         self.slot(id, stored?).open_link()?.process.clone()
     }
 
-    /// The addresses to probe for the current holder of the claimant's id.
+    /// The addresses at which to check whether another process already uses the node id of `claimant`.
     pub(super) fn witnesses(&self, claimant: &Process, stored: Option<&Voter>) -> Vec<String> {
         let stored = stored.map(address_of);
         self.addresses.lock().witnesses(BrokerId(claimant.id), stored.as_deref(), &claimant.address)

@@ -15,7 +15,7 @@ use super::contacts::Contacts;
 use super::peers::{Link, Peers};
 use crate::network::{Answer, RequestContext, opaque_message};
 
-/// The destination, followed by an RPC that only the quorum decodes.
+/// A Raft RPC between controllers: the intended receiver's identity, followed by an opaque payload.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct QuorumCallRequest(Bytes);
 
@@ -55,7 +55,7 @@ impl Decodable for QuorumCallRequest {
 }
 
 impl Request for QuorumCallRequest {
-    /// Far above Kafka's API keys.
+    /// A private API key, high enough not to collide with Kafka's.
     const KEY: i16 = 10_000;
     type Response = QuorumCallResponse;
 }

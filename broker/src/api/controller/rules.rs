@@ -40,7 +40,7 @@ impl ConfigRules {
         Self { file, config: config.clone(), topic_size: (config.num_partitions, replicas) }
     }
 
-    /// The value from the file, or else the default.
+    /// The key's value in the properties file, or else its default.
     fn static_value(&self, key: &str) -> Option<String> {
         let default = || broker_key(key).or_else(|| listener_key(key))?.default;
         self.file.get(key).map(String::as_str).or_else(default).map(str::to_owned)

@@ -17,8 +17,8 @@ use wire::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
 use super::{ControllerNode, milliseconds};
 use crate::network::RequestContext;
 
-/// The timeout of a voter change. Kafka's tools give up after 30 s and would not show the cause. A new
-/// controller keeps its progress for the next attempt.
+/// The timeout of a voter change. It is below the 30 s timeout of Kafka's tools, so that they can show the error.
+/// A controller that is being added keeps the entries that it has fetched, so a retry resumes from there.
 pub(crate) const VOTER_CHANGE_MAX: Duration = Duration::from_secs(20);
 /// A voter that has not replicated an entry within this time counts as down.
 const ROLL_CALL_MAX: Duration = Duration::from_secs(3);
@@ -123,7 +123,8 @@ pub(super) mod update {
         let leadership = node.member.leadership().borrow().clone();
         match leadership.leader {
             None => response,
-            // A controller with a new address may not know the leader, because no peer reaches it.
+            // Return the leader's endpoint, because a controller whose address has changed may not have heard from
+            // the leader.
             Some((id, leader)) => response.with_current_leader(
                 CurrentLeader::default()
                     .with_leader_id(id.0.into())

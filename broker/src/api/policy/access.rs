@@ -54,7 +54,7 @@ impl Access {
         self.0.as_ref().map_or(0, |subject| subject.context.api_version)
     }
 
-    /// The metadata at the time of the request, for policies.
+    /// The metadata image that the request is authorized against. `None` without an authorizer.
     pub(crate) fn image(&self) -> Option<&MetadataImage> {
         self.0.as_ref().map(|subject| &*subject.image)
     }
@@ -82,7 +82,7 @@ impl Access {
         })
     }
 
-    /// Create on the cluster stands for Create on every topic.
+    /// Whether the sender may create the topic, which requires Create permission on the cluster or on the topic.
     pub(crate) fn may_create(&self, topic: &str) -> bool {
         self.allows_quietly(Operation::Create, Resource::CLUSTER)
             || self.allows(Operation::Create, Resource::topic(topic))
@@ -101,8 +101,8 @@ impl Access {
         })
     }
 
-    /// Checks a topic that is given by its id. An unknown id fails here, because the handler may have a newer
-    /// image in which it names a topic.
+    /// Authorizes an operation on a topic id. An unknown id is rejected, because the handler could otherwise find
+    /// the topic in newer metadata and access it without authorization.
     pub(crate) fn check_topic_id(&self, operation: Operation, id: TopicId) -> Result<(), ResponseError> {
         let Some(image) = self.image() else { return Ok(()) };
         let name: &TopicName = &image.topic_by_id(id).ok_or(ResponseError::UnknownTopicId)?.name;
@@ -123,7 +123,7 @@ impl Access {
         }
     }
 
-    /// The policy of a request that needs one permission. `refusal` makes the response to a denial.
+    /// Authorizes a request that needs a single permission. `refusal` builds the error response if it is denied.
     pub(crate) fn require<T>(
         &self,
         operation: Operation,

@@ -26,9 +26,9 @@ pub(super) struct Enforcer {
     /// Tells whether the image has all ACLs that existed when the node started.
     has_caught_up: Box<dyn Fn() -> bool + Send + Sync>,
     is_loaded: AtomicBool,
-    /// Held from reading an image until it is indexed, so that a slow thread cannot put an older one back.
+    /// Serializes updates of the ACL index, so that a slow thread cannot overwrite newer ACLs with older ones.
     refreshing: Mutex<()>,
-    /// No other lock is taken while this one is held.
+    /// The ACLs, indexed for lookup. No other lock is taken while this lock is held.
     pub(super) index: RwLock<Index>,
 }
 
@@ -72,7 +72,7 @@ impl Authorization {
         self.0.is_some()
     }
 
-    /// Whether requests of any principal can be decided.
+    /// Whether the ACLs have been loaded, or no authorizer is configured. Until then, only super users are served.
     pub(crate) fn is_loaded(&self) -> bool {
         self.0.as_deref().is_none_or(Enforcer::is_loaded)
     }
@@ -80,8 +80,8 @@ impl Authorization {
     /// The permissions of a request's sender.
     pub(crate) fn access(&self, context: &RequestContext) -> Access {
         let Some(enforcer) = &self.0 else { return Access::UNRESTRICTED };
-        // Check this before refreshing, so that the index is at least as new as the image that completed the
-        // load.
+        // Read `is_loaded` before refreshing the index. In the other order, a stale index could be treated as
+        // fully loaded.
         let is_loaded = enforcer.is_loaded();
         Access::new(Arc::clone(enforcer), enforcer.refresh(), is_loaded, context)
     }

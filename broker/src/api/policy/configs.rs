@@ -1,4 +1,4 @@
-//! The policies of the config APIs.
+//! Authorization of the config APIs.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;

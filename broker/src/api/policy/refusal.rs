@@ -58,7 +58,7 @@ pub(in crate::api) fn extract<P, R>(
     refused
 }
 
-/// Appends the results of [`extract`] to the handler's.
+/// Appends the error results that [`extract`] returned for denied items to the handler's response.
 pub(in crate::api) fn append<T: Send + 'static, R: Send + 'static>(
     refused: Vec<R>,
     results: fn(&mut T) -> &mut Vec<R>,

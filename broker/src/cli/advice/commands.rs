@@ -1,4 +1,4 @@
-//! The description and the command of each remedy.
+//! Turns each suggested way to free disk space into a description and a `plimsoll` command.
 
 use admin::terminal::{bytes, list, quote};
 use wire::ids::TopicPartition;
@@ -19,7 +19,7 @@ pub(in crate::cli) struct Invocation {
     name: &'static str,
     connection: Vec<String>,
     arguments: Vec<String>,
-    /// Whether it may ask for confirmation before it deletes.
+    /// Whether the command may prompt for confirmation before deleting data.
     pub(in crate::cli) asks: bool,
 }
 
@@ -52,7 +52,7 @@ impl Invocation {
         }
     }
 
-    /// Adds the last argument. A topic's name may begin with a dash.
+    /// Adds the positional argument, preceded by `--` if it starts with a dash, as a topic name may.
     fn on(mut self, subject: String) -> Self {
         self.arguments.extend(subject.starts_with('-').then(|| "--".to_owned()));
         self.arguments.push(subject);
@@ -141,8 +141,8 @@ pub(super) fn invocation(remedy: &Remedy, style: &Style<'_>) -> Invocation {
             let mut offsets = offsets.clone();
             offsets.sort_unstable();
             let offsets = list(offsets.iter().map(|(partition, offset)| format!("{partition}={offset}")));
-            // With `--consumed`, the command checks the groups again when it runs, including those without
-            // committed offsets.
+            // Add `--consumed` so that `topic trim` rechecks, when it runs, that every group has consumed the
+            // records. That includes groups without committed offsets.
             let consumed = (remedy.risk == Risk::ConsumedRecords).then(|| "--consumed".to_owned());
             let options = consumed.into_iter().chain([format!("--offsets={offsets}")]);
             Invocation::new("topic trim", style, options).on(topic.clone()).asking()

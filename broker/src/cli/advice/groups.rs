@@ -18,7 +18,8 @@ pub(super) async fn fetch(client: &Connection) -> anyhow::Result<GroupOffsets> {
     let mut positions = GroupOffsets::default();
     positions.is_incomplete = !unknown.is_empty();
     for (topic, group, offsets) in readers.iter() {
-        // A group that has committed nothing is at the start of every partition.
+        // Insert offset 0 first, so that a group without committed offsets counts as having read nothing of the
+        // topic.
         positions.insert(group, topic.as_str(), 0, 0);
         for (partition, offset) in offsets {
             positions.insert(group, topic.as_str(), *partition, *offset);

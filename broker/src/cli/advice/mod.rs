@@ -31,8 +31,8 @@ pub(super) fn is_for_script(json: bool) -> bool {
     json || !is_interactive()
 }
 
-/// The advice for every directory of the broker that is short of space or will be soon. It covers `topics`
-/// whatever their size.
+/// Collects suggestions for freeing space in each of the broker's log directories that is or will soon be nearly
+/// full. The named `topics` are considered even if they are small.
 pub(super) async fn gather(
     client: &Connection,
     is_for_script: bool,

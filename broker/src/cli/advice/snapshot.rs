@@ -1,4 +1,4 @@
-//! Gathers the facts for the advice from all brokers.
+//! Collects from all brokers the cluster state that is needed to suggest ways to free disk space.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -163,9 +163,10 @@ async fn add_targets(snapshot: &mut Snapshot, broker: i32, client: &Client) {
     snapshot.targets.directories.extend(targets.unwrap_or_default());
 }
 
-/// A broker's directories, each with the room that it can offer without coming under pressure itself.
+/// Lists a broker's log directories as targets for replica moves, each with the space that it has left before its
+/// high disk watermark.
 async fn targets(broker: BrokerId, client: &Client) -> anyhow::Result<Vec<Target>> {
-    // A broker that has just started has not measured its directories yet.
+    // Ignore an empty report, which comes from a newly started broker that has not measured its directories yet.
     if let Some(report) = PressureReport::request(client).await?.filter(|it| !it.directories.is_empty()) {
         let targets = report.directories.into_iter().map(|directory| Target {
             broker,
@@ -194,7 +195,8 @@ async fn targets(broker: BrokerId, client: &Client) -> anyhow::Result<Vec<Target
     Ok(targets.collect())
 }
 
-/// The replicas of a broker that cannot measure its segments. Their sizes suffice for moves and deletions.
+/// Builds replica usage from DescribeLogDirs, for a broker that does not report per-segment usage. Total sizes are
+/// enough to suggest moves and deletions.
 fn sizes_only(
     broker: i32,
     described: &[DescribeLogDirsResult],
@@ -216,7 +218,7 @@ fn sizes_only(
     replicas
 }
 
-/// The protocol has -1 for an unknown size.
+/// Converts a size from a response, mapping -1 (unknown) to 0.
 pub(super) fn size(bytes: i64) -> u64 {
     u64::try_from(bytes).unwrap_or_default()
 }

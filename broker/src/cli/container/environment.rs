@@ -11,7 +11,7 @@ use crate::config::Properties;
 
 pub(super) type Variables = BTreeMap<String, String>;
 
-/// The data directory of the image.
+/// The data directory of the container image.
 const VOLUME: &str = "/var/lib/kafka/data";
 /// The directories that the apache/kafka image uses without `log.dirs`. A volume that is mounted at one of
 /// them is meant for the data.
@@ -21,7 +21,7 @@ const KAFKA_DEFAULTS: [&str; 2] = ["/tmp/kraft-combined-logs", "/tmp/kafka-logs"
 const NOT_PROPERTIES: [&str; 8] =
     ["VERSION", "OPTS", "HEAP_OPTS", "JMX_", "JVM_", "GC_LOG_OPTS", "LOG4J_", "TOOLS_LOG4J_"];
 
-/// The keys that make a node a member of a cluster.
+/// If any of these keys is set, the container does not default to a single-node cluster.
 const CLUSTER_KEYS: [&str; 4] =
     ["process.roles", "controller.quorum.voters", "controller.quorum.bootstrap.servers", "zookeeper.connect"];
 
@@ -37,7 +37,8 @@ const CREDENTIALS: [(&str, &str); 3] = [
     ("ssl.truststore.credentials", "ssl.truststore.password"),
 ];
 
-/// Applies the variables over the `mounted` properties, and adds the image's defaults.
+/// Overrides the `mounted` properties with the `KAFKA_*` environment variables, and adds the container image's
+/// defaults.
 pub(super) fn properties(
     mounted: Properties,
     variables: &Variables,
@@ -71,7 +72,7 @@ fn with_defaults(mut properties: Properties) -> anyhow::Result<Properties> {
         let directory = KAFKA_DEFAULTS.into_iter().find(|path| Path::new(path).is_dir()).unwrap_or(VOLUME);
         properties.insert("log.dirs".to_owned(), directory.to_owned());
     }
-    // A node that was meant to join a cluster must not bootstrap its own.
+    // Default to a single-node cluster only if nothing suggests that the node should join another cluster.
     if !CLUSTER_KEYS.iter().any(|key| properties.contains_key(*key)) {
         ignored::check_alone(&properties)?;
         if !properties.contains_key("listeners") {
@@ -97,7 +98,8 @@ fn on_all_interfaces(listeners: &str) -> String {
     Vec::from_iter(listeners.split(',').map(|it| rewritten(it).unwrap_or_else(|| it.to_owned()))).join(",")
 }
 
-/// One underscore stands for a dot, two for an underscore and three for a hyphen.
+/// Converts a `KAFKA_*` variable name to a property key. One underscore stands for a dot, two for an underscore
+/// and three for a hyphen.
 fn key(variable: &str) -> Option<String> {
     let name = variable.strip_prefix("KAFKA_")?;
     let is_property = !NOT_PROPERTIES.iter().any(|other| name.starts_with(other));
@@ -111,7 +113,7 @@ fn unescaped(value: &str) -> String {
     wire::properties::parse(format!("key={value}").as_bytes()).remove("key").unwrap_or_default()
 }
 
-/// Writes properties as a file.
+/// Serializes properties in the Java properties format.
 pub(super) fn to_file(properties: &Properties) -> String {
     let escaped = |text: &str| -> String {
         let is_special = |letter: char| letter.is_ascii_control() || " \\=:#!".contains(letter);

@@ -88,7 +88,7 @@ pub(super) fn check_alone(properties: &Properties) -> anyhow::Result<()> {
     check_default_listener(&config::with_jvm_options(properties)?)
 }
 
-/// Refuses security settings that would leave the default listener open.
+/// Fails if TLS or SASL settings are given but would be ignored, because the default listener is PLAINTEXT.
 fn check_default_listener(properties: &Properties) -> anyhow::Result<()> {
     let asks_for_security = |(key, value): &(&String, &String)| {
         let has_secured_protocol =

@@ -24,10 +24,12 @@ use crate::log_levels;
 use crate::node::directories;
 use environment::Variables;
 
-/// The id that the apache/kafka image uses without `CLUSTER_ID`. Nodes that have none must agree on one.
+/// The cluster id if `CLUSTER_ID` is unset, as in the apache/kafka image. It is a constant so that all nodes
+/// agree.
 const DEFAULT_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 const MOUNTED_CONFIG: &str = "/mnt/shared/config/server.properties";
-/// The image sets this variable. Unlike `KAFKA_METRICS_LISTENER`, it does not override the mounted file.
+/// The environment variable in which the container image sets the default metrics listener. Unlike
+/// `KAFKA_METRICS_LISTENER`, it does not override a mounted server.properties.
 const DEFAULT_METRICS_LISTENER: &str = "PLIMSOLL_DEFAULT_METRICS_LISTENER";
 const SECRETS: &str = "/etc/kafka/secrets";
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -56,7 +58,8 @@ struct FormatCommand {
 impl Container {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let variables = variables()?;
-        // A dangling symlink is an error: without its file, the node would bootstrap an unsecured cluster.
+        // Treat a dangling symlink as an error rather than as a missing config file. Otherwise the node would
+        // bootstrap an unsecured cluster.
         let is_absent =
             self.config.symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound);
         if is_absent && !self.check_ready && self.config != Path::new(MOUNTED_CONFIG) {
@@ -67,7 +70,8 @@ impl Container {
         if let Ok(address) = std::env::var(DEFAULT_METRICS_LISTENER) {
             properties.entry("metrics.listener".to_owned()).or_insert(address);
         }
-        // The file is only in memory: it holds passwords, and the root filesystem may be read-only.
+        // Keep the generated server.properties in memory: it holds passwords, and the root filesystem may be
+        // read-only.
         let mut file = File::from(memfd_create("server.properties", MemfdFlags::CLOEXEC)?);
         file.write_all(environment::to_file(&properties).as_bytes())?;
         let path = format!("/proc/self/fd/{}", file.as_raw_fd());
@@ -108,7 +112,7 @@ fn variables() -> anyhow::Result<Variables> {
 }
 
 /// Returns whether all directories are unformatted, and the cluster id of the formatted ones. An empty or
-/// unreadable directory beside a formatted one may be an unmounted volume, so it is left to start-up.
+/// unreadable directory beside a formatted one may be an unmounted volume, so it is not formatted here.
 fn survey(config: &BrokerConfig, cluster_id: Option<&str>) -> anyhow::Result<(bool, Option<String>)> {
     let mut is_new = true;
     let mut formatted_for = None;

@@ -89,7 +89,8 @@ fn show(feature: &str, level: i16) -> String {
     release.map_or_else(|| level.to_string(), |(_, name)| format!("{level} ({name})"))
 }
 
-/// A release without `-IV` stands for its last level, and a patch number is ignored.
+/// Parses a Kafka release into a `metadata.version` level. A release without `-IV` stands for its last level, and
+/// a patch number is ignored.
 fn release(text: &str) -> Result<i16, String> {
     let minor = text.split('.').take(2).collect::<Vec<_>>().join(".");
     let matches = |name: &str| name.eq_ignore_ascii_case(&minor) || name.split('-').next() == Some(&minor);

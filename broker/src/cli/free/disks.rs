@@ -50,7 +50,8 @@ impl Disk {
     }
 }
 
-/// The directories of all brokers. One that does not respond is a failure, since its disks may be full too.
+/// Fetches the state of all brokers' log directories. An unresponsive broker is added to `failures`, because its
+/// disks may be full too.
 pub(super) async fn measure(admin: &Admin, failures: &mut Failures) -> anyhow::Result<Vec<Disk>> {
     let request = async |peer: &Peer| {
         Ok((peer.call(LogDirsReportRequest::default()).await?, peer.call(PressureRequest::default()).await?))

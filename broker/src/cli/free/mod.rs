@@ -46,7 +46,7 @@ pub(super) struct Free {
 #[derive(Serialize)]
 struct Report<'a> {
     applied: &'a [Choice],
-    /// The state at the end.
+    /// The state of the disks after the chosen commands have run.
     #[serde(flatten)]
     survey: &'a Survey,
 }

@@ -8,7 +8,8 @@ use super::survey::{Choice, Gain, Survey};
 use crate::cli::advice::Invocation;
 use crate::pressure::advice::Risk;
 
-/// The minimum space that deleting unread records must free, unless less is enough for the directory.
+/// Unread records are deleted only if that frees at least this many bytes, all the bytes that the directory needs,
+/// or inodes that it lacks.
 const GAIN_BYTES_MIN: u64 = 1 << 20;
 
 pub(super) struct Policy {
@@ -49,7 +50,7 @@ impl Policy {
             return Some(first);
         }
 
-        // Prefer the largest option, so that the fewest topics lose unread records.
+        // Prefer the option that frees the most space, so that the fewest topics lose unread records.
         let alike = permitted.filter(|choice| choice.suggestion.risk == first.suggestion.risk);
         alike.min_by_key(|choice| Reverse(choice.suggestion.freed_bytes))
     }

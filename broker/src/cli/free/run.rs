@@ -15,7 +15,7 @@ use super::{Free, watch};
 use crate::cli::{advice, describe};
 use crate::pressure::advice::Risk;
 
-/// This program, even if its file was deleted or replaced.
+/// A path to the running executable that works even if the binary was deleted or replaced.
 const OWN_PROGRAM: &str = "/proc/self/exe";
 const RESURVEY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -94,8 +94,8 @@ impl Run<'_> {
         self.ensure_none(Disk::is_full, "it has filled again")
     }
 
-    /// Waits, for part of the timeout, until the groups' offsets are known again. Coordinators move when a
-    /// disk fills.
+    /// Queries the cluster again if some groups' committed offsets are unknown, as happens while coordinators move
+    /// off a full disk. Returns false if that is unnecessary, or after a third of the request timeout.
     async fn looks_again(&mut self, since: &mut Option<Instant>) -> anyhow::Result<bool> {
         let is_incomplete = self.survey.options.iter().any(|choice| choice.suggestion.is_unread_incomplete);
         let is_needed = is_incomplete && self.survey.directories.iter().any(Disk::lacks_room);

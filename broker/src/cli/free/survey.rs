@@ -1,4 +1,4 @@
-//! Gathers the advice of every broker, and merges the options that several of them give.
+//! Collects the suggested ways to free space on every broker, and merges duplicates.
 
 use std::collections::BTreeSet;
 

@@ -99,7 +99,7 @@ async fn copied_bytes(admin: &Admin, choice: &Choice) -> anyhow::Result<Option<u
     Ok(moves.includes(partition).then(|| copies.map(|copy| copy.copied_bytes).sum()))
 }
 
-/// When an amount last changed, and last exceeded all its earlier values.
+/// Tracks when a byte count last changed and when it last reached a new maximum.
 struct Activity {
     last_bytes: u64,
     most_bytes: u64,

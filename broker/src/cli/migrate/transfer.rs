@@ -47,8 +47,8 @@ impl Transfer {
             finish_interrupted(quorum)?;
         }
         if node.directory.owner() == Some(target) {
-            // An import that was killed early leaves Kafka's metadata intact but keeps Kafka from starting. Undo
-            // that.
+            // Let Kafka start again after an interrupted import, which leaves Kafka's metadata intact but blocks
+            // its start-up.
             if target == Owner::Kafka && !self.dry_run {
                 admit_kafka(quorum).with_context(|| format!("cannot write {}", quorum.display()))?;
             }
@@ -77,7 +77,8 @@ impl Transfer {
         Ok(())
     }
 
-    /// Chooses the log to convert. This node's own log is compared too, to detect an outdated saved file.
+    /// Chooses which controller's metadata log to convert, from the files of `plimsoll migrate save`. This node's
+    /// current log is compared too, to detect an outdated file.
     fn choose(&self, node: &Stopped) -> anyhow::Result<Handover> {
         let mut logs = self.from.iter().map(|path| SavedLog::load(path)).collect::<Result<Vec<_>, _>>()?;
         let own_id = node.directory.node_id;
@@ -119,7 +120,7 @@ impl Transfer {
         if self.dry_run {
             return Ok(None);
         }
-        // Kafka has no use for the ballast, and may need its space.
+        // Delete the ballast files (reserved disk space): Kafka does not use them, and may need the space.
         log_dirs.into_iter().try_for_each(storage::remove_ballast)?;
         // Ignore errors: the controller's reserve file usually does not exist, and Kafka ignores a leftover one.
         let _ = std::fs::remove_file(directory.quorum.join(crate::api::controller::RESERVE_FILE));

@@ -50,8 +50,8 @@ impl Brokers {
         self.0.keys().copied().collect()
     }
 
-    /// The partitions that are in remote storage but not in the metadata. All brokers share the store, but some may
-    /// lack its settings, or be of a release without this command.
+    /// The partitions that are in remote storage but not in the metadata. Tries each broker in turn, because some
+    /// may have no remote storage configured or run an older release.
     pub(super) async fn stored(&self, topic_id: Option<&str>) -> anyhow::Result<Vec<StrayLog>> {
         let mut result = Ok(Vec::new());
         for broker in self.0.keys() {

@@ -140,8 +140,9 @@ pub(super) async fn run(client: &Connection, options: &Options) -> anyhow::Resul
     Ok(())
 }
 
-/// The topics in the order of their adoption. Internal ones come last, because a coordinator drops the offsets of
-/// topics that do not exist. Of several with one name, the one with strays comes first.
+/// Finds the topics to recover, in the order in which to register them. Internal topics come last, because a group
+/// coordinator drops the offsets of unknown topics. Among topics with the same name, one with local logs comes
+/// first.
 async fn find(brokers: &Brokers, options: &Options) -> anyhow::Result<BTreeMap<(bool, String, bool), Found>> {
     let only = options.only.as_ref();
     let mut topics = BTreeMap::<_, Found>::new();
@@ -192,7 +193,8 @@ async fn adopt(
     let name = options.new_name.as_deref().unwrap_or(name);
     let existing = describe(client, name).await?;
 
-    // Remote segments are keyed by topic id, so if an existing topic has that id, it keeps them.
+    // When recovering logs under a new name, leave their remote segments with any existing topic that has the same
+    // topic id, because remote storage is keyed by topic id.
     let owner = if options.new_name.is_some() { topic_with_id_of(client, &strays).await? } else { None };
     if let Some(owner) = &owner {
         println!("{name} gets the local records of these logs; their remote records stay with {owner}");
@@ -251,7 +253,7 @@ fn describe_stored(stored: &Stored) -> String {
     }
 }
 
-/// The topic id that the strays of one name agree on.
+/// Returns the topic id stored in a topic's stray logs. Fails if they have different ids.
 fn stored_id(strays: &[StrayLog]) -> anyhow::Result<Option<TopicId>> {
     let ids: BTreeSet<_> = strays.iter().filter_map(|stray| stray.topic_id.as_deref()).collect();
     ensure!(

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use crate::api::broker::strays::StrayLog;
 
-/// The limit on partitions without a log. More suggest that a name such as `orders-20240131` was mistaken for a
-/// partition directory.
+/// The maximum number of missing partitions in a recovered topic. A larger gap suggests that a name such as
+/// `orders-20240131` was mistaken for a partition directory.
 const MISSING_MAX: usize = 1000;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -27,8 +27,8 @@ pub(super) enum PlanError {
     NoBrokerFree(i32),
 }
 
-/// Plans new logs for each partition whose remote log in `stored` ends after all its local stray logs. Such a
-/// partition gets enough new logs to reach `replicas` replicas, and at least one.
+/// Plans which replicas to restore from remote storage. A partition is restored if its remote log in `stored`
+/// extends beyond all its local stray logs. It gets enough new replicas to reach `replicas`, and at least one.
 pub(super) fn from_store(
     strays: &[StrayLog],
     stored: &[StrayLog],

@@ -18,7 +18,7 @@ use crate::cli::{describe, hold};
 /// A voter counts as not responding after this long.
 const SILENCE_MAX_MS: i64 = 5000;
 
-/// Fails only if the broker at `address` cannot list the brokers or the partitions.
+/// Collects the cluster's status. Fails only if the broker at `address` cannot list the brokers or the partitions.
 pub(super) async fn survey(config: &CommandConfig, address: &str) -> anyhow::Result<Report> {
     let client = connect(config, address).await?;
     let can_list_fenced = client.version::<DescribeClusterRequest>()? >= 2;

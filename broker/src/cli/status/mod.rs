@@ -44,7 +44,7 @@ pub(super) struct Status {
 impl Status {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let mut addresses: Vec<_> = self.broker.iter().map(|address| address.trim().to_owned()).collect();
-        // A wrong address or login ends the command at once, even with --watch.
+        // Do not retry the first query, even with `--watch`, so that a wrong address or password fails at once.
         let mut text = self.text(&self.survey(&mut addresses).await?)?;
         loop {
             let is_screen = self.watch.is_some() && !self.json && stdout().is_terminal();
@@ -65,8 +65,8 @@ impl Status {
         }
     }
 
-    /// Surveys the cluster from the first of `addresses` that responds, and moves that one to the front. The
-    /// cluster's other brokers are added, so that a watch outlives the broker that it began with.
+    /// Fetches the cluster's status from the first of `addresses` that responds, and moves that address to the
+    /// front. Appends the other brokers' addresses, so that `--watch` keeps working if that broker stops.
     async fn survey(&self, addresses: &mut Vec<String>) -> anyhow::Result<Report> {
         let mut first_error = None;
         for (index, address) in addresses.clone().iter().enumerate() {

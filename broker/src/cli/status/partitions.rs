@@ -27,7 +27,8 @@ struct State {
     isr: Vec<i32>,
 }
 
-/// Uses DescribeTopicPartitions, because Metadata lists a leader even for some leaderless partitions.
+/// Lists all partitions. Uses DescribeTopicPartitions, because Metadata lists a leader even for some leaderless
+/// partitions.
 pub(super) async fn list(client: &Client, address: &str) -> anyhow::Result<Listed> {
     let ids = |brokers: Vec<BrokerId>| brokers.into_iter().map(|id| id.0).collect();
     let mut states = Vec::new();
@@ -87,7 +88,7 @@ impl Listed {
 }
 
 impl State {
-    /// The in-sync replicas that are not saturated.
+    /// The in-sync replicas whose log directory is not full.
     fn with_space(&self, saturated: &HashSet<Replica>) -> impl Iterator<Item = &i32> {
         let is_saturated =
             |id| !saturated.is_empty() && saturated.contains(&(self.topic.clone(), self.partition, id));

@@ -19,7 +19,7 @@ pub(super) struct Report {
     pub(super) quorum: Quorum,
     pub(super) brokers: Vec<Broker>,
     pub(super) partitions: Partitions,
-    /// The items of `movements.held` that have not expired; unknown if the config cannot be read.
+    /// The automatic operations that `movements.held` currently pauses; `None` if the config cannot be read.
     pub(super) pauses: Option<Vec<String>>,
 }
 
@@ -90,7 +90,7 @@ pub(super) struct Partition {
     pub(super) leader: Option<i32>,
     pub(super) replicas: Vec<i32>,
     pub(super) isr: Vec<i32>,
-    /// Unknown if the topic's config cannot be read.
+    /// The topic's `min.insync.replicas`; `None` if its config cannot be read.
     pub(super) min_isr: Option<usize>,
 }
 
@@ -98,10 +98,10 @@ pub(super) struct Partition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Risk {
     Offline,
-    /// Too few of its in-sync replicas have space, so that producers are refused.
+    /// Produce requests are rejected because too few in-sync replicas have disk space.
     DiskFull,
     UnderMinIsr,
-    /// It has lost replicas, and the next loss takes it below `min.insync.replicas`.
+    /// The ISR has shrunk to exactly `min.insync.replicas`.
     AtMinIsr,
     UnderReplicated,
 }

@@ -25,7 +25,7 @@ pub(super) fn render(report: &Report, is_complete: bool) -> String {
         partitions(&report.partitions.at_risk),
     ];
     let tables = Vec::from_iter(tables.into_iter().filter(|table| !table.rows.is_empty()));
-    // Each table also takes an empty line and its header.
+    // Compute the lines left for rows, allowing two lines per table for its header and a blank line.
     let room = if is_complete { usize::MAX } else { LINES.saturating_sub(lines.len() + 2 * tables.len()) };
     let limit = rows_per_table(&tables, room);
     for Table { header, mut rows } in tables {
@@ -39,7 +39,7 @@ pub(super) fn render(report: &Report, is_complete: bool) -> String {
     lines.iter().map(|line| fitted(line.trim_end(), columns) + "\n").collect()
 }
 
-/// The largest limit under which all tables together have at most `room` rows.
+/// The largest per-table row limit under which all tables together have at most `room` rows.
 fn rows_per_table(tables: &[Table], room: usize) -> usize {
     let longest = tables.iter().map(|table| table.rows.len()).max().unwrap_or_default();
     let fits = |limit: &usize| tables.iter().map(|table| table.rows.len().min(*limit)).sum::<usize>() <= room;
@@ -82,7 +82,8 @@ fn summary(report: &Report) -> Vec<String> {
     lines
 }
 
-/// The first problem with tiered storage, or else its size.
+/// Summarizes tiered storage in one line: the first problem that a broker reports, or else the stored and pending
+/// bytes.
 fn remote_storage(brokers: &[Broker]) -> Option<String> {
     let reports = || brokers.iter().filter_map(|broker| Some((broker.id, broker.remote_storage.as_ref()?)));
     let (stored, lag) =

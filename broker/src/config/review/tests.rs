@@ -14,7 +14,7 @@ fn findings(content: &str) -> Vec<Finding> {
     findings
 }
 
-/// The keys of the findings, with `!` after those that block.
+/// Validates a config file's `content`, and returns the keys with problems. Fatal ones get a `!` suffix.
 fn keys(content: &str) -> Vec<String> {
     findings(content).into_iter().map(|it| it.key + if it.blocks { "!" } else { "" }).collect()
 }

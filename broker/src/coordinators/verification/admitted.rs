@@ -9,17 +9,17 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 use wire::ids::{LeaderEpoch, ProducerId, TopicId, TopicPartition};
 
-/// Beyond this many entries, unused ones are dropped and must be verified again.
+/// The cache size above which idle transaction verifications are evicted. Those transactions are verified again.
 const KNOWN_MAX: usize = 1 << 16;
 
 /// The verification state of a transaction in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VerificationState {
-    /// The coordinator has not confirmed it yet.
+    /// The coordinator has not yet confirmed that the partition is part of the transaction.
     Asking,
-    /// It is verified, and may write.
+    /// The transaction is verified, and may write to the partition.
     Admitted,
-    /// Its marker has been written, or is about to be.
+    /// The transaction's commit or abort marker has been written, or is about to be.
     Over,
 }
 
@@ -54,7 +54,7 @@ impl Admitted {
         self.with(partition, producer, leadership, |entry| Arc::clone(&entry.state))
     }
 
-    /// Returns the lowest of the sequences noted for a transaction.
+    /// Records a batch's base sequence, and returns the lowest seen for this transaction and partition.
     pub(super) fn note_sequence(
         &self,
         partition: &TopicPartition,
@@ -80,8 +80,8 @@ impl Admitted {
     ) -> T {
         let is_in_use = |entry: &Verification| Arc::strong_count(&entry.state) > 1;
         let mut entries = self.0.lock();
-        // Sweep only at multiples of the limit, because one large request may keep more than the limit in
-        // use.
+        // Evict idle entries only when the count is a multiple of `KNOWN_MAX`. A large request can keep more
+        // entries than that in use, and every insertion would then scan the whole map.
         if entries.len() >= KNOWN_MAX && entries.len().is_multiple_of(KNOWN_MAX) {
             entries.retain(|_, entry| is_in_use(entry));
         }
@@ -91,7 +91,8 @@ impl Admitted {
             state: Arc::new(RwLock::new(VerificationState::Asking)),
         };
         let entry = entries.entry((partition.clone(), producer.id, producer.epoch.0)).or_insert_with(new);
-        // An entry in use stays, so that a marker still waits for its guards.
+        // Discard the cached verification after a leader change, unless writes still use it: the transaction
+        // marker must wait for those writes.
         if entry.leadership != leadership && !is_in_use(entry) {
             *entry = new();
         }

@@ -89,8 +89,9 @@ impl Coordinators {
         verifications
     }
 
-    /// Records the base sequence of a batch that awaits verification, and returns the transaction's lowest in
-    /// this partition. A batch that failed verification is sent again, and later ones must not overtake it.
+    /// Records the base sequence of a batch that awaits verification, and returns the transaction's lowest in this
+    /// partition. This keeps a later batch from being appended before the retry of an earlier batch that failed
+    /// verification.
     pub(crate) fn note_sequence(&self, partition: &TopicPartition, producer: Producer, sequence: i32) -> i32 {
         self.admitted.note_sequence(partition, producer, self.leadership(partition), sequence)
     }

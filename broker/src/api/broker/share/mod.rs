@@ -45,7 +45,7 @@ struct SessionRequest {
     epoch: i32,
     given: Vec<Given>,
     forgotten: Vec<Shared>,
-    /// Whether the request can renew locks.
+    /// Whether the request can renew acquisition locks.
     can_renew: bool,
 }
 

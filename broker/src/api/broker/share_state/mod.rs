@@ -23,7 +23,8 @@ fn key(group_id: &StrBytes, topic_id: Uuid, partition: i32) -> SharePartitionKey
     }
 }
 
-/// Kafka responds without results to a request without a group id, or with a topic without partitions.
+/// Whether a request has no group id or has a topic without partitions. Kafka returns no results for such a
+/// request.
 fn is_empty(group_id: &str, mut partition_counts: impl Iterator<Item = usize>) -> bool {
     group_id.is_empty() || partition_counts.any(|count| count == 0)
 }

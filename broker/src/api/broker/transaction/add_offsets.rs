@@ -18,8 +18,8 @@ pub(in crate::api::broker) async fn handle(
     context: &RequestContext,
     request: AddOffsetsToTxnRequest,
 ) -> AddOffsetsToTxnResponse {
-    // `__consumer_offsets` may not exist yet: producers send this request before the FindCoordinator that creates
-    // it.
+    // Use the configured partition count if `__consumer_offsets` does not exist yet: producers send this request
+    // before the FindCoordinator that creates the topic.
     let partition = broker.coordinators.partition_of_group(&request.group_id).unwrap_or_else(|| {
         let index = coordinator::partition_of(&request.group_id, broker.config.offsets_topic_num_partitions);
         TopicPartition::new(OFFSETS_TOPIC, index)

@@ -13,8 +13,7 @@ use super::with_coordinator;
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
-/// The limit on duplicate ids that get a result in one request, because a result can be far larger than its
-/// id.
+/// The maximum number of repeated transactional ids described per request. It bounds the size of the response.
 const REPEATS_MAX: usize = 100;
 
 pub(in crate::api::broker) async fn handle(

@@ -43,8 +43,8 @@ async fn init(broker: &Broker, request: InitProducerIdRequest) -> Answer {
     };
     let timeout_ms = request.transaction_timeout_ms;
     coordinators.transaction_config().check_init(&id, timeout_ms)?;
-    // A known transactional id needs no new producer id, so it can restart while the controller is
-    // unavailable.
+    // Allocate a producer id only if needed, so that a producer with a known transactional id can restart while
+    // the controller is unavailable.
     let needs_id =
         with_coordinator(broker, &id, |known| known.get(&id).is_none() || known.needs_producer_id(&id))?;
     let fresh = if needs_id { coordinators.new_producer_id().await? } else { ProducerId::NONE };

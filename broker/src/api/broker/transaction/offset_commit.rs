@@ -84,7 +84,7 @@ async fn commit_as(
         broker.coordinators.partition_of_group(&group_id).ok_or(ResponseError::CoordinatorNotAvailable)?;
     let admission = broker.coordinators.admit(verification, vec![partition]).await.into_values().next();
     let pass = match admission {
-        // The producer's previous transaction is still ending.
+        // The producer's previous transaction is still completing, so return a retriable error.
         Some(Err(ResponseError::ConcurrentTransactions)) => {
             return Err(ResponseError::CoordinatorLoadInProgress);
         }
@@ -98,7 +98,7 @@ async fn commit_as(
     };
     let step = |groups: &mut coordinator::group::Groups, reply, now| {
         groups.commit_with_version(commit, version, reply, now);
-        // The commit is now ordered before the transaction's marker.
+        // Allow the transaction marker to be written, now that the offset commit is queued ahead of it.
         drop(pass);
     };
     await_write(broker, broker.coordinators.ask_groups(&group_id, step)).await?

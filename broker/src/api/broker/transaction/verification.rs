@@ -59,7 +59,8 @@ pub(in crate::api::broker) async fn verify(
     Ok(results.into_iter().map(verified).collect())
 }
 
-/// Maps the coordinator's error for a producer. Every version retries after NOT_ENOUGH_REPLICAS.
+/// Maps a transaction coordinator error to a Produce error. Transient errors become NOT_ENOUGH_REPLICAS, which all
+/// clients retry.
 const fn for_producer(error: ResponseError, version: i16) -> ResponseError {
     match error {
         ResponseError::ConcurrentTransactions if version < ADDS_ITSELF => ResponseError::NotEnoughReplicas,
@@ -67,7 +68,8 @@ const fn for_producer(error: ResponseError, version: i16) -> ResponseError {
         | ResponseError::CoordinatorNotAvailable
         | ResponseError::NotCoordinator => ResponseError::NotEnoughReplicas,
         ResponseError::TransactionAbortable if version < ABORTABLE => ResponseError::InvalidTxnState,
-        // Fenced by InitProducerId or by the end of its own transaction.
+        // Produce reports a stale epoch as INVALID_PRODUCER_EPOCH, whether InitProducerId or the end of a
+        // transaction bumped the epoch.
         ResponseError::ProducerFenced => ResponseError::InvalidProducerEpoch,
         error => error,
     }

@@ -19,7 +19,7 @@ use crate::api::controller::ControllerNode;
 use crate::api::controller::decisions::{self, Decision};
 use crate::network::{Answer, RequestContext};
 
-/// The level of `metadata.version` from which every node understands networks as hosts: 4.4-IV1.
+/// The level of `metadata.version` from which every node supports CIDR ranges as ACL hosts: 4.4-IV1.
 const CIDR_LEVEL: i16 = 32;
 
 pub(in crate::api::controller) async fn handle(
@@ -67,7 +67,7 @@ fn adjacent_ids() -> impl Iterator<Item = Uuid> {
     (0..).map(move |number: u128| Uuid::from_u128(base ^ number))
 }
 
-/// The record of a valid ACL, without its id.
+/// Validates an ACL and returns its metadata record, with a nil id.
 fn check(image: &MetadataImage, creation: &AclCreation) -> Result<AccessControlEntryRecord, ApiError> {
     let acl = AccessControlEntryRecord {
         id: Uuid::nil(),

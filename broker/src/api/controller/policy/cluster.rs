@@ -54,7 +54,7 @@ impl ControllerPolicy for FetchRequest {
     }
 }
 
-/// This also covers the log reports that a heartbeat carries.
+/// Requires ClusterAction for a heartbeat, including the reports on the broker's logs that it carries.
 impl ControllerPolicy for BrokerHeartbeat {
     fn screen(&mut self, access: &Access) -> Screening<BrokerHeartbeatReply> {
         let refusal = with_error!(BrokerHeartbeatResponse);

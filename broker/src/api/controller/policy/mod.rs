@@ -25,8 +25,8 @@ use crate::config::BrokerConfig;
 use crate::credentials::users;
 use crate::network::{Policy, RequestContext, Screening};
 
-/// The controller's authorizer. Its ACLs count as loaded once it is active, or has applied this
-/// `incarnation`'s registration, which follows everything committed before the process started.
+/// Creates the controller's authorizer. The ACLs count as loaded once the controller is active or has applied its
+/// own registration record, because it has then applied all ACLs committed before it started.
 pub(super) fn authorization(config: &BrokerConfig, member: &Member, incarnation: Uuid) -> Authorization {
     let id = BrokerId(config.node_id);
     let committed = member.log().committed();
@@ -52,7 +52,8 @@ impl<R: ControllerPolicy> Policy<ControllerNode> for R {
     }
 }
 
-/// Requests that need no permission, or whose handler checks it with the sender's [`Access`].
+/// Implements `ControllerPolicy` for requests that need no permission, or whose handler checks it with the
+/// sender's [`Access`].
 macro_rules! by_handler {
     ($($request:ty,)*) => {$(
         impl ControllerPolicy for $request {
@@ -63,7 +64,8 @@ macro_rules! by_handler {
     )*};
 }
 
-/// Requests that need one operation on the cluster, and whose responses have a top-level error code.
+/// Implements `ControllerPolicy` for requests that need one operation on the cluster, and whose responses have a
+/// top-level error code.
 macro_rules! on_cluster {
     ($($request:ty: $operation:ident,)*) => {$(
         impl ControllerPolicy for $request {

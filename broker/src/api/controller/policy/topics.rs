@@ -1,4 +1,4 @@
-//! The policies of creating, growing and deleting topics.
+//! Authorization of CreateTopics, CreatePartitions and DeleteTopics.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
@@ -83,7 +83,8 @@ impl ControllerPolicy for DeleteTopicsRequest {
         refused.extend(extract(
             &mut self.topics,
             |topic| match &topic.name {
-                // The handler refuses a topic with both a name and an id, or with neither.
+                // No check is needed here for an entry with both a name and an id, or with neither: the handler
+                // rejects it.
                 Some(name) => check_deletion(access, name),
                 None if topic.topic_id.is_nil() => Ok(()),
                 None => access.check_topic_id(Delete, TopicId(topic.topic_id)),
@@ -96,7 +97,7 @@ impl ControllerPolicy for DeleteTopicsRequest {
     }
 }
 
-/// Only a client with Describe learns that a topic does not exist.
+/// Authorizes a topic's deletion. Only a client with Describe permission learns that a topic does not exist.
 fn check_deletion(access: &Access, name: &str) -> Result<(), ResponseError> {
     let topic = Resource::topic(name);
     let is_missing = access.image().is_some_and(|image| image.topic(name).is_none());
