@@ -26,7 +26,7 @@ impl Movement {
     /// Every kind of movement.
     pub const ALL: [Self; 4] = [Self::Placement, Self::Balancing, Self::Reassignment, Self::Return];
 
-    /// Its name in the config.
+    /// The operation's name in the `movements.held` config.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -46,7 +46,7 @@ impl Movement {
 )]
 pub struct HoldError(String);
 
-/// One paused movement.
+/// A pause of one kind of automatic operation, such as leader balancing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Hold {
     movement: Movement,
@@ -55,7 +55,7 @@ struct Hold {
     until: Option<SystemTime>,
 }
 
-/// The paused movements.
+/// The automatic operations that the `movements.held` config pauses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Holds(Vec<Hold>);
 
@@ -87,11 +87,11 @@ impl Holds {
         Ok(Self(holds))
     }
 
-    /// The pauses in a cluster's metadata.
+    /// Reads the pauses from the cluster-wide `movements.held` config.
     #[must_use]
     pub fn of(image: &MetadataImage) -> Self {
         let value = image.config(&ConfigResource::Broker(None), Self::KEY).unwrap_or_default();
-        // The controller validated the value before it was stored.
+        // Parsing should not fail, because the controller validated the value before storing it.
         Self::parse(value).unwrap_or_default()
     }
 

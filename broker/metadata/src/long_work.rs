@@ -1,11 +1,11 @@
-//! Computations over large metadata. On a thread of the runtime they would delay the quorum's heartbeats, and
-//! the other controllers would elect a new leader.
+//! Runs long computations on the metadata without blocking other Tokio tasks. Blocking would delay Raft heartbeats
+//! and trigger an election.
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::MetadataImage;
 
-/// Work on this many partitions, or on records of this size, takes tens of milliseconds.
+/// The thresholds for using `block_in_place`: this many partitions or record bytes take tens of milliseconds.
 const LONG_PARTITIONS: usize = 2_000;
 const LONG_BYTES: usize = 64 << 10;
 
@@ -42,7 +42,7 @@ mod tests {
 
     use super::*;
 
-    /// Succeeds only if another task runs meanwhile.
+    /// Spawns a task and blocks the thread until that task has run, or times out.
     fn wait_for_another_task() -> Result<(), mpsc::RecvTimeoutError> {
         let (ran, has_run) = mpsc::channel();
         tokio::spawn(async move { ran.send(()) });

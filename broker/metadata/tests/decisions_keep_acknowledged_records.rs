@@ -41,7 +41,7 @@ impl Rules for Plain {
     }
 }
 
-/// An event. Brokers and directories are named by small numbers.
+/// One event in a generated test scenario. Brokers and directories are identified by small integers.
 #[derive(Clone, Debug)]
 enum Step {
     /// A broker restarts after a clean or unclean shutdown.

@@ -28,7 +28,7 @@ fn batch(offset: i64, epoch: i32, record: &MetadataRecord) -> Vec<u8> {
     builder.build().into()
 }
 
-/// Offset 0 sets the version, and each further one creates a topic.
+/// Encodes a `metadata.version` batch at offset 0, then one `TopicRecord` batch for each (epoch, name) pair.
 fn batches(topics: &[(i32, &str)]) -> Vec<Vec<u8>> {
     let topics = topics.iter().zip(1..).map(|((epoch, name), offset)| batch(offset, *epoch, &topic(name)));
     [batch(0, 1, &version())].into_iter().chain(topics).collect()

@@ -1,4 +1,4 @@
-//! The quorum's files of every format version open whole, and `verify` finds damage in them.
+//! Quorum files of every format version load without data loss, and `verify` detects corruption in them.
 //!
 //! Each fixture is a sole voter that was killed. It has the topic `before` in its snapshot, and `after` and
 //! `last` in its log. The preallocated zeros and the outdated entries were cut off.

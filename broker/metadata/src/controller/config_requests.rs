@@ -25,7 +25,7 @@ struct Alteration<'a> {
     name: &'a str,
     /// Each key with its operation and operand.
     changes: Vec<(&'a str, i8, Option<&'a str>)>,
-    /// Whether the keys that are not named are removed.
+    /// Whether to remove the configs that the request omits, as AlterConfigs does.
     replaces: bool,
 }
 
@@ -77,7 +77,7 @@ pub fn alter_configs(draft: &mut Draft<'_>, request: AlterConfigsRequest) -> Alt
     AlterConfigsResponse::default().with_responses(responses.collect())
 }
 
-/// Returns the error code and message of each alteration.
+/// Applies each resource's config changes, and returns an error code and message for each resource.
 fn alter_each(
     draft: &mut Draft<'_>,
     alterations: &[Alteration<'_>],
@@ -122,7 +122,7 @@ fn alter(draft: &mut Draft<'_>, alteration: &Alteration<'_>) -> Result<(), ApiEr
     draft.rules.check_together(draft.image(), &resource, &keys)?;
     draft.rules.check_change(&before, draft.image(), &resource)?;
 
-    // Kafka reports a bad value before a missing topic.
+    // Check last that the topic exists, because Kafka reports an invalid value before a missing topic.
     match &resource {
         ConfigResource::Topic(topic) if draft.image().topic(topic.as_str()).is_none() => {
             Err(ApiError::new(ResponseError::UnknownTopicOrPartition, format!("there is no topic {topic}")))

@@ -28,7 +28,8 @@ impl Draft<'_> {
             let checked = self.rules.check(resource, key, value);
             checked.map_err(|allowed| ApiError::new(self.rules.error_for(resource, key, value), allowed))?;
         }
-        // Leaders and the controller must read the same number, whether or not they trim it.
+        // Store `min.insync.replicas` without whitespace, so that leaders and the controller parse the same
+        // number.
         let value = value.map(|value| if key == MIN_ISR { value.trim().to_owned() } else { value });
         if self.image().config(resource, key) != value.as_deref() {
             let resource_type = resource.kind();
@@ -46,7 +47,8 @@ impl Draft<'_> {
         value: Option<String>,
     ) -> Result<(), ApiError> {
         if key == MIN_ISR {
-            // Kafka reports an invalid value before it reports that the resource cannot have this config.
+            // Validate the value first: Kafka reports an invalid value before a config that the resource cannot
+            // have.
             self.validate_only(true, |draft| draft.set_config(resource, key, value.clone()))?;
             self.check_min_isr(resource, value.is_none())?;
         }

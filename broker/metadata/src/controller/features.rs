@@ -47,7 +47,8 @@ pub(super) fn bootstrap_with(draft: &mut Draft<'_>, first_records: Vec<MetadataR
         }
     }
     draft.review_inherited_min_isr();
-    // This controller's properties may allow elections that its predecessor's did not.
+    // Retry leaderless partitions: this controller's static config may allow elections that its predecessor's did
+    // not.
     draft.elect_missing(None);
 }
 

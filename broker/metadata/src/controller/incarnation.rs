@@ -1,4 +1,4 @@
-//! Incarnation ids that show which file lock their process holds.
+//! Broker incarnation ids that encode which file lock the broker process holds.
 //!
 //! A copy of a log directory has the same directory id, so that id does not prove that the previous process
 //! has exited. Holding the very lock that the previous process held does.
@@ -6,8 +6,8 @@
 use crc_fast::{CrcAlgorithm, checksum};
 use uuid::Uuid;
 
-/// An id has 48 bits of the lock's hash, 48 random bits, and a checksum that tells it from a wholly random
-/// id.
+/// The size of each of an incarnation id's first two parts: the file lock's hash and a random value. The remaining
+/// bytes are a checksum, which distinguishes this format from a random UUID.
 const PART_BYTES: usize = 6;
 
 /// An incarnation id for a process that holds a file lock. `lock` must identify the lock, the machine and its
@@ -23,7 +23,7 @@ pub fn incarnation_id(lock: &[u8], random: u64) -> Uuid {
     Uuid::from_bytes(bytes)
 }
 
-/// Whether both processes have held the same lock, so that the earlier one has exited.
+/// Whether two incarnation ids encode the same file lock, which proves that the earlier process has exited.
 pub(super) fn have_same_lock(first: Uuid, second: Uuid) -> bool {
     lock_of(&first).is_some_and(|lock| lock_of(&second) == Some(lock))
 }

@@ -80,12 +80,14 @@ impl Draft<'_> {
             only.is_none_or(|name| *name == topic.name) && value(before) != value(self.image())
         });
         for (topic_id, partition_id) in changed {
-            // A leaderless partition commits nothing under the new minimum, so its ELR stays valid.
+            // Demote the ELR only if there is a leader: a leaderless partition commits nothing under the new
+            // minimum.
             let is_changed = self.change_partition(topic_id, partition_id, Election::Needed, |partition| {
                 let has_leader = partition.leader.is_some();
                 demote(partition, |_| has_leader);
             });
-            // A new partition epoch keeps the leader from shrinking the ISR before it has seen the new value.
+            // Bump the partition epoch, so that the leader cannot shrink the ISR until it sees the new
+            // `min.insync.replicas`.
             if !is_changed {
                 self.push(PartitionChangeRecord { topic_id, partition_id, ..Default::default() });
             }

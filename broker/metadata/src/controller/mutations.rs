@@ -14,7 +14,7 @@ pub struct MutationBudget {
 }
 
 impl Draft<'_> {
-    /// Runs `action` under a budget, and also returns the partitions that it used.
+    /// Runs `action` under a mutation quota. Returns its result and the number of partitions created or deleted.
     pub fn with_budget<T>(
         &mut self,
         budget: MutationBudget,

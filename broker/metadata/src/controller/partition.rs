@@ -128,7 +128,7 @@ impl Draft<'_> {
             Election::Preferred => preferred.or(present).or(any),
             Election::Needed | Election::Unclean => present.or(any),
         };
-        // ELR members have every record below the high watermark.
+        // Fall back to the ELR, whose members have every record below the high watermark.
         let eligible = partition.eligible.iter().copied().filter(can_lead).min_by_key(is_saturated);
         partition.leader = leader.or(eligible).or_else(|| self.recover(id, partition, election));
         if let (None, Some(elected)) = (leader, partition.leader) {
@@ -165,8 +165,8 @@ impl Draft<'_> {
         Some(leader)
     }
 
-    /// Every new replica must be in sync, and so must every target replica if the replication factor
-    /// decreases.
+    /// Whether a reassignment can complete: all adding replicas are in sync, and so are all target replicas if the
+    /// replication factor decreases.
     fn is_reassignment_complete(&self, partition: &PartitionImage) -> bool {
         let in_sync = |broker: &BrokerId| partition.isr.contains(broker) && self.can_lead(partition, *broker);
         let target = || partition.replicas.iter().filter(|broker| !partition.removing.contains(broker));

@@ -61,7 +61,7 @@ fn result(
         .with_error_message(message)
 }
 
-/// The entity's parts, sorted by type. The last name for a type counts.
+/// The quota entity's (type, name) pairs, sorted by type. If a type is repeated, its last name wins.
 fn target(entry: &EntryData) -> QuotaTarget {
     let parts = entry
         .entity
@@ -95,7 +95,7 @@ fn alter(draft: &mut Draft<'_>, target: &QuotaTarget, operations: &[OpData]) -> 
     Ok(())
 }
 
-/// Returns whether the entity is an IP address.
+/// Validates a quota entity, and returns whether it is an IP address.
 fn check_entity(target: &QuotaTarget) -> Result<bool, ApiError> {
     if let Some((kind, _)) = target.iter().find(|(_, name)| name.as_deref() == Some("")) {
         return Err(invalid(format!("the {kind} is empty")));

@@ -18,7 +18,7 @@ pub(super) struct Recovery<'a> {
 }
 
 impl Recovery<'_> {
-    /// The replica with the longest log, once every log that matters has been reported.
+    /// The replica with the longest log, or `None` while the election must wait for more replicas.
     pub(super) fn winner(&self) -> Option<BrokerId> {
         let Self { draft, partition, .. } = *self;
         if partition.replicas.len() == 1 {
@@ -96,7 +96,8 @@ impl Recovery<'_> {
         self.state(broker)?.end()
     }
 
-    /// The required replicas that will not report unless an operator starts or repairs their brokers.
+    /// The replicas that block unclean recovery: their log ends are needed, but the broker is down or the log is
+    /// unreadable.
     fn blockers(&self) -> Vec<BrokerId> {
         let blocks = |broker: &BrokerId| {
             !self.draft.sessions.is_alive(*broker, self.draft.now)
@@ -120,8 +121,8 @@ impl Draft<'_> {
             partition.is_some_and(|partition| partition.replicas.contains(&broker))
         });
         let is_changed = self.sessions.replace_log_reports(broker, &reports);
-        // A broker reports missing logs before it asks to be unfenced. Later, the report is a delayed
-        // duplicate.
+        // Treat a missing log as lost only while the broker is fenced. Brokers report missing logs before they are
+        // unfenced, so a later report is a delayed duplicate.
         let is_fenced = self.image().broker(broker).is_some_and(|broker| broker.fenced);
         for LogReport { topic, partition, state, .. } in reports {
             let loss = (is_fenced && state == LogState::Missing).then_some(Loss::Everything(broker));

@@ -14,8 +14,8 @@ struct Session {
     at: Duration,
     /// The metadata offset that the broker has applied.
     applied: Offset,
-    /// The offset at which its leaderships were moved. Other brokers must reach it before this one shuts
-    /// down.
+    /// The metadata offset at which controlled shutdown moved this broker's leaderships. The other brokers must
+    /// reach that offset before this broker shuts down.
     moved: Option<Offset>,
     /// The broker's latest reports of log ends and missing logs. They are dropped with the session, since the logs
     /// may differ after a restart.
@@ -27,8 +27,8 @@ struct Session {
 pub struct Sessions {
     timeout: Duration,
     contacts: BTreeMap<BrokerId, Session>,
-    /// `movements.held` may have kept a reassignment from completing. It starts as true, because a new
-    /// controller has to check.
+    /// Whether a pause set by the `movements.held` config may have kept a reassignment from completing. Initially
+    /// true, so that a new controller checks.
     pub(super) has_held_reassignments: bool,
 }
 
@@ -57,7 +57,7 @@ impl Sessions {
         }
     }
 
-    /// Returns whether the reports differ from the broker's previous ones.
+    /// Replaces a broker's stored log reports, and returns whether they changed.
     pub(super) fn replace_log_reports(&mut self, broker: BrokerId, reports: &[LogReport]) -> bool {
         let Some(contact) = self.contacts.get_mut(&broker) else { return false };
         let logs = reports.iter().map(|report| ((report.topic, report.partition), *report)).collect();

@@ -14,7 +14,7 @@ use crate::image::{ConfigResource, TopicImage};
 
 /// Deletes topics regardless of their replicas' state. Brokers delete the logs asynchronously.
 pub fn delete_topics(draft: &mut Draft<'_>, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
-    // Until version 5 topics are named in a list of their own.
+    // Merge `topic_names` (request versions 0 to 5) with `topics` (later versions).
     let names = request.topic_names.into_iter().map(|name| DeleteTopicState::default().with_name(Some(name)));
     let requested = request.topics.into_iter().chain(names).collect();
     let requested = distinct(requested, |topic| (topic.name.clone(), topic.topic_id));

@@ -10,7 +10,7 @@ use crate::image::MetadataImage;
 const NAME_BYTES_MAX: usize = 249;
 /// The metadata log's own name. A topic of that name would share its directory.
 const METADATA_TOPIC: &str = "__cluster_metadata";
-/// Kafka's metric names have `_` for `.`, so topics that differ only in these would share their metrics.
+/// The characters that collide in topic names, because Kafka's metric names replace `.` with `_`.
 const SEPARATORS: [char; 2] = ['.', '_'];
 
 /// Checks the characters and the length.

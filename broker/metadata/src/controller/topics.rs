@@ -60,7 +60,7 @@ fn create(draft: &mut Draft<'_>, topic: &CreatableTopic) -> Result<CreatableTopi
     let topic_id = TopicId::random();
     let partitions = if topic.assignments.is_empty() { placed(draft, topic) } else { assigned(draft, topic) };
     draft.push(TopicRecord { name: name.clone(), topic_id });
-    // Kafka reports a bad config before a bad size or assignment.
+    // Apply the configs first: Kafka reports an invalid config before an invalid partition count or assignment.
     configure(draft, &ConfigResource::Topic(name.clone()), topic)?;
 
     let partitions = partitions?;

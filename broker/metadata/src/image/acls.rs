@@ -61,7 +61,7 @@ impl AccessImage {
         self.rules.ptr_eq(&other.rules)
     }
 
-    /// The ACLs that differ from those of `before`, each as the removed and the added one.
+    /// The ACLs that changed since `before`, as (old, new) pairs.
     pub fn changed_rules<'a>(
         &'a self,
         before: &'a Self,

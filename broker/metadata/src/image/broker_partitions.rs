@@ -18,7 +18,8 @@ pub(super) struct BrokerPartitions {
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct Index(OrdMap<(BrokerId, TopicName), OrdSet<i32>>);
 
-/// The facts about a partition that decide its index entries. The default stands for no partition.
+/// The partition state that determines its entries in the per-broker index. The default value represents a
+/// partition that does not exist.
 #[derive(Default)]
 pub(super) struct Membership {
     brokers: Vec<BrokerId>,
@@ -26,7 +27,8 @@ pub(super) struct Membership {
 }
 
 impl Membership {
-    /// Imported metadata may name brokers that are not among the replicas.
+    /// Collects a partition's replicas, leader, ISR and ELR. In imported metadata, the last three may include
+    /// brokers that are not replicas.
     pub(super) fn of(partition: &PartitionImage) -> Self {
         let mut brokers = partition.replicas.clone();
         let others = partition.isr.iter().chain(&partition.eligible).chain(&partition.leader);
@@ -108,7 +110,7 @@ mod tests {
         fn the_index_lists_what_a_scan_finds(records in prop::collection::vec(record(), 0..60)) {
             let mut image = MetadataImage::default();
             for record in records {
-                // No controller creates a topic that exists.
+                // Skip a `TopicRecord` for an existing topic, because a controller never writes one.
                 if !matches!(&record, MetadataRecord::Topic(it) if image.topic_by_id(it.topic_id).is_some()) {
                     image.apply(record);
                 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::{AccessImage, MetadataImage};
 
-/// Configs appear without their values, because only the broker's tables know which of them are sensitive.
+/// Omits all config values, because this crate does not know which configs are sensitive.
 impl fmt::Debug for MetadataImage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
@@ -35,8 +35,8 @@ impl fmt::Debug for MetadataImage {
     }
 }
 
-/// Credentials appear as user and mechanism. Tokens appear as their owners, because a token's password is
-/// derived from its id.
+/// Prints only the user and mechanism of a SCRAM credential, and only the owner of a delegation token, because a
+/// token's password is derived from its id.
 impl fmt::Debug for AccessImage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { rules, credentials, tokens, quotas } = self;

@@ -93,7 +93,7 @@ impl MetadataImage {
         self.indexed(&self.broker_partitions.all, broker)
     }
 
-    /// Those of [`partitions_of`](Self::partitions_of) that have no leader. The cost depends on these alone.
+    /// Like [`partitions_of`](Self::partitions_of), but visits only the leaderless partitions.
     pub fn leaderless_partitions_of(
         &self,
         broker: BrokerId,
@@ -220,8 +220,8 @@ impl MetadataImage {
         &self.removals
     }
 
-    /// Applies the next record of the log. A record about a missing entity changes nothing; the controller
-    /// writes none. The log's reader handles transactions, so their three records change nothing here.
+    /// Applies the next record of the metadata log. Ignores records that refer to a missing entity, and the begin,
+    /// end and abort transaction records, which the caller must handle.
     pub fn apply(&mut self, record: MetadataRecord) {
         use MetadataRecord as R;
         match record {

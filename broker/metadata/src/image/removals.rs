@@ -84,7 +84,7 @@ impl Removals {
         }
     }
 
-    /// The records for deleted topics. They precede the existing topics, which may reuse the names.
+    /// The snapshot records for deleted topics. They must precede the existing topics, which may reuse the names.
     pub(super) fn topic_records(&self) -> impl Iterator<Item = MetadataRecord> {
         let deleted = self.order.iter().filter_map(|id| Some((*id, self.topics.get(id)?.clone())));
         deleted.flat_map(|(topic_id, name)| {
@@ -92,7 +92,8 @@ impl Removals {
         })
     }
 
-    /// The records for a topic's removed replicas. They precede its partitions.
+    /// The snapshot records for a topic's removed replicas. They must precede the topic's current partition
+    /// records.
     pub(super) fn replica_records(&self, topic_id: TopicId) -> impl Iterator<Item = MetadataRecord> {
         self.replicas.get(&topic_id).into_iter().flatten().map(move |(index, removed)| {
             MetadataRecord::from(PartitionRecord {

@@ -18,7 +18,7 @@ use crate::long_work;
 /// The limit on a batch's decompressed size. Plimsoll itself does not compress metadata.
 const INFLATED_BYTES_MAX: usize = 256 << 20;
 
-/// The state after an entry. It is cheap to clone.
+/// The state machine's state after applying a Raft entry. It is cheap to clone.
 #[derive(Clone, Default)]
 pub(super) struct AppliedState {
     pub(super) last: Option<LogId<u64>>,

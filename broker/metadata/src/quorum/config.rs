@@ -1,4 +1,4 @@
-//! A member's settings and timeouts.
+//! A quorum member's settings and timeouts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,22 +15,22 @@ pub(super) const ELECTION_TIMEOUT_HEARTBEATS: u32 = 10;
 /// for votes.
 pub(super) const RPC_TIMEOUT_HEARTBEATS: u32 = ELECTION_TIMEOUT_HEARTBEATS - 1;
 
-/// The settings of a member.
+/// The settings of a quorum member.
 #[derive(Clone)]
 pub struct QuorumConfig {
     /// Its `node.id`.
     pub id: BrokerId,
-    /// Where its log, vote and snapshots are.
+    /// The storage for the member's Raft log, vote and snapshots.
     pub disk: Arc<dyn Disk>,
     /// The initial capacity of the log and of a snapshot. A new member writes four files of this size.
     pub file_bytes: u64,
     /// The leader's heartbeat interval. An election starts after ten missed heartbeats.
     pub heartbeat: Duration,
-    /// The seed of its election timeouts. Each member needs its own.
+    /// The random seed for election timeouts. It must differ between members.
     pub seed: u64,
 }
 
-/// Optional settings of a quorum member, and what is known of its history from outside the quorum's files.
+/// Optional settings of a quorum member, and facts about its earlier runs that are used to detect lost state.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct StartOptions {

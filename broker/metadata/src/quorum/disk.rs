@@ -121,7 +121,7 @@ impl Disk for Folder {
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
         let path = self.path.join(name);
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path)?;
-        // A new file survives a crash only if its directory entry is synced.
+        // Sync the directory, so that a newly created file survives a crash.
         File::open(&self.path)?.sync_all()?;
         let file = Arc::new(NamedFile { path, file: RwLock::new(file) });
         self.files.lock().push(Arc::downgrade(&file));

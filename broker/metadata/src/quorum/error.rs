@@ -15,7 +15,7 @@ pub struct Problem {
     pub description: String,
 }
 
-/// An operation on one of the files that failed.
+/// A failed I/O operation on one of the quorum's files.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {operation} the quorum's file {}: {source}", path.display())]
 pub struct SlotError {
@@ -57,7 +57,7 @@ pub const RECOVERY_ADVICE: &str = "Check that the metadata disk is mounted and t
 /// Why a member cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// Its files cannot be used.
+    /// An I/O operation on one of the quorum's files failed.
     #[error(transparent)]
     Storage(#[from] SlotError),
     /// Metadata is missing between its snapshot and its log.

@@ -11,7 +11,7 @@ use super::disk::create_backup_directory;
 use super::format::pair::Kind;
 use super::{Checkpoint, Folder, initial_voters};
 
-/// An empty file, which exists until the new quorum has committed its first records.
+/// The marker file that permits bootstrapping a new quorum. It is removed once that quorum has committed records.
 const FILE: &str = "force-new-quorum";
 
 /// Permits one bootstrap in `directory`. Old files are moved into a subdirectory, whose path is returned.

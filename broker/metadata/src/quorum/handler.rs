@@ -17,8 +17,8 @@ impl Member {
     }
 }
 
-/// The response in the request's version; `None` if the request is malformed or the member is out of the
-/// quorum.
+/// Handles an RPC and encodes the response in the request's format version. Returns `None` if the request is
+/// malformed or this member is out of the quorum.
 async fn handle(member: &Member, request: &[u8]) -> Option<Bytes> {
     let (version, request) = rpc::decode(request)?;
     let Some(instance) = member.instance() else {
@@ -79,7 +79,7 @@ async fn install(instance: &Instance, chunk: SnapshotChunk) -> Option<Response<V
 
 async fn status(member: &Member, instance: &Instance) -> Option<Response<Status>> {
     let store = instance.store.clone();
-    // openraft runs this between two writes, so the log end is durable.
+    // Read the log end inside this callback: openraft runs it between writes, so the reported log end is durable.
     let state = instance.raft.with_raft_state(move |state| {
         let membership = state.membership_state.effective().membership().into();
         (Vote::from(*state.vote_ref()), store.last().map(LogId::from), membership)

@@ -51,7 +51,7 @@ pub fn recorded_initial_voters(log_dir: &Path) -> io::Result<Option<BTreeMap<Bro
     let batches: Vec<_> = Batches::new(bytes.into()).map_while(intact).collect();
     match batches.iter().find_map(VotersRecord::in_batch) {
         Some(record) => voters_of(record).ok_or_else(damaged).map(Some),
-        // Kafka 4.4 writes the file for a static quorum too, with only metadata records.
+        // A missing voters record is not corruption: for a static quorum, Kafka 4.4 writes only metadata records.
         None if batches.iter().any(|batch| !batch.header.attributes.is_control()) => Ok(None),
         None => Err(damaged()),
     }
@@ -80,8 +80,8 @@ pub fn has_begun(log_dir: &Path) -> bool {
 /// a quorum that is bootstrapped beside it would begin with an empty cluster.
 #[must_use]
 pub fn has_kafkas_log(log_dir: &Path) -> bool {
-    // Segments, indexes and snapshots all start with an offset of 20 digits. Formatting alone writes only
-    // `FILE`.
+    // Recognize Kafka's segments, indexes and snapshots by the 20-digit offset in their names. Ignore the
+    // bootstrap snapshot (`FILE`), which exists in a freshly formatted directory too.
     let is_kafkas = |name: &str| {
         let has_offset = name.bytes().take_while(u8::is_ascii_digit).count() == 20;
         (has_offset && !name.starts_with(FILE))

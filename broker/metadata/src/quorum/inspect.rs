@@ -54,11 +54,11 @@ pub(super) struct Inspection {
     pub(super) snapshot: Option<StoredSnapshot>,
     /// Problems that may have lost state. If there is any, the content must not be used.
     pub(super) damage: Vec<Problem>,
-    /// Problems that opening the files repairs.
+    /// Problems that are repaired automatically when the files are opened.
     pub(super) harmless: Vec<Problem>,
 }
 
-/// A file's name and its fault.
+/// A file name and a description of what is wrong with the file.
 type Fault = (String, String);
 
 impl Inspection {

@@ -125,7 +125,7 @@ impl Instance {
                 // Reserve log space in proportion to the metadata, because fencing a broker writes a record for
                 // each of its partitions at once.
                 self.store.reserve(2 * snapshot_bytes).await;
-                // Fails only when openraft has stopped, which the next iteration sees.
+                // Ignore the error: it means that openraft has stopped, which the caller's loop detects.
                 drop(self.raft.trigger().snapshot().await);
             }
             Ok(Err(error)) => tracing::debug!(%error, "no room for a longer snapshot: the log goes on"),
@@ -141,7 +141,7 @@ impl Instance {
         self.store.reserve(file_bytes).await;
     }
 
-    /// Uses the disk regularly, so that a stall shows on an idle cluster. Never returns.
+    /// Writes to the disk periodically, so that a disk stall is detected even on an idle cluster. Never returns.
     pub(super) async fn probe_disk(&self, stall_timeout: Option<Duration>) {
         let Some(stall_timeout) = stall_timeout else { return std::future::pending().await };
         loop {
@@ -157,8 +157,8 @@ pub(super) fn leads_majority(seen: &RaftMetrics<u64, Voter>, period: Duration) -
         && seen.millis_since_quorum_ack.is_some_and(|ms| Duration::from_millis(ms) <= period)
 }
 
-/// openraft's timers are off (see `elections`). Its intervals remain as the RPC timeouts and the leader's
-/// lease, and it requires them to be ascending.
+/// Builds openraft's config with its timers disabled, because `elections` replaces them. The intervals still set
+/// the RPC timeouts and the leader lease, and openraft requires them to be in ascending order.
 fn settings(heartbeat: Duration) -> openraft::Config {
     let timeout_ms = u64::try_from((heartbeat * RPC_TIMEOUT_HEARTBEATS).as_millis()).unwrap_or(u64::MAX);
     openraft::Config {

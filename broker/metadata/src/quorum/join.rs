@@ -17,12 +17,13 @@ use super::{Disk, RECOVERY_ADVICE, SlotError, StartError, StorageState, Transpor
 
 pub(super) enum Opened {
     Running(Arc<Instance>),
-    /// The member has imported a snapshot, and must compare it with the others' first.
+    /// The member has a snapshot imported from Kafka, and must first check that the other voters imported the same
+    /// one.
     Imported {
         last: LogId,
         members: BTreeMap<u64, Voter>,
     },
-    /// The member has no usable state, and must poll the others first.
+    /// The member has no usable Raft state, and must query the other controllers before it joins.
     Stateless {
         /// Describes how the member is known to have lost its state; `None` if it may be a new member.
         loss: Option<String>,
@@ -32,9 +33,8 @@ pub(super) enum Opened {
 }
 
 impl<T: Transport> Supervisor<T> {
-    /// Opens the files. Unless `keeps_leadership`, a former leader must win a new election. That is essential
-    /// when the process starts: if its files are an older copy, it would write different entries under ids
-    /// that it has used before.
+    /// Opens the Raft state files. Unless `keeps_leadership` is set, a former leader must win a new election. This
+    /// is required at process start: a leader restored from an older copy of its files would reuse log ids.
     pub(super) async fn open(&self, keeps_leadership: bool) -> Result<Opened, StartError> {
         let mut found = self.inspect().await?;
         if let Some(stored) = found.vote.as_mut().filter(|stored| stored.vote.voted_for == Some(self.id())) {
@@ -66,7 +66,7 @@ impl<T: Transport> Supervisor<T> {
             return self.bootstrap(found).await.map(Opened::Running);
         }
 
-        // Allocates the files now: the disk may be full by the time that the others respond.
+        // Preallocate the Raft files now, because the disk may be full by the time the other voters respond.
         self.load(found).await?;
         self.member.storage.send_replace(StorageState::Bootstrapping);
         Ok(Opened::Stateless { loss: None, members })
@@ -128,7 +128,8 @@ impl<T: Transport> Supervisor<T> {
 
     async fn bootstrap(&self, found: Inspection) -> Result<Arc<Instance>, StartError> {
         let instance = self.start_instance(found).await?;
-        // This fails if the member has voted meanwhile. It then learns the voters from the leader's log.
+        // Ignore the error: initialization fails if this member has already voted, and it then learns the voter
+        // set from the leader's log.
         let _ = instance.raft.initialize(self.initial_voters.clone()).await;
         Ok(instance)
     }
@@ -146,7 +147,8 @@ impl<T: Transport> Supervisor<T> {
     }
 }
 
-/// Empties the files in place. The other voters have confirmed that they hold everything that was committed.
+/// Clears the log and snapshot files in place and stores `vote`. The caller must have confirmed that the other
+/// voters hold all committed entries.
 fn reset(disk: &dyn Disk, file_bytes: u64, found: &Inspection, vote: StoredVote) -> Result<(), SlotError> {
     if !found.damage.is_empty() {
         match disk.back_up() {

@@ -38,8 +38,9 @@ impl Poll {
         2 * voters.intersection(&same.chain([self.own_id]).collect()).count() > voters.len()
     }
 
-    /// Whether the quorum has a log other than the import that ends at `last`. A voter reports its membership
-    /// only once a majority has confirmed its own import.
+    /// Whether the quorum has already elected a leader, or runs on a log other than the imported snapshot that
+    /// ends at `last`. A voter that reports no membership is still confirming its own import, so its log is
+    /// ignored.
     pub(super) fn has_passed_import(&self, last: LogId) -> bool {
         let has_other_log = |status: &Status| {
             !status.membership.voter_sets.is_empty()
@@ -76,8 +77,8 @@ impl Poll {
         reporting.max_by_key(|status| status.last).map(|status| &status.membership)
     }
 
-    /// The vote to rejoin with, if enough voters have responded. `old_requests_expired` says that no election
-    /// in which this member voted before its loss could still be open when the poll began.
+    /// The vote with which a member that lost its state can rejoin; `None` until enough voters have responded.
+    /// `old_requests_expired` means that every election in which it may have voted ended before this poll began.
     pub(super) fn rejoin_vote(
         &self,
         presumed_voters: &BTreeSet<u64>,

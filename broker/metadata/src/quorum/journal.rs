@@ -74,12 +74,12 @@ impl Journal {
         self.log.reserve(capacity_bytes)
     }
 
-    /// The part of the allocated space that the entries take.
+    /// The bytes that entries occupy in the preallocated log file.
     pub(super) fn used_bytes(&self) -> u64 {
         self.end.at
     }
 
-    /// The allocated space.
+    /// The preallocated capacity of the log file.
     pub(super) fn capacity_bytes(&self) -> u64 {
         self.log.room_bytes()
     }

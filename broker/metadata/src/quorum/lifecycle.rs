@@ -1,4 +1,4 @@
-//! Starts a member and keeps it in the quorum, running one instance after another through failures.
+//! Starts a quorum member, and restarts its Raft instance after each failure.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,12 +22,12 @@ use super::{
 /// because each rejoin can trigger an election.
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
-/// An instance that has run this long resets the backoff.
+/// The restart backoff is reset once a Raft instance has run this long.
 const STABLE_AFTER: Duration = Duration::from_secs(60);
 /// A leader that has resigned does not campaign for this many heartbeats.
 const RESIGNED_HEARTBEATS: u32 = 40;
 
-/// The reason why an instance ends.
+/// Why a Raft instance stopped.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Exit {
     Failed,
@@ -116,7 +116,7 @@ impl<T: Transport> Supervisor<T> {
         self.close().await;
     }
 
-    /// Retries until an instance runs.
+    /// Starts a Raft instance, retrying with backoff until it succeeds.
     async fn enter(
         &self,
         mut first: Option<Opened>,

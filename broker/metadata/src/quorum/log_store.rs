@@ -134,7 +134,7 @@ impl LogStore {
         }
     }
 
-    /// Its last entry, purged or not.
+    /// The id of the last log entry, even if that entry has been purged.
     pub(super) fn last(&self) -> Option<LogId<u64>> {
         let log = self.log();
         log.entries.last_key_value().map(|(_, entry)| *entry.get_log_id()).or(log.purged)
@@ -152,13 +152,13 @@ impl LogStore {
 
     /// Preallocates space for this many bytes of entries, in case the disk fills later.
     pub(super) async fn reserve(&self, capacity_bytes: u64) {
-        // Fails only when the member has ended.
+        // Ignore the error: it only means that the log writer has shut down.
         let _ = self.write(Job::Reserve(capacity_bytes)).await;
     }
 
     /// Queues a write that changes nothing, so that an idle member notices a stalled disk.
     pub(super) async fn probe(&self) {
-        // Fails only when the member has ended.
+        // Ignore the error: it only means that the log writer has shut down.
         let _ = self.write(Job::Probe).await;
     }
 
@@ -194,7 +194,7 @@ fn failed(verb: ErrorVerb, error: &io::Error) -> StorageError<u64> {
     StorageIOError::new(ErrorSubject::Logs, verb, error).into()
 }
 
-/// Writes in the order of the queue.
+/// Performs queued log and vote writes in order.
 struct Worker {
     journal: Journal,
     /// Appends that wait for a sync.
@@ -264,7 +264,7 @@ impl Worker {
         action: impl FnOnce(&mut Journal) -> Result<(), SlotError>,
     ) -> Option<Job> {
         self.flush();
-        // The caller may have shut down.
+        // Ignore a send error: the caller may have shut down.
         let _ = done.send(self.attempt(action));
         None
     }

@@ -1,4 +1,4 @@
-//! The metadata of a member's whole log, for use before a quorum can say how much of it is committed.
+//! A metadata image that includes uncommitted log entries, for authenticating controllers before a quorum forms.
 
 use std::sync::Arc;
 
@@ -10,10 +10,10 @@ use super::applied::records;
 use crate::image::MetadataImage;
 
 impl Member {
-    /// A source of the newest known metadata. A member that starts has applied only its snapshot. Until it
-    /// applies more, the image also has the rest of its log, committed or not, so that controllers can
-    /// authenticate each other with credentials that changed after the snapshot. Use it only to
-    /// check logins: an active controller accepted each such entry, but a majority may not have it.
+    /// Returns a function that yields the newest known metadata image. From start-up until more entries are
+    /// applied, the image includes all log entries after the snapshot, so that controllers can authenticate each
+    /// other with recently changed credentials. Use it only for authentication, because those entries may be
+    /// uncommitted.
     pub async fn newest_images(&self) -> impl Fn() -> Arc<MetadataImage> + Send + Sync + use<> {
         let committed = self.log().committed();
         let start = committed.borrow().clone();

@@ -37,7 +37,7 @@ pub enum StorageState {
 /// Why a proposal failed. Retry with the current metadata, or on the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// Another controller leads, or none. Whether the proposal is committed later is unknown.
+    /// This controller is not the leader. The proposal may or may not be committed later.
     #[error("this controller is not the quorum leader")]
     NotLeading,
     /// The log has advanced since the records were generated.
@@ -50,7 +50,7 @@ pub enum ProposeError {
 pub struct Leadership {
     /// The leader, if one is known.
     pub leader: Option<(BrokerId, Voter)>,
-    /// The epoch in which it leads.
+    /// The quorum's leader epoch.
     pub epoch: LeaderEpoch,
     /// This member leads, has applied all earlier commits, and is in contact with a majority.
     pub active: bool,
@@ -99,13 +99,13 @@ impl Member {
         }
     }
 
-    /// The state of its storage.
+    /// The state of this member's storage.
     #[must_use]
     pub fn storage_state(&self) -> StorageState {
         if self.disk.is_stalled() { StorageState::Stalled } else { *self.storage.borrow() }
     }
 
-    /// The highest index that it has applied, for [`StartOptions::applied_index`] at the next start.
+    /// Watches the highest applied Raft index, which the next start needs as [`StartOptions::applied_index`].
     #[must_use]
     pub fn applied_index(&self) -> watch::Receiver<Option<u64>> {
         self.applied_index.subscribe()
@@ -158,8 +158,8 @@ impl Member {
         }
     }
 
-    /// The result of `work`; `None` if this member loses leadership first. A partitioned leader could wait
-    /// forever.
+    /// Awaits `work`, but returns `None` as soon as this member loses leadership. Otherwise a leader that is cut
+    /// off from the quorum could wait forever.
     pub(super) async fn while_leading<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let mut leadership = self.leadership();
         let epoch = leadership.borrow().epoch;

@@ -50,7 +50,7 @@ pub struct Snapshot {
 /// The result of reading the log from an offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Read {
-    /// Whole batches; none at the log's end.
+    /// Whole record batches. Empty when reading at the log end offset.
     Batches(Bytes),
     /// The position is before the log start, so the broker must fetch this snapshot.
     Snapshot(SnapshotId),

@@ -90,15 +90,15 @@ pub(super) async fn status(transport: &impl Transport, to: BrokerId, voter: &Vot
     if to == BrokerId::NONE {
         return None;
     }
-    // Version 1 has no status request. A vote request for term 0 changes nothing, and returns the vote and
-    // the log end.
+    // Format version 1 has no status request, so send a vote request for term 0 instead. It changes nothing, and
+    // the response has the peer's vote and log end.
     let probe = Request::Vote { vote: Vote::default(), last: None };
     let VoteResult { vote, last, .. } = call(transport, to, voter, &probe).await.ok()?;
     Some(Status { id: raft_id(to), version: 1, vote, last, ..Status::default() })
 }
 
-/// Detects a follower that has lost entries which it acknowledged. openraft's leader cannot lower a
-/// follower's progress, so it must not see the conflict, and is restarted instead.
+/// Detects a follower that has lost acknowledged entries. openraft cannot lower a follower's match index, so the
+/// conflict response is hidden from it and the leader's Raft instance is restarted instead.
 #[derive(Default)]
 pub(super) struct Reversions {
     pub(super) metrics: OnceLock<watch::Receiver<RaftMetrics<u64, Voter>>>,
@@ -128,7 +128,7 @@ impl<T: Transport> RaftNetworkFactory<Types> for Network<T> {
     }
 }
 
-/// One other controller. openraft applies the timeouts.
+/// The RPC client for one peer controller. openraft applies the timeouts.
 pub(super) struct Peer<T> {
     transport: Arc<T>,
     reversions: Arc<Reversions>,

@@ -60,8 +60,8 @@ impl Instance {
             let voter = seen.membership_config.membership().get_node(&leader)?;
             Some((broker_id(leader), voter.clone()))
         });
-        // A restarted openraft leader keeps its term, and its snapshot may be from that term too. So the term
-        // alone does not prove that the whole log has been applied.
+        // Require the log found at start-up to be applied too. An applied entry of the current term is not enough,
+        // because a restarted leader keeps its term and its snapshot may be from that term.
         let has_all = seen.last_applied.is_some_and(|applied| applied.leader_id.term == seen.current_term)
             && seen.last_applied >= self.initial_last;
         Leadership {

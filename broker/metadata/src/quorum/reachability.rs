@@ -62,7 +62,7 @@ impl<T: Transport> Supervisor<T> {
         membership.voter_sets.iter().all(|set| 2 * set.intersection(&reached).count() > set.len())
     }
 
-    /// Those of `ids` that respond to a status request.
+    /// Sends a status request to each controller in `ids`, and returns the ids of those that respond.
     async fn reach(&self, membership: &Membership, ids: &BTreeSet<u64>) -> BTreeSet<u64> {
         let nodes = membership.nodes.iter().filter(|(id, _)| ids.contains(id));
         let responses =

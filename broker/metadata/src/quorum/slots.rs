@@ -80,10 +80,10 @@ impl Slots {
         self.mark.generation
     }
 
-    /// Writes `at` bytes after the end of the value. The bytes are durable after [`sync`](Self::sync).
+    /// Writes `bytes` at offset `at` past the end of the stored value. They are durable after
+    /// [`sync`](Self::sync).
     pub(super) fn add(&mut self, at: u64, bytes: &[u8]) -> Result<(), SlotError> {
-        // Both files grow, because the next start copies everything into the other one, perhaps on a full
-        // disk.
+        // Extend the spare file too: the next start copies all data into it, and the disk may be full by then.
         self.reserve(self.value_bytes + at + bytes.len() as u64)?;
         debug_assert!(at >= self.mark.appended_bytes, "durable additions are never overwritten");
         self.current.write(HEADER_BYTES + self.value_bytes + at, bytes)

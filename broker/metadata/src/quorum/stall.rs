@@ -11,15 +11,15 @@ use tokio::sync::watch;
 
 use super::disk::{Disk, DiskFile};
 
-/// Checks per stall timeout. Counting checks instead of time keeps a paused process from looking like a
-/// stalled disk.
+/// The number of disk checks per stall timeout. The timeout is counted in checks rather than elapsed time, so that
+/// a paused process is not mistaken for a stalled disk.
 const CHECKS: u32 = 20;
 
 #[derive(Default)]
 struct Operations {
     next: u64,
     running: BTreeSet<u64>,
-    /// Files that were opened in an earlier epoch refuse all operations.
+    /// Incremented by `fence`. All operations fail on files that were opened before the increment.
     epoch: u64,
     /// The running operation that has exceeded the timeout.
     stalled: Option<u64>,

@@ -35,7 +35,7 @@ pub(super) enum DurableSnapshot {
 pub struct StateMachine {
     state: AppliedState,
     log: MetadataLog,
-    /// Locked during I/O, so never by an async task.
+    /// The snapshot files. The lock is held during disk I/O, so async tasks must not take it.
     slots: Arc<Mutex<Slots>>,
     /// The newest snapshot on disk.
     newest: Arc<Mutex<Option<StoredSnapshot>>>,

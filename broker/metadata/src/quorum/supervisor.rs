@@ -60,7 +60,7 @@ impl<T: Transport> Supervisor<T> {
         targets.filter(|(id, _)| *id != self.member.id()).map(request).collect()
     }
 
-    /// Requests every known controller's status, and adds the members that the responses name.
+    /// Requests every known controller's status, and adds the quorum members listed in the responses to `members`.
     pub(super) async fn poll(&self, members: &mut BTreeMap<u64, Voter>) -> Poll {
         let known = members.iter().map(|(id, voter)| (broker_id(*id), voter));
         let servers = self.options.bootstrap_servers.iter().map(|server| (BrokerId::NONE, server));

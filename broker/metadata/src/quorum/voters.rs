@@ -186,7 +186,8 @@ impl Member {
             .await
             .is_ok()
         {
-            // This fails with `Busy` if the change is still running.
+            // Submit an empty change, which completes any interrupted one. Ignore errors such as `Busy`: the loop
+            // retries.
             let _ = self.change(|_| async { Ok(()) }).await;
             tokio::time::sleep(FINISH_RETRY_DELAY).await;
         }
@@ -229,7 +230,7 @@ fn unfinished(seen: &RaftMetrics<u64, Voter>) -> Option<ChangeMembers<u64, Voter
     (!learners.is_empty()).then_some(ChangeMembers::RemoveNodes(learners))
 }
 
-/// Whether more than half of these members have the log up to `entry` in time.
+/// Waits up to `max_wait` for a majority of `members` to replicate `entry`, and returns whether they did.
 async fn reaches_majority(
     raft: &Raft<Types>,
     entry: LogId<u64>,

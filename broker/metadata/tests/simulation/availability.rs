@@ -26,7 +26,7 @@ const TEST: &str = "availability::a_reachable_majority_has_a_leader";
 const CI_SEEDS: Range<u64> = 0..6;
 const SOAK_SEEDS: Range<u64> = 0..60;
 const STEPS: usize = 10;
-/// Simulated time for many elections.
+/// A span of simulated time that is long enough for many election rounds.
 const ELECTION_TIME: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]
@@ -56,7 +56,7 @@ fn imported_files(voters: i32) -> Files {
     FILES.iter().map(|name| ((*name).to_owned(), fs::read(kafkas.join(name)).unwrap())).collect()
 }
 
-/// Whether a reachable leader takes a write in time.
+/// Retries a write until a reachable leader commits it. Returns false on timeout.
 async fn await_leader(cluster: &mut Cluster, firewalled: &BTreeSet<i32>) -> bool {
     let deadline = Instant::now() + ELECTION_TIME;
     while Instant::now() < deadline {

@@ -19,7 +19,7 @@ use crate::disk::SimDisk;
 use crate::network::{Port, SimNetwork};
 
 pub(crate) const IDS: RangeInclusive<i32> = 1..=5;
-/// Small enough that the log is replaced by snapshots now and then.
+/// The capacity of the log and snapshot files, kept small so that the simulation triggers snapshots.
 pub(crate) const FILE_BYTES: u64 = 32 << 10;
 const HEARTBEAT: Duration = Duration::from_millis(100);
 /// This timeout is long because a controller may back off for 30 seconds after a disk failure.
@@ -51,7 +51,7 @@ struct Node {
 }
 
 impl Node {
-    /// The epoch in which it considers itself the active controller.
+    /// The leader epoch, if this node considers itself the active controller.
     fn active_epoch(&self) -> Option<LeaderEpoch> {
         let leadership = self.member.leadership().borrow().clone();
         leadership.active.then_some(leadership.epoch)
@@ -71,7 +71,7 @@ pub(crate) struct Cluster {
     nodes: BTreeMap<i32, Node>,
     /// Controllers whose files were damaged at some time.
     damaged: BTreeSet<i32>,
-    /// Keys that were acknowledged.
+    /// The config keys whose writes the quorum has acknowledged.
     written: Vec<String>,
     /// The leader of each epoch, and its last observed log end.
     leaders_by_epoch: BTreeMap<LeaderEpoch, (i32, Offset)>,

@@ -9,7 +9,7 @@ pub(crate) enum Damage {
     Truncated(usize),
     ZeroedBlock(usize),
     FlippedByte(usize),
-    /// In a log, this hits the last synced entry.
+    /// Flips the last nonzero byte. In a log file, that corrupts the last synced entry.
     FlippedLastByte,
     OlderCopy,
 }
@@ -36,7 +36,7 @@ impl Damage {
         Self::all_at(0).into_iter().chain(flips).chain(others)
     }
 
-    /// The file's new content; `None` if it is gone.
+    /// Corrupts a file's `bytes`. Returns the new contents, or `None` if the file is to be deleted.
     pub(crate) fn apply(self, mut bytes: Vec<u8>, older: Option<&Vec<u8>>) -> Option<Vec<u8>> {
         let used = bytes.iter().rposition(|byte| *byte != 0)? + 1;
         match self {

@@ -1,4 +1,4 @@
-//! A disk in memory that loses what was not synced, fills and fails.
+//! An in-memory disk that simulates the loss of unsynced writes, a full disk and I/O errors.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -65,7 +65,7 @@ impl SimDisk {
         }
     }
 
-    /// All writes reach the disk, as they do when only the process is killed.
+    /// Makes all unsynced writes durable, to simulate a process kill rather than a power failure.
     pub(crate) fn write_back(&self) {
         self.restore(self.files());
     }

@@ -110,7 +110,7 @@ async fn run(seed: u64) {
         let step = Step::draw(&mut random, cluster.leader().map(|(id, _)| id));
         eprintln!("{:>8.3?}{cluster}  {step:?}", began.elapsed());
         step.take(&mut cluster, number).await;
-        // Short delays make steps overlap.
+        // Usually sleep only briefly, so that the next step starts while this one is still taking effect.
         let most_ms =
             if cluster.leader().is_some() { [30, 30, 500][random.random_range(0..3)] } else { 1_500 };
         sleep(Duration::from_millis(random.random_range(0..most_ms))).await;

@@ -79,7 +79,7 @@ impl SimNetwork {
         self.0.lock().unwrap().version = version;
     }
 
-    /// Refuses all but status requests, or lets all pass again.
+    /// While set, the network rejects all RPCs except status requests.
     pub(crate) fn set_status_only(&self, status_only: bool) {
         self.0.lock().unwrap().status_only = status_only;
     }
@@ -114,7 +114,7 @@ impl Transport for Port {
     }
 
     async fn call(&self, to: BrokerId, voter: &Voter, request: Bytes) -> Result<Bytes, CallError> {
-        // A bootstrap server's port is its id.
+        // A bootstrap server is called without a node id. In the simulation, the port number is the node id.
         let to = if to == BrokerId::NONE { BrokerId(voter.port.into()) } else { to };
         self.1.pass(self.0, to.0).await;
         if to.0 != self.0 && self.1.0.lock().unwrap().firewalled.contains(&to.0) {

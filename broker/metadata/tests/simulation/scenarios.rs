@@ -9,7 +9,7 @@ use crate::cluster::Cluster;
 use crate::damage::{Damage, FILES};
 use crate::disk::Files;
 
-/// Simulated time for many elections.
+/// A span of simulated time that is long enough for many election rounds.
 const LONG: Duration = Duration::from_secs(30);
 /// Enough writes for a snapshot to replace the log.
 const PAST_SNAPSHOT: usize = 12;
@@ -35,7 +35,7 @@ async fn aged(voters: i32) -> Cluster {
     cluster
 }
 
-/// The leader, then the followers of a quorum of three.
+/// The node ids of a three-voter quorum, with the leader first.
 fn roles(cluster: &Cluster) -> [i32; 3] {
     let leader = cluster.leader().unwrap().0;
     [leader, leader % 3 + 1, (leader + 1) % 3 + 1]
@@ -43,7 +43,7 @@ fn roles(cluster: &Cluster) -> [i32; 3] {
 
 #[tokio::test(start_paused = true)]
 async fn a_sole_voter_has_everything_or_names_the_damaged_file() {
-    // Each file alone, then both files of each pair.
+    // Damage each file on its own, then both log files, both vote files and both snapshot files.
     for files in FILES.chunks(1).chain(FILES.chunks(2)) {
         for damage in Damage::matrix() {
             let mut cluster = aged(1).await;

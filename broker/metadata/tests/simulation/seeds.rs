@@ -10,7 +10,8 @@ use std::process::Command;
 /// The test that runs `$SEED` alone.
 const TEST: &str = "controllers_agree";
 
-/// Takes the place of getrandom(2), which the standard library calls by a weak symbol for this purpose.
+/// Overrides getrandom(2) with constant bytes, to make the standard library's hash keys deterministic. The
+/// standard library calls it through a weak symbol to allow such overrides.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: u32) -> isize {
     // SAFETY: callers of getrandom(2) pass a buffer with `length` writable bytes.
@@ -34,7 +35,7 @@ pub(crate) fn play_in(name: &str, seed: u64) -> String {
     let mut test = Command::new(std::env::current_exe().unwrap());
     let output = test.args([name, "--exact", "--nocapture"]).env("SEED", seed.to_string()).output().unwrap();
     let trace = String::from_utf8(output.stderr).unwrap();
-    // A panic in a spawned task does not fail the test.
+    // Also search the output for panics, because a panic in a spawned task does not change the exit status.
     assert!(
         output.status.success() && trace.contains("all agree") && !trace.contains("panicked"),
         "{trace}\nseed {seed} fails; again: SEED={seed} cargo nextest run -p metadata {name}"

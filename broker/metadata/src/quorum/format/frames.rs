@@ -49,7 +49,7 @@ pub(crate) struct Scan {
     pub(crate) is_damaged: bool,
 }
 
-/// Reads the entries after `purged`. Version 1 did not record `synced_bytes`.
+/// Reads the log entries after `purged`. `synced_bytes` is `None` for format version 1, which did not record it.
 pub(crate) fn read(
     mut bytes: &[u8],
     generation: u64,
@@ -74,14 +74,14 @@ pub(crate) fn read(
     Scan { entries, valid_bytes: end.at, is_damaged }
 }
 
-/// The checksum, the entry and the bytes after it.
+/// Splits the first frame off `bytes`. Returns its checksum, its encoded entry and the remaining bytes.
 fn split_frame(bytes: &[u8]) -> Option<(u32, &[u8], &[u8])> {
     let [l0, l1, l2, l3, c0, c1, c2, c3, rest @ ..] = bytes else { return None };
     let (body, rest) = rest.split_at_checked(u32::from_le_bytes([*l0, *l1, *l2, *l3]) as usize)?;
     (!body.is_empty()).then_some((u32::from_le_bytes([*c0, *c1, *c2, *c3]), body, rest))
 }
 
-/// Whether the invalid tail of a version 1 log shows an entry after `last`.
+/// Whether the invalid tail of a format version 1 log contains an entry after `last`, which indicates corruption.
 fn has_later_entry(tail: &[u8], last: Option<LogId>) -> bool {
     let (term, next) = last.map_or((0, 0), |last| (last.term, last.index + 1));
     if let Some((prefix, body)) = tail.split_first_chunk::<PREFIX_BYTES>()

@@ -1,4 +1,5 @@
-//! The layout of a pair of files, and the choice of the one with the current value.
+//! The vote, the log and the snapshot are each stored in two files that are overwritten alternately. This module
+//! defines their layout and finds the file with the current value.
 //!
 //! Generation `g` of a value is in file `g % 2`. After each sync, and before anything is acknowledged, a
 //! [`Mark`] in the other file records how much is durable. Invalid bytes below the mark are damage; above it
@@ -8,7 +9,7 @@ use bytes::Bytes;
 
 use super::{FORMAT_VERSION, checksum};
 
-/// The header fills a page, so that it is never written together with the value.
+/// The size of the file header: a full page, so that the header never shares a page with the stored value.
 pub(crate) const HEADER_BYTES: u64 = 4096;
 /// The file offset of the `Mark`, which records how much of this file pair is synced. It has its own sector.
 pub(crate) const MARK_AT: u64 = 512;
@@ -17,7 +18,7 @@ pub(crate) const MARK_AT: u64 = 512;
 pub(crate) const WITNESS_AT: u64 = 1024;
 const MAGIC: &[u8; 7] = b"plimsol";
 const BLOCK_BYTES: usize = 32;
-/// The value's header has not changed since this version.
+/// The format version written in file headers. Their layout has not changed since version 1.
 const HEADER_VERSION: u8 = 1;
 
 /// What a pair of files stores: the vote, the log or the snapshot.
@@ -48,7 +49,7 @@ impl Kind {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Mark {
     pub(crate) generation: u64,
-    /// Bytes appended after the value.
+    /// The number of synced bytes that were appended after this generation's initial contents.
     pub(crate) appended_bytes: u64,
 }
 
@@ -117,7 +118,7 @@ impl Value {
     }
 }
 
-/// The content of both files. A missing file is empty.
+/// The contents of the two files that alternately store a vote, log or snapshot. A missing file reads as empty.
 #[derive(Debug)]
 pub(crate) struct Pair {
     pub(crate) kind: Kind,
@@ -157,7 +158,7 @@ impl Pair {
         if generation.is_multiple_of(2) { even } else { odd }
     }
 
-    /// The file name and the reason, if [`Self::value`] may not be the current value.
+    /// Checks for damage that may have made [`Self::value`] stale. Returns the damaged file's name and the reason.
     pub(crate) fn damage(&self) -> Option<(String, String)> {
         for index in 0..2 {
             let blocks = [0, MARK_AT].into_iter().filter_map(|at| Block::parse(self.file(index), at));

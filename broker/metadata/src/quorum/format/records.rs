@@ -13,7 +13,7 @@ use crate::quorum::{self, Proposal, Voter};
 /// The name that marks a snapshot as imported.
 pub(in crate::quorum) const IMPORTED_SNAPSHOT: &str = "import";
 
-/// The position of an entry. The order is Raft's "more up to date".
+/// The term and index of a Raft entry. A greater id means a more up-to-date log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct LogId {
     pub(crate) term: u64,
@@ -52,7 +52,7 @@ impl From<Vote> for quorum::Vote {
     }
 }
 
-/// The value of the vote files.
+/// The Raft vote as it is stored on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredVote {
     pub(crate) vote: Vote,

@@ -11,7 +11,8 @@ use super::FORMAT_VERSION;
 use super::records::{Entry, LogId, Membership, SnapshotMeta, Vote};
 use crate::quorum::Types;
 
-/// Precedes the version byte. No message of version 1, which has no version byte, starts with it.
+/// The first byte of a versioned message; the version number follows. Version 1 messages have no such prefix and
+/// never start with this byte.
 const VERSIONED: u8 = 0xff;
 
 pub(crate) fn encode<T: Serialize>(version: u8, message: &T) -> Bytes {
@@ -19,7 +20,7 @@ pub(crate) fn encode<T: Serialize>(version: u8, message: &T) -> Bytes {
     [prefix, &super::encode(message)].concat().into()
 }
 
-/// A message and its version; `None` if it is malformed or its version is unknown.
+/// Decodes an RPC into its format version and message; `None` if it is malformed or the version is unknown.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<(u8, T)> {
     match bytes {
         [VERSIONED, FORMAT_VERSION, body @ ..] => Some((FORMAT_VERSION, super::decode(body)?)),
@@ -156,7 +157,7 @@ impl From<SnapshotChunk> for InstallSnapshotRequest<Types> {
     }
 }
 
-/// The receiver lacks the earlier chunks. Chunks are identified by snapshot name and position.
+/// The error for a snapshot chunk that arrives out of order. Chunks are identified by snapshot name and position.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct UnexpectedChunk {
     reserved: [u8; 2],

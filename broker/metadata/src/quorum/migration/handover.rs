@@ -21,7 +21,8 @@ use crate::quorum::{Snapshot, SnapshotId, Voter};
 /// seen, and that voter may have bumped its epoch once a second for a day.
 const LOST_VOTER_EPOCHS: i32 = 100_000;
 
-/// The metadata that every voter continues with. The same saved logs give the same handover on each node.
+/// The metadata from which every voter starts after a migration. It is chosen deterministically from the voters'
+/// logs, so all nodes get the same result.
 #[derive(Debug)]
 pub struct Handover {
     source: BrokerId,
@@ -141,8 +142,8 @@ impl Handover {
         self.seed().footprint()
     }
 
-    /// Replaces the files in `directory` by Plimsoll's, whose log and snapshots get room for `file_bytes` or
-    /// more. Returns the subdirectory that keeps the old files.
+    /// Replaces the files in `directory` with Plimsoll's Raft files, preallocating at least `file_bytes` for each
+    /// log and snapshot file. Returns the subdirectory to which the old files were moved.
     ///
     /// # Errors
     /// When the directory cannot be written.
@@ -150,7 +151,8 @@ impl Handover {
         replace_files(directory, Owner::Plimsoll, |staged| self.seed().write(staged, file_bytes))
     }
 
-    /// The files that Kafka starts from. `static_voters` is empty for a dynamic quorum.
+    /// Builds the names and contents of the files that an Apache Kafka controller needs to start with this
+    /// metadata. `static_voters` is empty for a dynamic quorum.
     ///
     /// # Errors
     /// When the voters cannot be expressed in that kind of quorum.

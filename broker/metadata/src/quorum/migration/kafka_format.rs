@@ -1,4 +1,4 @@
-//! The first records of a cluster that `kafka-storage format` has prepared, and Kafka has never run.
+//! Reads the bootstrap records of a cluster that was formatted with `kafka-storage format` but never started.
 
 use std::path::Path;
 

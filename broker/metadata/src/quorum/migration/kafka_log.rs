@@ -19,7 +19,7 @@ use crate::quorum::format::records::LogId;
 use crate::quorum::initial_voters::voters_of;
 use crate::quorum::{SnapshotId, Voter};
 
-/// Kafka's metadata batches have at most 8 MiB.
+/// The largest batch to read, well above Kafka's limit of 8 MiB for a metadata batch.
 const BATCH_BYTES_MAX: usize = 64 << 20;
 
 pub(super) fn snapshot_name(id: SnapshotId) -> String {
@@ -125,9 +125,9 @@ pub(super) fn read(
 struct Replay {
     builder: ImageBuilder,
     end: SnapshotId,
-    /// Empty in a static quorum.
+    /// The voter set from the log's control records. Empty in a static quorum.
     voters: BTreeMap<BrokerId, Voter>,
-    /// The log is from before a snapshot that was fetched from the leader, and Kafka would discard it.
+    /// Whether the log segments predate a snapshot fetched from the leader. Kafka discards such segments.
     is_log_stale: bool,
 }
 
@@ -223,7 +223,7 @@ fn is_footer(batch: &Batch) -> bool {
         && last.and_then(|record| ControlType::from_key(&record.key?)) == Some(ControlType::SnapshotFooter)
 }
 
-/// `None` if the next bytes are not an intact batch.
+/// Reads the next batch; `None` if it is incomplete or corrupt.
 fn next_batch(reader: &mut BufReader<&File>) -> io::Result<Option<Batch>> {
     let mut bytes = Vec::new();
     reader.take(HEADER_BYTES as u64).read_to_end(&mut bytes)?;
@@ -245,10 +245,11 @@ fn is_torn_tail(file: &File, position: u64, size_bytes: u64) -> io::Result<bool>
     let mut rest = vec![0; length];
     file.read_exact_at(&mut rest, position)?;
     let rest = Bytes::from(rest);
-    // A power loss leaves unwritten blocks as zeros.
+    // Trailing zeros indicate a torn write, because blocks that a power loss left unwritten read as zeros.
     let is_unwritten = rest.ends_with(&[0; 16]);
     let is_short = match BatchHeader::parse(&rest) {
-        // The CRC does not cover the length, which may be what is damaged.
+        // A batch that extends past EOF is torn only if its CRC fails too. Otherwise its length field, which the
+        // CRC does not cover, is corrupt.
         Ok(header) => header.size_bytes() > length && header.verify_crc(&rest).is_err(),
         Err(error) => matches!(error, BatchError::Incomplete { .. }),
     };

@@ -27,7 +27,7 @@ struct ListedVoter {
 }
 
 impl QuorumState {
-    /// A missing file is epoch 0, as in Kafka.
+    /// Reads the `quorum-state` file. A missing file means epoch 0, as in Kafka.
     pub(super) fn read(directory: &Path) -> Result<Self, MigrationError> {
         let path = directory.join(FILE);
         match fs::read(&path) {
@@ -43,7 +43,8 @@ impl QuorumState {
     }
 }
 
-/// The file of a voter that knows no leader in `epoch`. `static_voters` is empty for a dynamic quorum.
+/// Encodes a `quorum-state` file with no leader and no vote in `epoch`. `static_voters` is empty for a dynamic
+/// quorum.
 pub(super) fn encode(epoch: i32, static_voters: &BTreeSet<BrokerId>) -> String {
     let voters: Vec<_> = static_voters.iter().map(|id| json!({"voterId": id.0})).collect();
     let state = if voters.is_empty() {

@@ -18,7 +18,7 @@ use crate::quorum::format::records::LogId;
 use crate::quorum::format::{checksum, decode, encode};
 use crate::quorum::{Snapshot, SnapshotId, Voter};
 
-/// The start of a file. The version digit, a postcard value and its CRC-32C follow.
+/// The magic bytes of a `plimsoll migrate save` file. A version digit, a postcard value and its CRC-32C follow.
 const MAGIC: &[u8] = b"plimsoll-saved-log-";
 const VERSION: u8 = b'1';
 
@@ -113,7 +113,8 @@ impl SavedLog {
         snapshot_image(self.snapshot.clone())
     }
 
-    /// Writes a file that only its owner may read. An existing file is replaced only if it is a saved log.
+    /// Writes the metadata to `path`, readable only by the file's owner. Refuses to overwrite a file in another
+    /// format.
     ///
     /// # Errors
     /// When the file cannot be written.

@@ -1,4 +1,4 @@
-//! The quorum's files of a voter that starts from an imported snapshot.
+//! Writes the initial Raft files for a voter that starts from an imported snapshot.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,7 +24,8 @@ pub struct Footprint {
 }
 
 impl Footprint {
-    /// The size of all six files, if the log and the snapshots get room for at least `file_bytes`.
+    /// The total size of the vote, log and snapshot files (two of each), if each log and snapshot file has a
+    /// capacity of at least `file_bytes`.
     #[must_use]
     pub fn total_bytes(self, file_bytes: u64) -> u64 {
         let capacities = [VOTE_BYTES, self.log_bytes.max(file_bytes), self.snapshot_bytes.max(file_bytes)];

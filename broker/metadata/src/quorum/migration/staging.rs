@@ -17,7 +17,8 @@ use super::{MigrationError, Owner};
 use crate::quorum::Checkpoint;
 use crate::quorum::disk::timestamped;
 
-/// Kafka takes this empty file for a segment, fails to parse its name, and exits with the name in its error.
+/// An empty file that keeps Apache Kafka from starting. Kafka treats it as a segment, fails to parse its name, and
+/// exits with an error that shows the name.
 const KAFKA_LOCKOUT: &str = "run-plimsoll-migrate-export-before-starting-kafka.log";
 const IMPORT: &str = "import";
 const EXPORT: &str = "export";
@@ -138,8 +139,7 @@ pub fn finish_interrupted(directory: &Path) -> Result<(), MigrationError> {
         .map_err(MigrationError::io("complete an import or export in", directory))
 }
 
-/// Puts the files that `write` creates in the place of those in `directory`, and returns where the old ones
-/// are.
+/// Replaces the files in `directory` with those that `write` creates. Returns the old files' backup directory.
 pub(super) fn replace_files(
     directory: &Path,
     owner: Owner,
@@ -164,7 +164,7 @@ fn files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Moves files of one directory.
+/// Moves `files`, which share a parent directory, into `to`, and syncs both directories.
 fn move_files(files: &[PathBuf], to: &Path) -> io::Result<()> {
     files.iter().try_for_each(|file| fs::rename(file, to.join(file.file_name().unwrap_or_default())))?;
     sync(to)?;
