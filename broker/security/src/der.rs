@@ -1,4 +1,4 @@
-//! Encodes and splits the few ASN.1 values that are compared, counted or printed as bytes.
+//! Minimal helpers for encoding and splitting ASN.1 DER elements.
 
 use x509_parser::asn1_rs::{Any, FromDer as _};
 
@@ -19,7 +19,7 @@ pub(crate) fn element(identifier: u8, content: &[u8]) -> Vec<u8> {
     element
 }
 
-/// The content of each element in `bytes`, unless one is malformed.
+/// Splits concatenated DER elements and returns their contents; `None` if any is malformed.
 pub(crate) fn contents(mut bytes: &[u8]) -> Option<Vec<&[u8]>> {
     let mut contents = Vec::new();
     while !bytes.is_empty() {

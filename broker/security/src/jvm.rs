@@ -12,8 +12,8 @@ pub const TRUST_STORE: &str = "-Djavax.net.ssl.trustStore";
 pub(crate) const TRUST_STORE_PASSWORD: &str = "-Djavax.net.ssl.trustStorePassword";
 pub(crate) const JAAS_FILE: &str = "-Djava.security.auth.login.config";
 
-/// The variables that hold options. A later one overrides an earlier one. The JVM itself reads those with `JAVA` in
-/// their name, and Kafka's start scripts pass on the others.
+/// The environment variables that hold JVM options, lowest precedence first. The JVM itself reads those with
+/// `JAVA` in their name; Kafka's start scripts read the others.
 const VARIABLES: [&str; 10] = [
     "JAVA_TOOL_OPTIONS",
     "JDK_JAVA_OPTIONS",
@@ -56,7 +56,7 @@ const HARMLESS: [&str; 5] = [
 const RESTRICTING_VALUES: [(&str, &str); 2] =
     [("-Djavax.net.ssl.trustStoreType", "PKCS11"), ("-Djdk.tls.allowLegacyMasterSecret", "false")];
 
-/// A variable whose options cannot be read.
+/// An environment variable whose JVM options cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it has an unclosed quote, so its JVM options cannot be read")]
 #[non_exhaustive]
@@ -115,18 +115,19 @@ fn split(variable: &str, text: &str) -> Option<Vec<String>> {
     }
     match (open_quote, &words[..]) {
         (Some(_), _) => None,
-        // The whole value is in quotes, as an env file or a Compose list leaves it.
+        // Split again if the whole value was quoted. Env files and Docker Compose lists leave such quotes in
+        // place.
         (None, [all]) if !variable.contains("JAVA") && all.contains(" -") => split(variable, all),
         (None, _) => Some(words),
     }
 }
 
-/// An option that names a file with further settings, which is not read.
+/// Finds a JVM option that refers to a file of further settings. Plimsoll does not read such files.
 pub(crate) fn indirect(settings: &Settings) -> Option<&str> {
     settings.keys().map(String::as_str).find(|key| INDIRECT.iter().any(|option| key.starts_with(option)))
 }
 
-/// An option with which Java might refuse a TLS peer that this crate accepts.
+/// Finds a JVM option that could make Java reject a TLS peer that this crate accepts.
 pub(crate) fn tls_restriction(settings: &Settings) -> Option<&str> {
     let restricts = |(key, value): &(&String, &String)| {
         if let Some((_, restricting)) = RESTRICTING_VALUES.iter().find(|(option, _)| option == key) {

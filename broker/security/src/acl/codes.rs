@@ -18,7 +18,7 @@ macro_rules! codes {
                 }
             }
 
-            /// Its number in requests and records.
+            /// The variant's protocol code, as used in requests and metadata records.
             #[must_use]
             pub const fn code(self) -> i8 {
                 self as i8
@@ -105,7 +105,7 @@ impl Operation {
 }
 
 impl ResourceType {
-    /// The operations that responses report as authorized or not.
+    /// The operations that can appear in a response's `authorized_operations` for this resource type.
     #[must_use]
     pub const fn operations(self) -> &'static [Operation] {
         use Operation::*;

@@ -40,7 +40,7 @@ impl AclFilter<'_> {
             && (self.permission_type == Self::ANY || Permission::from_code(self.permission_type).is_some())
     }
 
-    /// Whether it selects `acl`.
+    /// Whether the filter matches `acl`.
     #[must_use]
     pub fn matches(&self, acl: &AccessControlEntryRecord) -> bool {
         [Self::ANY, acl.resource_type].contains(&self.resource_type)

@@ -44,7 +44,7 @@ impl HostPattern {
             Self::Nothing => return false,
             Self::Network { address, bits } => (address, bits),
         };
-        // A socket that listens on both families reports an IPv4 client as `::ffff:a.b.c.d`.
+        // Canonicalize the address, because a dual-stack socket reports an IPv4 client as `::ffff:a.b.c.d`.
         match (address, client.to_canonical()) {
             (IpAddr::V4(own), IpAddr::V4(client)) => {
                 (own.to_bits() ^ client.to_bits()).leading_zeros() >= bits
@@ -57,7 +57,7 @@ impl HostPattern {
     }
 }
 
-/// Unlike the standard parser, this accepts leading zeros, as Kafka does in CIDR notation.
+/// Parses an IPv4 address. Unlike the standard parser, it accepts leading zeros, as Kafka does in CIDR notation.
 fn ipv4(text: &str) -> Option<IpAddr> {
     let octets: Option<Vec<u8>> = text.split('.').map(|octet| number(octet)?.try_into().ok()).collect();
     <[u8; 4]>::try_from(octets?).ok().map(IpAddr::from)

@@ -19,7 +19,7 @@ pub(super) struct Rule {
     pub(super) permission: Permission,
 }
 
-/// Rules by resource pattern. A look-up takes one probe for each distinct length of a prefix.
+/// ACL rules indexed by resource pattern. A match costs one hash lookup for each distinct prefix length.
 #[derive(Debug, Default)]
 pub(super) struct Patterns {
     literal: HashMap<Box<str>, Vec<Rule>>,

@@ -38,7 +38,7 @@ pub(super) fn range(first: char, last: char) -> Set {
     Set::new([ClassUnicodeRange::new(first, last)])
 }
 
-/// A set in the syntax of the `regex` crate.
+/// Parses a character class written in the syntax of the `regex` crate.
 pub(super) fn parse(text: &str) -> Result<Set, PatternError> {
     match regex_syntax::parse(text).map(|parsed| parsed.into_kind()) {
         Ok(HirKind::Class(Class::Unicode(set))) => Ok(set),
@@ -46,7 +46,7 @@ pub(super) fn parse(text: &str) -> Result<Set, PatternError> {
     }
 }
 
-/// The set of `\d`, `\h`, `\s`, `\v` or `\w`, or its complement for a capital.
+/// The characters matched by `\d`, `\h`, `\s`, `\v` or `\w`. An uppercase letter, as in `\D`, negates the class.
 pub(super) fn predefined(letter: char, is_unicode: bool) -> Result<Set, PatternError> {
     let mut set = parse(match (letter.to_ascii_lowercase(), is_unicode) {
         ('d', false) => "[[:digit:]]",
@@ -64,7 +64,7 @@ pub(super) fn predefined(letter: char, is_unicode: bool) -> Result<Set, PatternE
     Ok(set)
 }
 
-/// The set of `\p{name}`.
+/// The characters matched by Java's `\p{name}`.
 pub(super) fn property(name: &str, is_unicode: bool) -> Result<Set, PatternError> {
     let unprefixed = name.strip_prefix("Is");
     let name = unprefixed.unwrap_or(name);
@@ -83,7 +83,7 @@ pub(super) fn add_cases(set: &mut Set, is_unicode: bool) {
     let cased = range('\0', if is_unicode { char::MAX } else { '\x7f' });
     letters.intersect(&cased);
     letters.case_fold_simple();
-    // Java compares the lower case of the upper case, which joins the dotted and the dotless I with `i`.
+    // Treat `I`, `i` and the Turkish dotted and dotless I as equal, because Java's case-insensitive matching does.
     let forms_of_i = Set::new(['I', 'i', '\u{130}', '\u{131}'].map(|it| ClassUnicodeRange::new(it, it)));
     let mut present = forms_of_i.clone();
     present.intersect(&letters);

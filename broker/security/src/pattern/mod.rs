@@ -8,7 +8,7 @@ mod translate;
 
 use fancy_regex::{Captures, Regex};
 
-/// A pattern that is not valid, or that has no equivalent.
+/// A Java regex that is invalid, or that cannot be translated for the Rust regex engine.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PatternError {
     #[error("{0} is expected")]
@@ -67,12 +67,13 @@ impl Pattern {
         self.general.anywhere.captures_len().saturating_sub(1)
     }
 
-    /// Java's `matches`.
+    /// Whether the whole of `text` matches, like Java's `Matcher.matches`.
     pub(crate) fn matches(&self, text: &str) -> Result<bool, MatchError> {
         self.for_text(text)?.whole.is_match(text).map_err(|_| MatchError)
     }
 
-    /// Java's `replaceAll`, for the first `limit` matches. It also takes an empty match directly after another.
+    /// Replaces the first `limit` matches. As in Java's `replaceAll`, an empty match directly after another match
+    /// is replaced too.
     pub(crate) fn replace(&self, text: &str, replacement: &str, limit: usize) -> Result<String, MatchError> {
         let anywhere = &self.for_text(text)?.anywhere;
         let mut result = String::new();

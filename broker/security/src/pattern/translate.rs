@@ -45,7 +45,7 @@ pub(super) struct Translated {
 }
 
 impl Translated {
-    /// An equivalent for text that has none of the [`LINE_TERMINATORS`].
+    /// A simpler regex that is equivalent on input without [`LINE_TERMINATORS`].
     pub(super) fn for_one_line(&self) -> String {
         self.text.replace(END, r"\z").replace(LINE_END, r"\z")
     }
@@ -288,7 +288,8 @@ impl<'a> Translator<'a> {
     fn class(&mut self, depth: usize) -> Result<Set, PatternError> {
         check_depth(depth)?;
         let is_negated = self.take("^");
-        // The operands of `&&`. A `]` is an ordinary character at the beginning.
+        // Collect the operands of the class intersection operator `&&`. A `]` at the start of the class is a
+        // literal.
         let mut operands: Vec<Set> = Vec::new();
         let mut union: Option<Set> = None;
         loop {
@@ -312,7 +313,8 @@ impl<'a> Translator<'a> {
         Ok(set)
     }
 
-    /// A character, a range or a named set. A hyphen makes a range only between two characters.
+    /// Parses one item of a character class: a character, a range or a predefined class. A hyphen forms a range
+    /// only between two characters.
     fn class_item(&mut self) -> Result<Set, PatternError> {
         let member = self.class_member()?;
         let is_range = self.rest.strip_prefix('-').is_some_and(|after| !after.starts_with(['[', ']']));

@@ -1,4 +1,4 @@
-//! The client's side of an exchange, for any mechanism.
+//! The client side of SASL authentication, for any mechanism.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ pub(super) trait ClientState: Send + Sync {
     fn step(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, AuthenticationError>;
 }
 
-/// Makes the first state of each exchange from the server's host name.
+/// Creates the client's initial state for a SASL authentication, given the server's host name.
 pub(super) type ClientFactory = Arc<dyn Fn(&str) -> Box<dyn ClientState> + Send + Sync>;
 
 /// A login for outgoing connections. Clones share its access token or Kerberos tickets.

@@ -10,7 +10,7 @@ pub struct SettingError {
     pub reason: String,
 }
 
-/// A failed exchange. It displays the cause, which is meant for this side's log only.
+/// A failed SASL authentication. `Display` shows the cause, which is for the local log and not for the peer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{cause}")]
 pub struct AuthenticationError {
@@ -52,7 +52,7 @@ pub(super) fn quoted(text: &str) -> String {
     format!("{:?}", text.chars().take(128).collect::<String>())
 }
 
-/// A message as text.
+/// Decodes a SASL message as UTF-8.
 pub(super) fn utf8(message: &[u8]) -> Result<&str, AuthenticationError> {
     str::from_utf8(message).map_err(|_| AuthenticationError::new("a SASL message is not UTF-8"))
 }

@@ -7,7 +7,7 @@ use super::Secret;
 
 const LINE_ENDS: [char; 2] = ['\n', '\r'];
 
-/// `class flag name=value ...;`
+/// One JAAS login module entry: `class flag name=value ...;`.
 #[derive(Debug)]
 pub(super) struct Entry {
     pub(super) class: String,

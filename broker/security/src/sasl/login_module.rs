@@ -69,7 +69,7 @@ impl LoginModule {
         self.get(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
-    /// The options whose names begin with `prefix`, without it.
+    /// The options whose names begin with `prefix`, with the prefix stripped.
     pub(super) fn with_prefix(&self, prefix: &str) -> BTreeMap<String, Secret> {
         with_prefix(&self.options, prefix).collect()
     }
@@ -91,7 +91,7 @@ fn plain_users(entries: &[Entry]) -> BTreeMap<String, Secret> {
     entries.flat_map(|entry| with_prefix(&entry.options, "user_")).collect()
 }
 
-/// As in Kafka, system properties are not expanded here.
+/// Parses a `sasl.jaas.config` value. As in Kafka, references to system properties are not expanded.
 fn parse_inline(text: &str) -> Result<Vec<Entry>, String> {
     let entries = jaas::parse_entries(text).map_err(|error| error.to_string())?;
     let [entry] = &entries[..] else { return Err("exactly one login module is expected".to_owned()) };
@@ -102,7 +102,7 @@ fn parse_inline(text: &str) -> Result<Vec<Entry>, String> {
 }
 
 fn read_section(path: &str, settings: &Settings<'_>) -> Result<Vec<Entry>, String> {
-    // `-Dname==path` makes it Java's only JAAS file, and the value may be a URL.
+    // Strip a leading `=` (Java's `-Dname==path` syntax) and a `file:` URL scheme to get a plain path.
     let path = expand(path.trim_start_matches('='), settings.properties)?;
     let path = path.strip_prefix("file:").map_or(&*path, |rest| rest.strip_prefix("//").unwrap_or(rest));
     let text = std::fs::read(path).map_err(|error| format!("cannot read {path}: {error}"))?;
@@ -116,7 +116,7 @@ fn read_section(path: &str, settings: &Settings<'_>) -> Result<Vec<Entry>, Strin
 
     let listener = settings.listener.as_deref();
     let name = if listener.is_some() { "KafkaServer" } else { "KafkaClient" };
-    // Java takes an empty section for a missing one.
+    // Prefer the listener's own JAAS section, but ignore it if it is empty, as Java does.
     let own = listener.and_then(|listener| sections.remove(&format!("{listener}.{name}")));
     let own = own.filter(|entries| !entries.is_empty());
     own.or_else(|| sections.remove(name)).ok_or_else(|| format!("{path} has no section {name}"))
@@ -146,7 +146,7 @@ fn check_class(class: &str, properties: &Properties) -> Result<(), String> {
 }
 
 fn choose(mut entries: Vec<Entry>, mechanism: Mechanism) -> Result<Entry, String> {
-    // Java's clients accept either password module for both mechanisms.
+    // Accept both `PlainLoginModule` and `ScramLoginModule` for PLAIN and for SCRAM, as Java clients do.
     let (class, alternative) = match mechanism {
         Mechanism::Plain => (PLAIN, SCRAM),
         Mechanism::ScramSha256 | Mechanism::ScramSha512 => (SCRAM, PLAIN),

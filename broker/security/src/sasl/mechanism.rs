@@ -9,7 +9,7 @@ pub enum Mechanism {
     Plain,
     /// A salted challenge and response with SHA-256 (RFC 7677).
     ScramSha256,
-    /// The same with SHA-512.
+    /// A salted challenge and response with SHA-512.
     ScramSha512,
     /// A signed OAuth 2 access token (RFC 7628).
     OauthBearer,

@@ -1,4 +1,4 @@
-//! The server's side of an exchange, for any mechanism.
+//! The server side of SASL authentication, for any mechanism.
 
 use std::fmt;
 use std::sync::Arc;
@@ -70,7 +70,7 @@ pub(super) trait ServerState: Send + Sync {
     fn step(&mut self, message: &[u8]) -> Result<ServerStep, AuthenticationError>;
 }
 
-/// Makes the first state of each exchange.
+/// Creates the server's initial state for a SASL authentication.
 pub(super) type ServerFactory = Box<dyn Fn() -> Box<dyn ServerState> + Send + Sync>;
 
 /// The enabled mechanisms of one listener.
@@ -143,7 +143,7 @@ fn enabled(settings: &Settings<'_>) -> Result<Vec<Mechanism>, SettingError> {
 /// One authentication of a client.
 pub struct ServerExchange {
     mechanism: Mechanism,
-    /// None after success or failure, so that one challenge permits one attempt.
+    /// The mechanism's state. Cleared on success or failure, so that a client cannot answer one challenge twice.
     state: Option<Box<dyn ServerState>>,
 }
 

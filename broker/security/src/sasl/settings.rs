@@ -133,12 +133,13 @@ impl<'a> Settings<'a> {
         self.find(key).is_some()
     }
 
-    /// The most specific value, unless it is blank.
+    /// The value of `key` under the most specific listener or mechanism prefix that sets it; `None` if blank.
     pub(super) fn get(&self, key: &str) -> Option<&'a str> {
         self.find(key).map(|(_, value)| value.trim()).filter(|value| !value.is_empty())
     }
 
-    /// `key` under the most specific prefix, and the value there.
+    /// Returns `key` with its full listener and mechanism prefix, and that key's value. Shorter prefixes are not
+    /// tried.
     pub(super) fn most_specific(&self, key: &str) -> (String, Option<&'a str>) {
         let key = format!("{}{key}", self.prefixes.first().map_or("", String::as_str));
         let value = self.properties.get(&key).map(|value| value.trim());

@@ -29,7 +29,7 @@ impl TokenKey {
         hmac::sign(&self.key(), token_id.as_bytes()).as_ref().to_vec()
     }
 
-    /// The id that `secret` belongs to. Each comparison takes constant time.
+    /// Finds the token id whose HMAC is `secret`. Each comparison takes constant time.
     pub fn find<'a>(&self, mut ids: impl Iterator<Item = &'a str>, secret: &[u8]) -> Option<&'a str> {
         let key = self.key();
         ids.find(|id| hmac::verify(&key, id.as_bytes(), secret).is_ok())
@@ -51,7 +51,7 @@ impl fmt::Debug for TokenKey {
 /// The `delegation.token.*` settings.
 #[derive(Clone, Debug)]
 pub struct TokenSettings {
-    /// Without a key, tokens are disabled.
+    /// `delegation.token.secret.key`; `None` disables delegation tokens.
     pub key: Option<TokenKey>,
     /// The longest time for which a token can be renewed.
     pub max_lifetime_ms: i64,

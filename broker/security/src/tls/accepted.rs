@@ -1,5 +1,5 @@
-//! Remembers the chains that a trust store has accepted. Peers reconnect with the same chain, and the verdict on it
-//! changes only with the time or with the store, which is replaced together with this cache.
+//! Caches validated certificate chains, so that reconnecting peers skip validation. The result depends only on the
+//! time and the trust store, and replacing the trust store also replaces this cache.
 
 use std::collections::HashMap;
 use std::ops::Range;

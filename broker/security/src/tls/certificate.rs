@@ -1,4 +1,4 @@
-//! The facts of a certificate that are checked, logged or measured.
+//! The certificate fields that are used for validation, logging and metrics.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

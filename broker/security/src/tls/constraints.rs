@@ -39,7 +39,7 @@ fn may_exclude_directory_name(issuer: &X509Certificate<'_>, certificate: &X509Ce
         .any(|base| names.iter().any(|name| name.may_be_within(&base)))
 }
 
-/// Whether a subtree has a minimum or a maximum, which RFC 5280 forbids.
+/// Whether any name constraint of `issuer` sets the `minimum` or `maximum` field, which RFC 5280 forbids.
 fn has_distances(issuer: &X509Certificate<'_>) -> bool {
     let has_only_bases = |value| {
         for subtrees in der::contents(der::contents(value)?.first()?)? {
@@ -99,7 +99,8 @@ fn allow_address(issuer: &X509Certificate<'_>, address: IpAddr) -> bool {
     })
 }
 
-/// `is_within` tells whether the name is in a subtree, and returns `None` for a subtree of another type.
+/// Checks a name against the permitted and excluded name constraints of `issuer`. `is_within` returns whether the
+/// name is in a given subtree, or `None` if the subtree is for another type of name.
 fn allow(issuer: &X509Certificate<'_>, is_within: impl Fn(&GeneralName<'_>) -> Option<bool>) -> bool {
     let constraints = match issuer.name_constraints() {
         Ok(Some(extension)) => extension.value,

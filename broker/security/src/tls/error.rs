@@ -10,7 +10,7 @@ use rustls::{AlertDescription, CertificateError, Error, OtherError};
 pub struct TlsError {
     /// The config key, followed by the file's path if the key names a file.
     pub origin: String,
-    /// The fault.
+    /// A description of what is wrong.
     pub cause: String,
     /// How to fix the problem.
     pub remedy: String,
@@ -44,7 +44,7 @@ impl Fault {
     }
 }
 
-/// A fault of a peer's chain that rustls has no name for.
+/// An error in a peer's certificate chain for which rustls has no `CertificateError` variant.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct InvalidChain(String);

@@ -42,9 +42,10 @@ pub(super) fn matches(
         && issuers.iter().all(|issuer| constraints::allow_host(issuer, &host))
 }
 
-/// Wildcards count only in the first label, and need a domain after them.
+/// Matches `host` against a certificate's DNS name. A wildcard is honoured only in the first label, and only if a
+/// domain follows.
 fn matches_template(host: &str, template: &str, is_public: bool) -> bool {
-    // Java takes only letters, digits and hyphens for a host name.
+    // Reject underscores, because Java allows only letters, digits and hyphens in a host name.
     if host.contains('_') {
         return false;
     }

@@ -65,8 +65,8 @@ fn take_rule<'a>(rest: &mut &'a str) -> Result<Rule, Fault> {
     Ok(Rule::Replace { pattern: pattern.into(), replacement, case })
 }
 
-/// Escapes a reference to a nonexistent capture group, so that it is literal text. Like Kafka, this escapes only
-/// one, and only if the pattern has groups. Any remaining one makes the rule fail when it matches.
+/// Escapes a `$N` reference to a nonexistent capture group, making it literal text. Like Kafka, this escapes only
+/// one such reference, and only if the pattern has groups. Further ones make the rule fail when it is applied.
 fn escape_missing_groups(replacement: &str, group_count: usize) -> String {
     let is_missing = |(position, _): &(usize, &str)| {
         let digit = replacement.get(position + 1..).and_then(|rest| rest.chars().next()?.to_digit(10));

@@ -1,5 +1,5 @@
-//! The rules that Java's TLS adds to RFC 5280, and this crate's minimum strength of algorithms. They only ever
-//! refuse a path that the validator has accepted.
+//! Extra checks on a certificate path that has passed RFC 5280 validation: Java's additional TLS rules, and a
+//! minimum strength for keys and signature algorithms.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use super::error::invalid_chain;
 use super::name::{Canonical, rfc2253};
 
 const ANY_POLICY: Oid<'static> = oid!(2.5.29.32.0);
-/// Netscape's and Microsoft's usages for server gated cryptography, which Java takes for `serverAuth`.
+/// Netscape's and Microsoft's Server Gated Cryptography extended key usages, which Java treats as `serverAuth`.
 const GATED_USAGES: [Oid<'static>; 2] = [oid!(2.16.840.1.113730.4.1), oid!(1.3.6.1.4.1.311.10.3.3)];
 const SIGNATURES: [Oid<'static>; 7] = [
     oids::OID_PKCS1_SHA256WITHRSA,
@@ -166,7 +166,8 @@ fn check_names(
         return Err("has neither a subject nor critical alternative names");
     }
 
-    // Java ignores all alternative names if it cannot parse one, and then judges the common name.
+    // Reject a malformed subject alternative name. Java would ignore all the alternative names and check the
+    // common name instead, so the two could disagree.
     if !alternative_names(certificate).iter().all(is_well_formed) {
         return Err("has a malformed alternative name");
     }
@@ -203,7 +204,8 @@ fn is_absolute_uri(uri: &str) -> bool {
         && rest.split('%').skip(1).all(is_escape)
 }
 
-/// As in Java, the extended key usages of issuers do not count.
+/// Checks that the leaf certificate's key usages allow `role`. As in Java, the issuers' extended key usages are
+/// ignored.
 fn check_purpose(leaf: &X509Certificate<'_>, role: Role) -> Result<(), Error> {
     const USAGES: [Oid<'static>; 3] =
         [oids::OID_X509_EXT_KEY_USAGE, oids::OID_X509_EXT_EXTENDED_KEY_USAGE, oids::OID_X509_EXT_CERT_TYPE];

@@ -1,4 +1,5 @@
-//! Signatures of the handshake. rustls's own helpers read only version 3 certificates, and no RSA-PSS keys.
+//! Creates and verifies TLS handshake signatures. rustls's own helpers support neither pre-v3 X.509 certificates
+//! nor RSA-PSS keys.
 
 use std::sync::Arc;
 
@@ -89,7 +90,7 @@ pub(super) fn verify(
     let (_, candidates) = (algorithms.mapping.iter())
         .find(|(known, _)| *known == scheme && !(is_tls13 && TLS12_ONLY.contains(known)))
         .ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
-    // In TLS 1.3 a scheme also fixes the curve, which is that of its first algorithm.
+    // In TLS 1.3, try only the signature scheme's first algorithm, because the scheme also determines the curve.
     let mut candidates = candidates.iter().take(if is_tls13 { 1 } else { usize::MAX });
     let algorithm = candidates.find(|algorithm| algorithm.public_key_alg_id().as_ref() == key_algorithm);
     match algorithm.map(|it| it.verify_signature(&key.subject_public_key.data, message, signed.signature())) {

@@ -48,7 +48,7 @@ impl Trust {
         Self { origin, is_default, subjects, certificates, authorities, accepted: AcceptedChains::default() }
     }
 
-    /// Checks a peer's certificate, and with `host` also its names.
+    /// Validates a peer's certificate chain. If `host` is given, also verifies the host name.
     pub(super) fn check(
         &self,
         own: &CertificateDer<'_>,
@@ -85,14 +85,15 @@ impl Trust {
     ) -> Result<Range<i64>, Error> {
         let parsed = |der: &CertificateDer<'_>| X509::parse(der).ok_or(CertificateError::BadEncoding);
         let leaf = parsed(own)?;
-        // Peers often send the root too. The store's own copy is used, so it need not be parsed again.
+        // Skip parsing issuers that are already in the trust store, since peers often send the root certificate
+        // too.
         let is_known =
             |der: &&CertificateDer<'_>| self.authorities.iter().any(|it| it.der.as_ref() == der.as_ref());
         let issuers =
             issuers.iter().filter(|der| !is_known(der)).map(parsed).collect::<Result<Vec<_>, _>>()?;
 
-        // AWS-LC follows the first issuer whose name fits and does not go back. Several may have one name, as when
-        // an authority is replaced or cross-signed, so each anchor and both orders of the issuers get an attempt.
+        // Try each trust anchor, with the issuers in both orders. AWS-LC picks the first issuer with a matching
+        // name and never backtracks, but replaced or cross-signed CAs can share a name.
         let mut orders = vec![Vec::from_iter(&issuers)];
         orders.extend((issuers.len() > 1).then(|| issuers.iter().rev().collect()));
         let is_named = |anchor: &&X509| issuers.iter().chain([&leaf]).any(|it| it.names_issuer(anchor));
@@ -110,7 +111,8 @@ impl Trust {
         Err(error)
     }
 
-    /// As in Java, the extensions of a certificate that is itself in the store are not checked.
+    /// Checks the dates and host name of a peer certificate that is itself in the trust store. As in Java, its
+    /// other extensions are not checked.
     fn check_pinned(&self, own: &[u8], host: Option<&ServerName<'_>>, now: UnixTime) -> Result<(), Error> {
         let parsed = parse(own).ok_or(CertificateError::BadEncoding)?;
         let validity =

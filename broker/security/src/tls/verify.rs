@@ -21,7 +21,7 @@ pub(super) struct Verifier {
     pub(super) requires_client: bool,
 }
 
-/// The methods that rustls's two traits have in common.
+/// Implements the methods that rustls's `ServerCertVerifier` and `ClientCertVerifier` have in common.
 macro_rules! handshake_signatures {
     () => {
         fn verify_tls12_signature(

@@ -67,7 +67,7 @@ fn a_resource_is_open_to_everyone_only_while_it_has_no_acl() {
     assert!(allows(&authorizer, BOB, Read, "topic"));
 }
 
-/// CVE-2024-27309.
+/// Guards against Kafka's CVE-2024-27309, in which removing an ACL disabled other ACLs of the same resource.
 #[test]
 fn removing_an_acl_leaves_the_others_of_its_resource() {
     let acls = [acl(Allow, All, "t"), acl(Deny, Read, "t"), acl(Deny, Write, "t")];

@@ -1,4 +1,4 @@
-//! The index decides as a scan of all ACLs does, after any additions and removals.
+//! The indexed authorizer agrees with a linear scan of all ACLs, after any sequence of additions and removals.
 
 use proptest::prelude::*;
 use proptest::sample::select;

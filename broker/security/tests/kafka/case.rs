@@ -1,4 +1,4 @@
-//! One generated configuration with a peer, and Plimsoll's verdict on it.
+//! A test case for comparison with Kafka: a security config, a peer, and whether Plimsoll accepts that peer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ enum Peer {
         version: String,
         /// The peer's host name if it is a server; `None` if it is a client.
         host: Option<String>,
-        /// Whether the verdict also has the chain that the listener serves.
+        /// Whether the test result also includes the certificate chain that the listener presents.
         #[serde(default)]
         reports_chain: bool,
     },

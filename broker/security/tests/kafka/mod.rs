@@ -1,5 +1,5 @@
-//! Compares whom Plimsoll admits with Apache Kafka's recorded verdicts. `system-tests/compat/security/run` generates
-//! the cases and records the verdicts.
+//! Compares the peers that Plimsoll accepts with results recorded from Apache Kafka.
+//! `system-tests/compat/security/run` generates the cases and records Kafka's results.
 
 mod case;
 mod peer;

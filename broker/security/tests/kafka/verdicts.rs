@@ -7,7 +7,7 @@ use super::case::{Cases, Refusal};
 
 const MANUAL: &str = include_str!("../../../../docs/reference/security-differences.md");
 
-/// A recorded file, or a fresh one from the directory `KAFKA_VERDICTS`.
+/// Reads a test data file from the directory `$KAFKA_VERDICTS` if that is set, or else from `tests/kafka`.
 fn read(name: &str) -> String {
     let recorded = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/kafka");
     let directory = PathBuf::from(std::env::var_os("KAFKA_VERDICTS").unwrap_or(recorded.into()));
@@ -35,7 +35,8 @@ fn plimsoll_admits_whom_kafka_admits() {
         let name = case.name.as_str();
         let kafka = verdicts[name];
         let plimsoll = cases.run(case).map(|verdict| verdict.replace('\n', "\\n"));
-        // With a key store in which it finds no key, Kafka starts but serves nobody.
+        // Treat a refusal in a key store case like a failed start: if Kafka finds no key in the store, it starts
+        // but refuses every client.
         let serves_nobody =
             kafka == "does not start" || (kafka == "refused" && name.starts_with("keystore/"));
         let is_expected = match &plimsoll {

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::fixture::now_s;
 
 pub(crate) struct Provider {
-    /// The id and the key that sign now. Only this key is published.
+    /// The current signing key and its key id. The JWKS contains only this key.
     key: Mutex<(String, EcdsaKeyPair)>,
     pub(crate) is_down: Mutex<bool>,
     pub(crate) requests: Mutex<Vec<HttpRequest>>,

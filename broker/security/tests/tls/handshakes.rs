@@ -5,7 +5,7 @@ use security::tls::{ClientAuth, TlsContext, explain};
 
 use super::support::{Files, NEW_KEY, shake_hands};
 
-/// Returns the version and cipher suite, or the first error of either end.
+/// Runs a handshake. Returns the negotiated TLS version and cipher suite, or the first error on either side.
 fn handshake(
     server: &TlsContext,
     client_auth: ClientAuth,

@@ -29,7 +29,8 @@ pub(crate) fn shake_hands<'a>(
 pub(crate) struct Files(TempDir);
 
 impl Files {
-    /// Has `ca.pem`, and `node.pem` with `node.key` for `localhost`.
+    /// Creates a temporary directory with a CA (`ca.pem`), and a `localhost` certificate and key (`node.pem`,
+    /// `node.key`).
     pub(crate) fn new() -> Self {
         let files = Self(tempfile::tempdir().unwrap());
         files.run(&format!("openssl req -x509 {NEW_KEY} -subj /CN=ca -keyout ca.key -out ca.pem"));
@@ -59,7 +60,8 @@ impl Files {
         std::fs::read_to_string(self.path(name)).unwrap()
     }
 
-    /// Loads a key store that trusts `ca.pem`. A location in `more` is a file of this directory.
+    /// Loads the key store `store`, with `ca.pem` as the trust store. `more` holds extra settings, whose
+    /// `*.location` paths are relative to the test directory.
     pub(crate) fn load(&self, store: &str, more: &[(&str, &str)]) -> Result<TlsContext, TlsError> {
         let common = [("ssl.keystore.location", store), ("ssl.truststore.location", "ca.pem")];
         let settings = common.iter().chain(more).map(|(key, value)| {

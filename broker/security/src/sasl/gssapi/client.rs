@@ -55,7 +55,8 @@ fn store_options(module: &LoginModule) -> Result<Vec<(&'static str, String)>, Se
 }
 
 struct Client {
-    /// Locked while tickets are requested, so that connections share them.
+    /// The Kerberos credentials. The lock is held while requesting tickets, so that concurrent connections reuse
+    /// them.
     source: Arc<Mutex<CredentialSource>>,
     service: String,
     context: Context,

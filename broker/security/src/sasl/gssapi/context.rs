@@ -59,8 +59,8 @@ impl Context {
         Ok((client.text()?, reply))
     }
 
-    /// One step towards a mutually authenticated context. Returns whether that is complete, and the token to
-    /// send.
+    /// Runs one `gss_init_sec_context` step with mutual authentication. Returns whether the context is
+    /// established, and the token to send to the server.
     pub(super) fn initiate(
         &mut self,
         credential: &Credential,

@@ -8,7 +8,7 @@ use super::library::{Buffer, Handle, Library, Oid, OidSet, Store};
 /// `GSS_C_INDEFINITE`.
 const LIFETIME_MAX: u32 = u32::MAX;
 
-/// A name. A null handle stands for the default.
+/// An owned GSSAPI name (`gss_name_t`). A null handle selects the default principal.
 pub(super) struct Name {
     library: &'static Library,
     pub(super) handle: Handle,
@@ -51,7 +51,8 @@ pub(super) enum Usage {
     Accept = 2,
 }
 
-/// The place of a principal's keys or tickets. It is read for each exchange, so a keytab can be replaced.
+/// The location of a principal's keytab or ticket cache. It is reread for each authentication, so a keytab can be
+/// replaced without a restart.
 pub(super) struct CredentialSource {
     pub(super) library: &'static Library,
     pub(super) usage: Usage,

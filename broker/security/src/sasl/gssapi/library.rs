@@ -8,7 +8,7 @@ const FILE: &str = "libgssapi_krb5.so.2";
 /// The bits of a major status that report an error.
 const ERROR_BITS: u32 = 0xffff_0000;
 
-/// A name, a credential or a context.
+/// An opaque GSSAPI pointer to a name, a credential or a security context.
 pub(super) type Handle = *mut c_void;
 
 #[repr(C)]
@@ -33,11 +33,11 @@ pub(super) struct Oid {
 }
 
 impl Oid {
-    /// 1.2.840.113554.1.2.2
+    /// The Kerberos 5 mechanism, OID 1.2.840.113554.1.2.2.
     pub(super) const KERBEROS: Self = Self::of(b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02");
-    /// 1.2.840.113554.1.2.2.1
+    /// `GSS_KRB5_NT_PRINCIPAL_NAME`, OID 1.2.840.113554.1.2.2.1.
     pub(super) const PRINCIPAL_NAME: Self = Self::of(b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01");
-    /// 1.2.840.113554.1.2.1.4
+    /// `GSS_C_NT_HOSTBASED_SERVICE`, OID 1.2.840.113554.1.2.1.4.
     pub(super) const SERVICE_NAME: Self = Self::of(b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x01\x04");
 
     const fn of(der: &'static [u8]) -> Self {
@@ -141,7 +141,8 @@ impl Library {
         bytes
     }
 
-    /// `kind` is 1 for a major status and 2 for a minor one. The text may quote a peer's ticket.
+    /// Describes a GSSAPI status code. `kind` is 1 for a major status and 2 for a minor one. The text is
+    /// sanitized, because it may quote a peer's ticket.
     fn status_text(&self, status: u32, kind: c_int) -> String {
         let mut text = Buffer::EMPTY;
         // SAFETY: all outputs are valid for writing, and the mechanism may be null.

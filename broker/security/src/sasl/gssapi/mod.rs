@@ -18,7 +18,7 @@ pub(super) use server::server;
 /// layer.
 const NO_SECURITY_LAYER: [u8; 4] = [1, 0, 0, 0];
 
-/// Whether an unwrapped offer or choice includes "no security layer".
+/// Whether a security layer negotiation message (RFC 4752) has the "no security layer" bit set.
 fn allows_no_layer(message: &[u8]) -> bool {
     matches!(message, [layers, _, _, _, ..] if layers & 1 == 1)
 }

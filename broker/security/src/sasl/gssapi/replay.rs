@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use aws_lc_rs::digest::{SHA256, digest};
 use parking_lot::Mutex;
 
-/// An authenticator is valid for five minutes before and after its time, Kerberos' default clock skew.
+/// How long the replay cache keeps an authenticator: twice Kerberos' default clock skew of five minutes.
 const RETENTION: Duration = Duration::from_secs(10 * 60);
-/// Only clients with a valid ticket add entries. Beyond this number the oldest are dropped.
+/// The replay cache's capacity, beyond which the oldest entries are evicted. Only valid tickets add entries.
 const ENTRIES_MAX: usize = 1 << 20;
 
 /// The replay cache key: a digest of the encrypted authenticator only, because an attacker can change the rest of
@@ -34,14 +34,14 @@ impl Fingerprint {
         }
         let mut encrypted = take(&mut take(&mut request, 0xa4)?, 0x30)?;
         take(&mut encrypted, 0xa0)?;
-        // The key version is optional.
+        // Skip the optional key version number (`kvno`).
         let _ = take(&mut encrypted, 0xa1);
         let cipher = take(&mut take(&mut encrypted, 0xa2)?, 0x04)?;
         digest(&SHA256, cipher).as_ref().first_chunk().copied().map(Self)
     }
 
-    /// Records the use, and returns whether it is the first. All listeners share the cache, because they may
-    /// share a principal.
+    /// Adds this authenticator to the replay cache, and returns false if it was already there. All listeners share
+    /// the cache, because they may share a service principal.
     pub(super) fn is_first_use(self) -> bool {
         static CACHE: LazyLock<Mutex<Cache>> = LazyLock::new(Mutex::default);
         let mut cache = CACHE.lock();

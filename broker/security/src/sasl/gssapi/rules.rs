@@ -15,7 +15,7 @@ pub struct NameRules {
 
 #[derive(Debug)]
 enum Rule {
-    /// The first component of any principal in the default realm.
+    /// The `DEFAULT` rule: maps a principal in the default realm to its first component.
     Default,
     Custom(Box<CustomRule>),
 }
@@ -23,7 +23,7 @@ enum Rule {
 #[derive(Debug)]
 struct CustomRule {
     components: usize,
-    /// `$0` is the realm, and `$1` and `$2` are the components.
+    /// The rule's format string, in which `$0` is the realm and `$1` and `$2` are the principal's components.
     format: String,
     filter: Option<Pattern>,
     /// The pattern, its replacement, and the number of replacements.
@@ -49,7 +49,8 @@ impl NameRules {
         Ok(Self { default_realm, rules: rules.iter().map(parse).collect::<Result<_, _>>()? })
     }
 
-    /// The user name of `name[/host]@REALM`, if a rule gives one that has neither `/` nor `@`.
+    /// Maps `name[/host]@REALM` to a user name. Returns `None` if no rule matches or the result contains `/` or
+    /// `@`.
     #[must_use]
     pub fn short_name(&self, principal: &str) -> Option<String> {
         // Reject a principal with a backslash, because an escaped `@` or `/` would be parsed as a separator.

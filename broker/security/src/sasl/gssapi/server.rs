@@ -49,7 +49,7 @@ struct Acceptor {
 struct Server {
     acceptor: Arc<Acceptor>,
     context: Context,
-    /// Set once the ticket is accepted.
+    /// The client's user name, set once its Kerberos ticket has been accepted.
     user: Option<String>,
     /// Whether the security layers have been offered.
     has_offered: bool,

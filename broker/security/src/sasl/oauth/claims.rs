@@ -68,7 +68,7 @@ impl ClaimRules {
         Ok(Identity { expires_ms: Some(expires_ms), ..Identity::user(subject) })
     }
 
-    /// Returns the expiry in milliseconds.
+    /// Validates the `exp`, `iat` and `nbf` claims, and returns the token's expiry in Unix milliseconds.
     fn check_times(&self, claims: &Object, now_s: i64) -> Result<i64, ClaimError<'static>> {
         let expires_s = seconds(claims, "exp")?.ok_or(ClaimError::Invalid("exp"))?;
         let issued_s = seconds(claims, "iat")?.filter(|time| *time >= 0).ok_or(ClaimError::Invalid("iat"))?;
@@ -110,7 +110,7 @@ impl ClaimRules {
         if is_expected { Ok(()) } else { Err(ClaimError::Audience) }
     }
 
-    /// No ACL depends on a scope, but Kafka refuses a blank one and one that is listed twice.
+    /// Rejects blank or duplicate scopes, as Kafka does, although scopes play no part in authorization.
     fn check_scopes(&self, claims: &Object) -> Result<(), ClaimError<'_>> {
         let scopes = match claims.get(&self.scope_claim) {
             Some(Value::Array(scopes)) => scopes.as_slice(),

@@ -34,7 +34,7 @@ pub(super) fn object(json: &[u8]) -> Option<Object> {
 /// The error for a JSON field of the wrong type.
 pub(super) struct WrongType;
 
-/// A member that must be a string if it is present. `null` counts as absent.
+/// Reads an optional string field of a JSON object. `null` counts as absent.
 pub(super) fn text<'a>(object: &'a Object, name: &str) -> Result<Option<&'a str>, WrongType> {
     match object.get(name) {
         None | Some(Value::Null) => Ok(None),
@@ -42,7 +42,7 @@ pub(super) fn text<'a>(object: &'a Object, name: &str) -> Result<Option<&'a str>
     }
 }
 
-/// A member that must be an array of strings if it is present. `null` counts as absent.
+/// Reads an optional string array field of a JSON object. `null` counts as absent.
 pub(super) fn texts<'a>(object: &'a Object, name: &str) -> Result<Option<Vec<&'a str>>, WrongType> {
     match object.get(name) {
         None | Some(Value::Null) => Ok(None),

@@ -1,4 +1,5 @@
-//! Keeps a provider's keys current. A login reloads them when they are old or lack its key id.
+//! Caches an identity provider's JWKS. A login triggers a reload if the cache is stale or lacks the token's key
+//! id.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,7 +23,8 @@ pub(super) struct KeyCache {
     backoff_max: Duration,
     /// The keys, and the time of their loading.
     current: Mutex<(Arc<KeySet>, Instant)>,
-    /// The time of the last reload, and the pause after it. Held during a reload.
+    /// The time of the last reload attempt, and the minimum delay before the next. The lock is held during a
+    /// reload.
     last_attempt: Mutex<(Instant, Duration)>,
 }
 

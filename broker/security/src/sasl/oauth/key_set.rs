@@ -24,7 +24,7 @@ struct Key {
 }
 
 impl KeySet {
-    /// Skips keys for encryption, symmetric keys and unknown kinds, since providers publish those too.
+    /// Parses a JWKS document. Encryption keys, symmetric keys and unknown key types are skipped.
     pub(super) fn parse(json: &[u8]) -> Result<Self, String> {
         let document = encoding::object(json);
         let keys = document.as_ref().and_then(|document| document.get("keys")?.as_array()).ok_or(
@@ -65,7 +65,8 @@ impl KeySet {
 
 impl Key {
     fn parse(jwk: &Object) -> Option<Self> {
-        // The outer `None` is a member of the wrong type, which makes the key invalid.
+        // Reads a string field: `Some(None)` if it is absent, and `None` if it has the wrong type, which rejects
+        // the key.
         let member = |name| encoding::text(jwk, name).ok().map(|value| value.map(str::to_owned));
         if member("use")?.is_some_and(|purpose| purpose != "sig")
             || encoding::texts(jwk, "key_ops").ok()?.is_some_and(|operations| !operations.contains(&"verify"))

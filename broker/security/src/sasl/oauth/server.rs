@@ -27,7 +27,8 @@ pub(in crate::sasl) fn server(
 
 struct Server {
     validator: Arc<Validator>,
-    /// A refused token is first reported in a challenge. The exchange fails at the client's acknowledgement.
+    /// The pending error for a rejected token. RFC 7628 has the server send an error challenge first, and fail
+    /// only after the client acknowledges it.
     failure: Option<AuthenticationError>,
 }
 
@@ -55,7 +56,8 @@ impl ServerState for Server {
     }
 }
 
-/// The header and the token, by Kafka's grammar. Extensions are ignored, as by Kafka's validator.
+/// Parses the client's first message into its GS2 header and bearer token. SASL extensions are ignored, as in
+/// Kafka's validator.
 fn parse(message: &str) -> Option<(Header<'_>, &str)> {
     let (header, rest) =
         split_header(message).filter(|(header, _)| header.text.starts_with('n') && header.text.is_ascii())?;

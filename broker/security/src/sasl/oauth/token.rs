@@ -33,7 +33,7 @@ impl Algorithm {
     }
 }
 
-/// The members of a header, and of a key, that hold a certificate's SHA-1 and SHA-256 thumbprints.
+/// The JWT header and JWK fields that hold a certificate's SHA-1 and SHA-256 thumbprints.
 pub(super) const THUMBPRINTS: [&str; 2] = ["x5t", "x5t#S256"];
 
 pub(super) struct Token<'a> {

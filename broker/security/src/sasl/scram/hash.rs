@@ -42,7 +42,7 @@ impl ScramHash {
         hmac::sign(&hmac::Key::new(self.algorithms().1, key), data.as_bytes()).as_ref().to_vec()
     }
 
-    /// `SaltedPassword`. This takes milliseconds.
+    /// Derives RFC 5802's `SaltedPassword` with PBKDF2, which takes milliseconds of CPU time.
     #[must_use]
     pub fn salted_password(self, password: &str, salt: &[u8], iterations: i32) -> Vec<u8> {
         let (digest, _, algorithm) = self.algorithms();
@@ -71,7 +71,7 @@ impl ScramHash {
         }
     }
 
-    /// `ClientProof`, and the `ServerSignature` that the client expects in return.
+    /// Computes RFC 5802's `ClientProof`, and the `ServerSignature` that the client expects in return.
     #[must_use]
     pub fn prove(self, salted: &[u8], auth_message: &str) -> (Vec<u8>, Vec<u8>) {
         let client_key = self.hmac(salted, "Client Key");
@@ -79,7 +79,7 @@ impl ScramHash {
         (xor(&client_key, &signature), self.hmac(&self.hmac(salted, "Server Key"), auth_message))
     }
 
-    /// `ServerSignature`, if the client's proof is right.
+    /// Verifies the client's proof, and returns RFC 5802's `ServerSignature` if the proof is valid.
     #[must_use]
     pub fn verify(
         self,

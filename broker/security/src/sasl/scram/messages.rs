@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-/// The longest first message. The server keeps it until the exchange ends.
+/// The size limit of the SCRAM client-first message, which the server holds in memory during authentication.
 const FIRST_BYTES_MAX: usize = 64 << 10;
 
 /// The GS2 header (RFC 5801), which also begins an OAUTHBEARER message.

@@ -46,7 +46,7 @@ struct Challenge {
     header: String,
     client_nonce: String,
     nonce: String,
-    /// The first message of each side.
+    /// The client-first and server-first messages, which form the start of SCRAM's `AuthMessage`.
     transcript: String,
 }
 

@@ -22,7 +22,7 @@ pub(in crate::tls) enum Digest {
 }
 
 impl Digest {
-    /// A static object of the library.
+    /// AWS-LC's static descriptor of this digest.
     fn get(self) -> *const sys::EVP_MD {
         let getter = match self {
             Self::Md5 => sys::EVP_md5,
@@ -111,7 +111,7 @@ impl Digest {
     }
 }
 
-/// `costs` are N, r and p of RFC 7914.
+/// Derives a key with scrypt. `costs` holds the parameters N, r and p of RFC 7914.
 pub(in crate::tls) fn scrypt(
     password: &[u8],
     salt: &[u8],
@@ -138,7 +138,7 @@ pub(in crate::tls) fn scrypt(
     succeeded(status).map(|()| key)
 }
 
-/// The block ciphers are in CBC mode.
+/// A cipher that a key store may be encrypted with. Block ciphers use CBC mode.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::tls) enum Cipher {
     Aes128,
@@ -154,7 +154,7 @@ pub(in crate::tls) enum Cipher {
 }
 
 impl Cipher {
-    /// A static object of the library.
+    /// AWS-LC's static descriptor of this cipher.
     fn get(self) -> *const sys::EVP_CIPHER {
         let getter = match self {
             Self::Aes128 => sys::EVP_aes_128_cbc,

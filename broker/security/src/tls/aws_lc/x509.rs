@@ -43,7 +43,7 @@ impl X509 {
         is_authority
     }
 
-    /// Whether its issuer's name is the subject of `other`.
+    /// Whether this certificate's issuer name equals the subject name of `other`.
     pub(in crate::tls) fn names_issuer(&self, other: &Self) -> bool {
         // SAFETY: the certificate is valid, and owns the name.
         let issuer = unsafe { sys::X509_get_issuer_name(self.parsed.get()) };
@@ -53,7 +53,7 @@ impl X509 {
         unsafe { sys::X509_NAME_cmp(issuer, subject) == 0 }
     }
 
-    /// Whether the key of `issuer` made its signature.
+    /// Whether this certificate's signature verifies with the public key of `issuer`.
     pub(in crate::tls) fn is_signed_by(&self, issuer: &Self) -> bool {
         // SAFETY: the certificate is valid, and owns the key.
         let key = unsafe { sys::X509_get0_pubkey(issuer.parsed.get()) };
@@ -152,7 +152,7 @@ pub(in crate::tls) fn validate<'a>(
 
 /// Sets the options of an initialized context.
 fn configure(context: &Owned<sys::X509_STORE_CTX>, now_s: i64) -> Result<(), PathError> {
-    // As in Java, an anchor need not be self-signed.
+    // `PARTIAL_CHAIN` allows a trust anchor that is not self-signed, as Java does.
     const FLAGS: c_ulong = (sys::X509_V_FLAG_PARTIAL_CHAIN | sys::X509_V_FLAG_POLICY_CHECK) as c_ulong;
     // Do not let AWS-LC check the common name against name constraints: the `constraints` module applies Java's
     // rule instead.
@@ -177,8 +177,8 @@ fn configure(context: &Owned<sys::X509_STORE_CTX>, now_s: i64) -> Result<(), Pat
     if is_added { Ok(()) } else { Err(PathError::OUT_OF_MEMORY) }
 }
 
-/// In RFC 5280 and in Java the anchor is not part of the path, so its dates and unknown extensions do not count.
-/// AWS-LC reports these errors only after it has reached the anchor, which is then the last certificate.
+/// A verification callback that ignores the trust anchor's validity dates and unknown critical extensions, as RFC
+/// 5280 and Java do. AWS-LC reports these errors only once the chain is built, so the anchor is its last element.
 ///
 /// # Safety
 /// `context` must be in the course of `X509_verify_cert`.

@@ -5,7 +5,7 @@ use x509_parser::asn1_rs::{Any, FromBer as _, Oid, Tag};
 /// The maximum nesting of constructed strings, which bounds the recursion. Real key stores use one level.
 const STRING_DEPTH_MAX: usize = 8;
 
-/// One element. Each accessor returns `None` if it has another type or is malformed.
+/// An ASN.1 element. The accessors return `None` if the element has the wrong type or is malformed.
 #[derive(Clone)]
 pub(super) struct Element<'a>(Any<'a>);
 

@@ -50,7 +50,7 @@ fn entry<'a>(rest: &mut &'a [u8], version: u32) -> Option<Entry<'a>> {
     Some(Entry { encrypted_key, chain: (0..count).map(certificate).collect::<Option<_>>()? })
 }
 
-/// Takes the bytes that follow a length of `width` bytes.
+/// Reads a length-prefixed field whose length prefix is `width` bytes wide.
 fn field<'a>(rest: &mut &'a [u8], width: usize) -> Option<&'a [u8]> {
     let length = usize::try_from(rest.try_get_uint(width).ok()?).ok()?;
     rest.split_off(..length)

@@ -17,7 +17,7 @@ use super::{Settings, setting};
 use crate::jvm;
 
 const STORE_BYTES_MAX: u64 = 16 << 20;
-/// The system's certificate authorities stand in for Java's `cacerts`.
+/// The usual paths of the system CA bundle, which is used in place of Java's default `cacerts` trust store.
 const SYSTEM_BUNDLES: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"];
 
@@ -142,7 +142,7 @@ fn read(path: &str) -> Result<Vec<u8>, Fault> {
             "Check the path, and that this process may read it",
         )
     };
-    // Opening a FIFO would block, and a device may never end.
+    // Accept only regular files: opening a FIFO would block, and reading a device may never reach EOF.
     let metadata = Path::new(path).metadata().map_err(unreadable)?;
     if !metadata.is_file() || metadata.len() > STORE_BYTES_MAX {
         return Err(Fault::new("this is not a regular file of up to 16 MiB", "Check the path"));
@@ -208,7 +208,8 @@ fn keys_of(
     }
 }
 
-/// As in Java, a key entry contributes its own certificate, but not its issuers.
+/// Reads the trusted certificates from a store. As in Java, a private key entry's leaf certificate is trusted too,
+/// but not the rest of its chain.
 fn trusted_of(bytes: &[u8], password: Option<&str>, password_key: &str) -> Result<Chain, Fault> {
     match format(bytes)? {
         Format::Pem => pem::certificates(&String::from_utf8_lossy(bytes)),

@@ -59,7 +59,7 @@ pub(super) enum Failure {
 }
 
 impl Failure {
-    /// `key` is the setting that holds the password.
+    /// Converts the failure into a cause and a remedy for the operator. `key` is the password's config key.
     pub(super) fn explain(self, key: &str) -> Fault {
         match self {
             Self::Malformed => Fault::damaged("not a valid PKCS12 store or PKCS#8 key"),
@@ -171,7 +171,8 @@ pub(super) fn check_mac(mac: &Element<'_>, content: &[u8], password: &str) -> Re
     if is_intact { Ok(()) } else { Err(Failure::WrongPassword) }
 }
 
-/// A password in UTF-16 with a terminator. Some writers encode the empty password as no bytes at all.
+/// The password encodings to try: NUL-terminated UTF-16BE and, for an empty password, also an empty byte string,
+/// which some tools use.
 fn encodings(password: &str) -> impl Iterator<Item = Vec<u8>> {
     let terminated = password.encode_utf16().chain([0]).flat_map(u16::to_be_bytes).collect();
     std::iter::once(terminated).chain(password.is_empty().then(Vec::new))

@@ -27,8 +27,8 @@ fn decode(body: &str) -> Result<Vec<u8>, Fault> {
     STANDARD_PAD_INDIFFERENT.decode(text).map_err(|_| Fault::damaged("invalid Base64"))
 }
 
-/// Also takes the labels `X509 CERTIFICATE` and `TRUSTED CERTIFICATE`. The latter has OpenSSL's trust settings after
-/// the certificate, which Java ignores too.
+/// Parses the certificates in PEM text, including `X509 CERTIFICATE` and `TRUSTED CERTIFICATE` sections. As in
+/// Java, the OpenSSL trust settings at the end of the latter are ignored.
 pub(super) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, Fault> {
     let certificate = |(_, body)| {
         let mut der = decode(body)?;

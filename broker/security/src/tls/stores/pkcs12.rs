@@ -40,7 +40,8 @@ pub(super) struct Store {
 }
 
 impl Store {
-    /// As in Java, without a password the integrity is not checked and encrypted parts are left out.
+    /// Parses a PKCS12 store. As in Java, without a password the MAC is not checked and encrypted parts are
+    /// skipped.
     pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<Self, Failure> {
         let [_version, content, mac @ ..] = &need(need(Element::parse(bytes))?.children())?[..] else {
             return Err(Failure::Malformed);
@@ -93,7 +94,8 @@ impl Store {
         Some(())
     }
 
-    /// The keys that one of `passwords` decrypts with their chains, in the order of their aliases.
+    /// Decrypts the private keys, trying each of `passwords`. Returns them with their certificate chains, sorted
+    /// by alias.
     pub(super) fn keys(&self, passwords: &[&str]) -> Result<Vec<(PrivateKeyDer<'static>, Chain)>, Failure> {
         let mut bags = Vec::from_iter(&self.keys);
         bags.sort_by_key(|bag| &bag.alias);
