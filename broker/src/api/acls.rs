@@ -13,7 +13,8 @@ use wire::records::metadata::AccessControlEntryRecord;
 
 use super::policy::Authorization;
 
-/// The longest resource name for which each prefix is looked up, since that takes quadratic time.
+/// The longest resource name for which a `MATCH` filter looks up every prefix in the ACL index. The cost is
+/// quadratic in the name's length.
 const PREFIXES_MAX: usize = 256;
 
 pub(super) fn security_disabled() -> ApiError {

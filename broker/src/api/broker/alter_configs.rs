@@ -1,4 +1,4 @@
-//! AlterConfigs: checks what only this broker can, and forwards the rest to the controller.
+//! AlterConfigs: runs the checks that need this broker's local state, then forwards to the controller.
 
 use std::sync::Arc;
 

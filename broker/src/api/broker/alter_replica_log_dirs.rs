@@ -83,7 +83,7 @@ async fn relocate(broker: &Broker, partition: &TopicPartition, to: DirectoryId) 
         RelocateError::UnknownPartition(_) if !exists(broker, partition) => {
             ResponseError::UnknownTopicOrPartition
         }
-        // Kafka's tool retries this error until a newly assigned replica exists.
+        // `kafka-reassign-partitions` retries on REPLICA_NOT_AVAILABLE until a newly assigned replica exists.
         RelocateError::UnknownPartition(_) => ResponseError::ReplicaNotAvailable,
         RelocateError::UnknownDirectory(_) => ResponseError::LogDirNotFound,
         RelocateError::Unavailable(_) | RelocateError::Stopped => ResponseError::KafkaStorageError,

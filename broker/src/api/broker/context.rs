@@ -59,7 +59,7 @@ pub struct Broker {
     pub(crate) telemetry: Telemetry,
     /// The disk usage forecasts and disk watermarks of the log directories.
     pub(crate) pressure: Arc<Pressure>,
-    /// Absent without `remote.log.storage.system.enable`.
+    /// Tiered storage; `None` unless `remote.log.storage.system.enable` is set.
     pub(crate) tiering: Option<Arc<Tiering>>,
     /// The errors that the handlers have returned.
     pub(crate) request_errors: Arc<RequestErrors>,
@@ -90,7 +90,7 @@ impl Broker {
         while !self.authorization.is_loaded() && metadata.changed().await.is_ok() {}
     }
 
-    /// This broker's current configs at every level.
+    /// This broker's configs by source: per-broker dynamic, cluster-wide dynamic and static.
     #[must_use]
     pub fn levels(&self, image: &MetadataImage) -> Levels {
         Levels::of(&self.properties, image, Some(self.node_id))

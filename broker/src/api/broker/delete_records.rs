@@ -85,7 +85,7 @@ async fn delete(
     let start = match requested.offset {
         HIGH_WATERMARK => committed,
         offset if (0..=committed.0).contains(&offset) => Offset(offset),
-        // A new leader may not know yet that the offset is committed.
+        // Return a retriable error: the offset may be committed, but a new leader's high watermark can lag behind.
         offset if (0..=log.end_offset().0).contains(&offset) && !partition.knows_committed() => {
             return Err(ResponseError::LeaderNotAvailable);
         }

@@ -48,8 +48,8 @@ pub(super) async fn handle(
     let request_time = context.request_time();
     if let Some(account) = context.account(Quota::Fetch) {
         context.charge(Quota::Fetch, 0);
-        // Throttle a full fetch up front, so that a client cannot escape its quota by reconnecting. An
-        // incremental fetch has already waited on its connection.
+        // If the client is over its quota, answer a full fetch with only the throttle time, so that reconnecting
+        // does not bypass the quota. An incremental fetch has already been delayed on its connection.
         if let (throttle_time_ms @ 1.., ..=0) = (context.throttle.time_ms(), request.session_epoch) {
             return FetchResponse::default().with_throttle_time_ms(throttle_time_ms).into();
         }

@@ -46,7 +46,7 @@ pub(super) async fn handle(
         .with_port(found.port)
 }
 
-/// The internal topic for a key that the client may look up.
+/// Authorizes a coordinator lookup, and returns the internal topic for the key type, such as `__consumer_offsets`.
 fn topic_of(access: &Access, version: i16, kind: i8, key: &str) -> Result<&'static str, ResponseError> {
     match kind {
         GROUP => access.check(Describe, Resource::group(key)).map(|()| OFFSETS_TOPIC),

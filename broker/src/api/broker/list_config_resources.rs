@@ -35,7 +35,7 @@ pub(super) async fn handle(
         .configured()
         .filter(|resource| matches!(resource, ConfigResource::ClientMetrics(_) | ConfigResource::Group(_)));
     found.extend(configured.map(|resource| (resource.kind(), resource.name())));
-    // Version 0 was ListClientMetricsResources.
+    // Version 0 of this API, then named ListClientMetricsResources, lists only client metrics resources.
     let requested = if context.api_version == 0 { vec![CLIENT_METRICS] } else { request.resource_types };
     let requested = BTreeSet::from_iter(requested);
     let listed = found.into_iter().filter(|(kind, _)| requested.is_empty() || requested.contains(kind)).map(

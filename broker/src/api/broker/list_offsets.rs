@@ -67,7 +67,7 @@ pub(super) async fn handle(
                     ListOffsetsPartitionResponse { timestamp, offset, leader_epoch, ..response }
                 }
                 Err(error) => {
-                    // OFFSET_NOT_AVAILABLE exists from version 5 on.
+                    // Use LEADER_NOT_AVAILABLE before version 5, which introduced OFFSET_NOT_AVAILABLE.
                     let error = match error {
                         ResponseError::OffsetNotAvailable if context.api_version < 5 => {
                             ResponseError::LeaderNotAvailable
@@ -118,8 +118,8 @@ async fn find(
         (true, false) => reached.high_watermark,
         (true, true) => reached.last_stable,
     };
-    // A new leader's high watermark may be behind its predecessor's. Returning it would make the end offset
-    // go backwards (KIP-207).
+    // Withhold the latest offset from consumers until a new leader's high watermark has caught up, so that the
+    // offset never appears to go backwards (KIP-207).
     let end_is_known = !consumer || partition.knows_committed();
 
     let at = |offset: Offset| (-1, offset, log.epoch_at(offset).unwrap_or(LeaderEpoch::NONE));
@@ -145,7 +145,8 @@ async fn find(
 
     match found {
         Some(found) if found.offset < end => {
-            // The record with the largest timestamp may lie before the first epoch that the log still knows.
+            // Fall back to the batch's own leader epoch, because the record may precede the leader epoch cache's
+            // first entry.
             let epoch = log.epoch_at(found.offset).unwrap_or(found.leader_epoch);
             Ok((found.timestamp_ms, found.offset, epoch))
         }

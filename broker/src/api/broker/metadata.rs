@@ -106,7 +106,7 @@ fn distinct(mut requested: Vec<MetadataRequestTopic>) -> Vec<MetadataRequestTopi
     requested
 }
 
-/// The topics that did not exist when a request that allows their creation arrived.
+/// The outcome of auto-creating the topics that a Metadata request names but that do not exist.
 #[derive(Default)]
 struct Missing {
     /// The topics that were just auto-created. As in Kafka, they are reported as unknown, and their leaders create

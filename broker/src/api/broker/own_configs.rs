@@ -20,7 +20,8 @@ pub(super) fn validator(broker: &Broker) -> Validator<'_, impl Fn() -> Levels> {
     }
 }
 
-/// `added` has each key with its value, and whether the value is appended to the present one.
+/// Validates a config change against this broker's log directories and listeners. Each item of `added` is a key, a
+/// value, and whether the operation is APPEND.
 pub(super) fn check<'a>(
     broker: &Broker,
     kind: i8,

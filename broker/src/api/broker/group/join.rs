@@ -32,7 +32,7 @@ pub(in crate::api::broker) async fn handle(
 
 fn finish(mut response: JoinGroupResponse, context: &RequestContext) -> JoinGroupResponse {
     if context.api_version < 7 {
-        // The field is not nullable in this version.
+        // Send an empty string, because `protocol_name` is not nullable in older JoinGroup versions.
         response.protocol_name.get_or_insert_default();
     } else {
         response.protocol_name.take_if(|name| name.is_empty());

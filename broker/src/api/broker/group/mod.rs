@@ -43,8 +43,8 @@ pub(super) fn error_code(outcome: Result<(), ResponseError>) -> i16 {
     outcome.map_or_else(|error| error.code(), |()| 0)
 }
 
-/// The bits of the operations that the caller may perform on a group, if it asks. Without an authorizer these
-/// are READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS.
+/// A group's `authorized_operations` bit field without an authorizer: READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS and
+/// ALTER_CONFIGS. `i32::MIN` if the client did not request it.
 pub(super) fn authorized_operations(is_requested: bool) -> i32 {
     if is_requested { 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11 } else { i32::MIN }
 }
@@ -109,7 +109,7 @@ pub(super) struct Committing<'a, T> {
 }
 
 impl<'a, T> Committing<'a, T> {
-    /// A retention time of -1 leaves it to the broker's configuration.
+    /// Starts an empty offset commit. A `retention_time_ms` of -1 means the broker's configured offset retention.
     pub(super) fn new(broker: &'a Broker, retention_time_ms: i64) -> Self {
         let now = storage::now_ms();
         let expires_at = (retention_time_ms != -1).then(|| now.saturating_add(retention_time_ms));

@@ -87,7 +87,7 @@ fn failed(topic: OffsetFetchRequestTopics, error_code: i16) -> OffsetFetchRespon
         .with_partitions(topic.partition_indexes.into_iter().map(partition).collect())
 }
 
-/// Converts a topic to the form of the single-group versions.
+/// Converts a topic's result to the response format of OffsetFetch versions before 8, which have only one group.
 fn alone(topic: OffsetFetchResponseTopics) -> OffsetFetchResponseTopic {
     let partition = |partition: OffsetFetchResponsePartitions| {
         OffsetFetchResponsePartition::default()

@@ -50,7 +50,8 @@ async fn heartbeat(
     Ok(await_write(broker, broker.coordinators.ask_groups(&group_id, step)).await?)
 }
 
-/// Creates all the topics or none. Returns the reason why they are still missing, if one is known.
+/// Starts creating a streams group's internal topics, but only if the client is authorized to create all of them.
+/// Returns the reason why they are still missing, if known.
 fn create_if_allowed(broker: &Broker, context: &RequestContext, topics: Vec<TopicInfo>) -> Option<String> {
     let access = broker.authorization.access(context);
     let denied: Vec<_> = topics

@@ -35,7 +35,8 @@ struct Target {
 }
 
 impl DropDamagedRequest {
-    /// `partition` is a name such as `orders-0`. With `force`, replicas that do not respond are disregarded.
+    /// Builds a request to drop the damaged records of `partition`, such as `orders-0`. With `force`, they are
+    /// dropped even if other replicas do not respond.
     #[must_use]
     pub fn new(partition: &str, force: bool) -> Self {
         Self(to_json(&Target { partition: partition.to_owned(), force }))

@@ -1,5 +1,5 @@
-//! Private APIs for `plimsoll log-dirs`. Kafka's protocol cannot report or restore deleted files. They use
-//! the broker's listener, which works whatever was deleted on disk.
+//! Private APIs for `plimsoll log-dirs`, because Kafka's protocol cannot report or restore deleted files. The APIs
+//! are served on the broker's listener, so they keep working no matter which files were deleted.
 
 pub(super) mod damage;
 pub(super) mod pressure;
@@ -41,7 +41,7 @@ opaque_message!(
 );
 
 impl Request for LogDirsReportRequest {
-    /// Far above Kafka's API keys.
+    /// A private API key, far above Kafka's keys to avoid collisions.
     const KEY: i16 = 10_001;
     type Response = LogDirsReportResponse;
 }

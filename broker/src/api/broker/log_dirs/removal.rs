@@ -17,7 +17,8 @@ use crate::network::{RequestContext, opaque_message};
 /// The timeout for checking which segments remote storage has.
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The name of a partition, such as `orders-0`, in JSON.
+/// Confirms that a partition's segment files were deleted on purpose. The body is its name, such as `orders-0`, in
+/// JSON.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ConfirmRemovalRequest(Bytes);
 
@@ -32,7 +33,7 @@ impl Request for ConfirmRemovalRequest {
     type Response = ConfirmRemovalResponse;
 }
 
-/// The result of a confirmed removal.
+/// The result of an operator confirming that a partition's segment files were deleted on purpose.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Removal {
     pub(crate) partition: String,
@@ -81,8 +82,8 @@ async fn confirm(broker: &Broker, request: &[u8]) -> Result<Removal, String> {
     let mut released = released.map_err(|error| error.to_string())?;
 
     let mut is_damaged = !released.lost.is_empty();
-    // Give up the removed records only if there is no other replica to repair them from. Skip a log with earlier
-    // damage, which the operator has not agreed to drop.
+    // Drop the deleted segments' records only if no other replica can repair them. Skip a log that was already
+    // damaged, because the operator has not agreed to drop those records too.
     if let Some(partition) =
         partition.filter(|_| is_damaged && was_undamaged && is_only_replica(broker, &name))
     {

@@ -202,7 +202,7 @@ async fn estimate_compaction(
         next = if records.end_offset() > next { records.end_offset() } else { end };
         let batches = records.into_bytes();
         *budget_bytes = budget_bytes.saturating_sub(batches.len() as u64);
-        // Decompression must not occupy a thread of the runtime.
+        // Decompress on a blocking thread, to avoid stalling the async runtime.
         let add = move || {
             Batches::new(batches).map_while(Result::ok).for_each(|batch| superseded.add(&batch));
             superseded

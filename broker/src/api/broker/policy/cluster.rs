@@ -1,4 +1,4 @@
-//! The policies of the APIs for the cluster, its configs and its log directories.
+//! Authorization for the APIs for the cluster, its configs and its log directories.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_replica_log_dirs_response::{

@@ -1,4 +1,4 @@
-//! The policies of describing groups. A description that names a topic needs Describe on that topic too.
+//! Authorization for describing groups. A description that names a topic needs Describe on that topic too.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::*;

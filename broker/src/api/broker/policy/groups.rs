@@ -1,4 +1,4 @@
-//! The policies of group membership, and of listing and deleting groups.
+//! Authorization for group membership, and of listing and deleting groups.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::*;
@@ -55,7 +55,8 @@ fn check_subscription<'a>(
     topics.try_for_each(|topic| access.check(Describe, Resource::topic(topic)))
 }
 
-/// The handler limits a regular expression to the topics that the member may describe.
+/// Authorizes the group and the topics subscribed to by name. For a regex subscription, the request handler
+/// filters out the topics that the member may not describe.
 impl BrokerPolicy for ConsumerGroupHeartbeatRequest {
     fn screen(&mut self, access: &Access) -> Screening<ConsumerGroupHeartbeatResponse> {
         let topics = self.subscribed_topic_names.iter().flatten().map(|name| name.as_str());
@@ -72,7 +73,7 @@ impl BrokerPolicy for ShareGroupHeartbeatRequest {
     }
 }
 
-/// The handler checks Create before it creates internal topics.
+/// Authorizes the group and the topology's topics. The request handler checks Create for missing internal topics.
 impl BrokerPolicy for StreamsGroupHeartbeatRequest {
     fn screen(&mut self, access: &Access) -> Screening<StreamsGroupHeartbeatResponse> {
         let topics = self.topology.iter().flat_map(|topology| &topology.subtopologies).flat_map(|part| {

@@ -43,12 +43,13 @@ macro_rules! unrestricted {
     )*};
 }
 
-/// Requests whose handler checks each resource with the sender's [`Access`], as it finds it.
+/// Marks requests that are not authorized up front, because their handlers check each resource with [`Access`].
 macro_rules! by_handler {
     ($($request:ty,)*) => { unrestricted! { $($request,)* } };
 }
 
-/// Requests that are forwarded with the sender's principal and address. The controller has the newest ACLs.
+/// Marks requests that the controller authorizes. The broker forwards them with the sender's principal and
+/// address.
 macro_rules! by_controller {
     ($($request:ty,)*) => { unrestricted! { $($request,)* } };
 }

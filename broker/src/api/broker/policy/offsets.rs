@@ -1,4 +1,4 @@
-//! The policies of committing, resetting and deleting a group's offsets. Each needs Read on the topics.
+//! Authorization for committing, resetting and deleting a group's offsets. Each needs Read on the topics.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_share_group_offsets_response::{

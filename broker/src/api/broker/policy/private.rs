@@ -1,4 +1,4 @@
-//! The policies of Plimsoll's own APIs: reports need Describe on the cluster, and changes need Alter.
+//! Authorization for Plimsoll's own APIs: reports need Describe on the cluster, and changes need Alter.
 
 use kafka_protocol::protocol::Decodable;
 use security::acl::Operation::{self, Alter, Describe};
@@ -38,7 +38,7 @@ impl BrokerPolicy for StraysRequest {
     }
 }
 
-/// The responses are JSON, in which a refusal is `{"Err": "reason"}`.
+/// Requires `operation` on the cluster. A denied request gets the JSON response `{"Err": "reason"}`.
 fn require<T: Decodable>(access: &Access, operation: Operation) -> Screening<T> {
     if access.allows(operation, Resource::CLUSTER) {
         return Screening::Allow;

@@ -1,4 +1,4 @@
-//! The policies of the APIs that read, write and delete a partition's records.
+//! Authorization for the APIs that read, write and delete a partition's records.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_records_response::{
@@ -58,7 +58,8 @@ impl BrokerPolicy for ProduceRequest {
     }
 }
 
-/// The handler checks a consumer's topics on every fetch, because a session names them only once.
+/// A follower needs ClusterAction. A consumer's topics are authorized in the fetch handler instead, because an
+/// incremental fetch does not list the topics of its session.
 impl BrokerPolicy for FetchRequest {
     fn screen(&mut self, access: &Access) -> Screening<FetchResponse> {
         if !matches!(reader(self), Reader::Follower(_)) {

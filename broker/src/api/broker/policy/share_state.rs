@@ -1,4 +1,4 @@
-//! The policies of the share coordinator's APIs, which only brokers may call.
+//! Authorization for the share coordinator's APIs, which only brokers may call.
 
 use kafka_protocol::messages::{self, *};
 use security::acl::Operation::ClusterAction;

@@ -1,4 +1,4 @@
-//! The policies of producer ids and transactions.
+//! Authorization for producer ids and transactions.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
@@ -96,7 +96,8 @@ fn not_added(
         .with_results_by_partition(partitions.collect())
 }
 
-/// Coordinators have ClusterAction. An administrator who aborts a hanging transaction has Alter.
+/// Requires either ClusterAction (transaction coordinators) or Alter (an admin aborting a hanging transaction) on
+/// the cluster.
 impl BrokerPolicy for WriteTxnMarkersRequest {
     fn screen(&mut self, access: &Access) -> Screening<WriteTxnMarkersResponse> {
         if access.allows_quietly(Alter, Resource::CLUSTER) {

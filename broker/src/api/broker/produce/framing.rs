@@ -1,4 +1,4 @@
-//! The rules for a partition's records that depend on the request and not on the topic.
+//! Validates the batch framing in a Produce request. These checks do not depend on topic configs.
 
 use bytes::Bytes;
 use kafka_protocol::ResponseError;

@@ -42,7 +42,7 @@ pub(super) async fn handle(
     // Await this before the connection's next request is handled, to keep the batches in order.
     let throttle_time_ms = throttle(broker, &request, &mut topics).await;
     if let Some(transactional_id) = &request.transactional_id {
-        // Boxed, because its state is large and most requests have no use for it.
+        // Box the future: it is large, and only transactional requests need it.
         Box::pin(verify(broker, context.api_version, transactional_id, &mut topics)).await;
     }
     let topics = write::queue(topics).await;
@@ -116,8 +116,8 @@ async fn verify(
     }
 }
 
-/// As in Kafka, report the fencing if a log has a later producer epoch, even if the transactional id has
-/// expired.
+/// Reports the producer as fenced if the partition's log has a newer producer epoch. As in Kafka, this applies
+/// even if the transactional id has expired.
 async fn report_fencing<T>(
     topics: &[Topic<Write>],
     results: &mut BTreeMap<TopicPartition, Result<T, ResponseError>>,

@@ -70,7 +70,8 @@ async fn await_one(
         response.log_start_offset = replica.log().start_offset().0;
     }
     if error.is_of_directory() || replica.is_some_and(|replica| replica.is_impaired()) {
-        // If no other replica takes over, the client gets the directory's error.
+        // Wait briefly for leadership to move off the unusable replica. On a timeout, the client just gets the
+        // original error.
         let _ = Box::pin(timeout_at(handover_by, broker.replicas.handed_over(topic.0, topic.1, index))).await;
     }
     refused(broker, topic, response, &error)

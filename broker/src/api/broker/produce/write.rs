@@ -71,7 +71,8 @@ impl Write {
             .any(|(id, known)| *id == header.producer_id && known.epoch > header.producer_epoch)
     }
 
-    /// Returns once the batch is queued in the log. Only then may its transaction's marker follow.
+    /// Queues the batch for appending to its log. The transaction's commit or abort marker must not be queued
+    /// until this returns.
     async fn queue(self, request_bytes: usize, request_batches: usize) -> Result<Queued, ProduceError> {
         let rejected = RejectedRecords::default();
         let mut incoming = Incoming::in_request(self.batch.bytes, request_bytes)
@@ -102,7 +103,8 @@ pub(super) fn resolve(
         let is_internal =
             look_up(broker, context.api_version, topic, data.index).map_err(ProduceError::Replica)?;
         let batch = framing::only_batch(data.records.as_ref(), context.api_version)?;
-        // Kafka verifies a transactional batch before it looks at acks.
+        // Reject invalid `acks` here only for non-transactional batches, because Kafka reports transaction
+        // verification errors first.
         if acks.is_none() && !batch.header.attributes.is_transactional() {
             return Err(INVALID_ACKS);
         }
@@ -110,7 +112,7 @@ pub(super) fn resolve(
             let reason = "clients may not write to an internal topic";
             return Err(ProduceError::Refused(ResponseError::InvalidTopicException, reason));
         }
-        // The partition exists, so a broker without a replica of it is not its leader.
+        // Return NOT_LEADER_OR_FOLLOWER if there is no local replica, since the partition is known to exist.
         let replica = broker.replicas.find(&topic.name, topic.topic_id, data.index);
         let replica = replica.map_err(|_| ProduceError::Replica(ReplicaError::NotLeader))?;
         if batch.header.attributes.is_transactional() {

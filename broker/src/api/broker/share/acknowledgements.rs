@@ -42,7 +42,7 @@ pub(super) fn acknowledgements(batches: &[GivenBatch]) -> Result<Vec<Acknowledge
 
 fn verdict(number: i8) -> Result<AcknowledgeType, ResponseError> {
     match number {
-        // A gap: compaction has removed the record.
+        // Treat type 0 (Gap: no record at this offset, as after compaction) like Reject.
         0 => Ok(AcknowledgeType::Reject),
         1 => Ok(AcknowledgeType::Accept),
         2 => Ok(AcknowledgeType::Release),

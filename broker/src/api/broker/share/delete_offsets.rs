@@ -37,7 +37,7 @@ pub(in crate::api::broker) async fn handle(
     DeleteShareGroupOffsetsResponse::default().with_responses(responses.collect())
 }
 
-/// Returns the topics that the group had state for.
+/// Deletes the share group's state for `topics`, and returns the topics that had any.
 async fn delete(
     broker: &Broker,
     group_id: &StrBytes,

@@ -24,7 +24,7 @@ use crate::network::RequestContext;
 /// The number of partitions whose coordinators and leaders are asked at the same time.
 const CONCURRENCY: usize = 64;
 
-/// The first version with the lag.
+/// The first version whose response includes each partition's lag.
 const WITH_LAG: i16 = 1;
 
 type Partitions = BTreeMap<TopicName, BTreeSet<i32>>;
@@ -146,8 +146,8 @@ async fn progress(
         leader_epoch: summary.leader_epoch,
         ..ShareOffsetsPartition::default()
     };
-    // `delivery_complete_count` is negative if the leader or the coordinator runs a release that does not track
-    // it.
+    // Compute the lag only if `delivery_complete_count` is known. It is negative if the leader or the coordinator
+    // runs a release that does not track it.
     if with_lag && summary.start_offset.0 >= 0 && summary.delivery_complete_count >= 0 {
         let end = broker.coordinators.leaders().high_watermark(key.topic_id, key.partition).await?;
         progress.lag = (end.0 - summary.start_offset.0 - i64::from(summary.delivery_complete_count)).max(0);
