@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use super::service::Frame;
 use super::transport::{TlsWriter, Writer};
 
-/// The size of one read for a TLS connection, which has two of them in memory at a time.
+/// The chunk size for reading records to send over TLS. A connection holds two chunks in memory at a time.
 const COPY_BYTES: usize = 256 << 10;
 
 /// The reason why a response was not completely sent. The connection must be closed.
@@ -47,7 +47,7 @@ impl Sender {
             frames.clear();
             return Ok(());
         }
-        // Boxed, because its state is large and most responses have no use for it.
+        // Box this future, because it is large and most responses do not need it.
         Box::pin(self.send_pieces(frames)).await
     }
 
@@ -115,7 +115,7 @@ async fn write(writer: &mut (impl AsyncWrite + Unpin), pieces: &[Bytes]) -> io::
     Ok(())
 }
 
-/// Reads stored records in parts, each while the previous one is encrypted.
+/// Writes a response over TLS. Records are read in chunks, each while the previous chunk is being encrypted.
 async fn copy(writer: &mut TlsWriter, pieces: Vec<Piece>) -> Result<(), SendError> {
     let mut unsent = Vec::new();
     for piece in pieces {
@@ -146,7 +146,7 @@ async fn transfer(
         stream.async_io(Interest::WRITABLE, || is_writable(socket)).await?;
         let sent = transfer.go_on(socket).await;
         if sent.is_err() {
-            // A blocked I/O thread still holds the socket, so closing it would not end the connection.
+            // Shut the socket down: closing it is not enough while a blocked I/O thread holds a duplicate.
             let _ = rustix::net::shutdown(socket, rustix::net::Shutdown::Both);
         }
         sent??;

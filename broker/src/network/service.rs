@@ -19,7 +19,7 @@ use crate::quotas::Meter;
 pub struct Authentication {
     /// The client proved its identity, by SASL or by a certificate.
     pub is_authenticated: bool,
-    /// It logged in with a delegation token.
+    /// The client authenticated with a delegation token.
     pub by_token: bool,
 }
 
@@ -91,7 +91,7 @@ impl<T> From<T> for Answer<T> {
 pub enum Frame {
     /// In memory.
     Whole(Bytes),
-    /// With records that are sent from where they are stored.
+    /// A response whose records are sent directly from storage, without being copied into the frame.
     Spliced {
         /// The records, each with the bytes that precede it.
         parts: Vec<(Bytes, StoredRecords)>,
@@ -112,7 +112,7 @@ impl Frame {
         }
     }
 
-    /// Its size without the records that stay in their files.
+    /// The frame's size in memory, which excludes records that are sent directly from segment files.
     pub(super) fn memory_bytes(&self) -> usize {
         let Self::Spliced { parts, .. } = self else { return self.size_bytes() };
         let in_files = parts.iter().filter(|(_, records)| matches!(records, StoredRecords::Slice(..)));
@@ -123,7 +123,7 @@ impl Frame {
     /// is not empty, in the same order.
     ///
     /// # Errors
-    /// When the version cannot carry it.
+    /// When the response cannot be encoded in the request's API version.
     pub fn spliced<R: Request>(
         context: &RequestContext,
         response: &R::Response,

@@ -104,7 +104,7 @@ impl Session {
         }
     }
 
-    /// The failure for a frame of this length, if it may not be read.
+    /// Returns a failure if SASL authentication is incomplete and `length` exceeds the SASL message size limit.
     pub(super) fn refuse_frame(&self, length: usize) -> Option<Outcome> {
         let limit = self
             .sasl
@@ -261,7 +261,8 @@ impl Session {
         }
     }
 
-    /// Returns the token for the client, and the lifetime of a session that this step has established.
+    /// Processes one SASL token. Returns the response token and, if authentication completed, the session
+    /// lifetime.
     async fn step(&mut self, token: Bytes) -> Result<(Vec<u8>, Option<Duration>), Rejection> {
         let Phase::Exchanging { exchange, is_bare } =
             std::mem::replace(&mut self.phase, Phase::AwaitingHandshake)

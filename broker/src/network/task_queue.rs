@@ -10,8 +10,9 @@ use tokio::sync::Notify;
 
 use super::admission::wait_until;
 
-/// The task must poll the consumer each time after the producer, because neither `push` nor `close` wakes it. With
-/// a channel the task would wake itself, which costs another poll and wakes another of Tokio's worker threads.
+/// A bounded queue between two futures of one task. The task must always poll the consumer after the producer,
+/// because neither `push` nor `close` wakes it. With a channel the task would wake itself, which costs another
+/// poll and wakes another of Tokio's worker threads.
 pub(super) struct TaskQueue<T> {
     items: Mutex<VecDeque<T>>,
     capacity: usize,

@@ -21,7 +21,7 @@ use super::*;
 /// A response size that exceeds both the socket buffers and the minimum memory budget for responses.
 const LARGE_BYTES: usize = 20 << 20;
 
-/// Answers Heartbeat once Metadata has been asked for.
+/// A test service that delays its Heartbeat response until a Metadata request arrives.
 struct Echo {
     requested: Arc<Notify>,
     request_errors: Arc<RequestErrors>,
@@ -88,7 +88,8 @@ mod now {
     }
 }
 
-/// With `acks=all` it waits for a Metadata request, and an invalid `acks` closes the connection.
+/// A test Produce handler. With `acks=all` it waits for a Metadata request; an invalid `acks` closes the
+/// connection.
 mod produce {
     use super::*;
 
@@ -194,7 +195,7 @@ async fn is_closed_after(address: std::net::SocketAddr, bytes: &[u8]) -> bool {
     stream.write_all(bytes).await.unwrap();
     let mut received = Vec::new();
     let read = tokio::time::timeout(Duration::from_secs(60), stream.read_to_end(&mut received)).await;
-    // A reset is a close as well: the server had not read everything.
+    // Accept a connection reset too, which happens if the server closes with unread data.
     read.unwrap().is_err() || received.is_empty()
 }
 
@@ -309,7 +310,7 @@ async fn a_client_that_pipelines_and_does_not_read_holds_one_large_response() {
 async fn a_client_whose_unread_responses_exhaust_the_budget_is_disconnected() {
     let served = serve(Limits { queued_bytes_max: 1 << 20, ..Limits::default() }).await;
     let _unread = pipeline_large(&served, 2).await;
-    // ApiVersions is exempt from waiting for response memory; Metadata is not.
+    // Send Metadata, because it must wait for response memory to be freed, unlike ApiVersions.
     let client = Client::connect(served.address, "test").await.unwrap();
     let metadata = tokio::time::timeout(Duration::from_secs(120), client.call(MetadataRequest::default()));
     metadata.await.unwrap().unwrap();

@@ -20,7 +20,7 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    /// The same connection's throttle under other quotas.
+    /// Returns a throttle that shares this connection's delay but uses the quotas in `meter`.
     pub(crate) fn with_meter(&self, meter: Option<Meter>) -> Self {
         Self { until: Arc::clone(&self.until), meter }
     }
@@ -37,7 +37,7 @@ impl Throttle {
         self.until.lock().map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
     }
 
-    /// The remaining time, for a response.
+    /// The remaining throttle time, for a response's `throttle_time_ms`.
     pub(crate) fn time_ms(&self) -> i32 {
         i32::try_from(self.remaining().as_millis()).unwrap_or(i32::MAX)
     }
@@ -51,7 +51,7 @@ impl Throttle {
 }
 
 impl RequestContext {
-    /// The sender's share of a quota, if one applies to it.
+    /// Returns the account that tracks this client's usage of `quota`, or `None` if no limit applies.
     pub(crate) fn account(&self, quota: Quota) -> Option<Account> {
         let client_id = self.client_id.as_deref().unwrap_or_default();
         self.throttle.meter.as_ref()?.account(quota, &self.principal.name, client_id)
@@ -64,7 +64,7 @@ impl RequestContext {
         }
     }
 
-    /// Throttles the connection for the request time that the sender has used, and returns its account.
+    /// Throttles the connection if the client is over its request time quota. Returns the account for that quota.
     pub(crate) fn request_time(&self) -> Option<Account> {
         self.charge(Quota::RequestTime, 0);
         self.account(Quota::RequestTime)
@@ -88,7 +88,7 @@ impl RequestContext {
     }
 }
 
-/// Runs `work`, and counts the time for which it occupies a thread.
+/// Runs `work`, and charges the time spent polling it to the request quota `account`.
 pub(crate) async fn timed<T>(account: Option<Account>, work: impl Future<Output = T>) -> T {
     let Some(account) = account else { return work.await };
     let mut work = pin!(work);

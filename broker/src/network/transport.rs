@@ -14,7 +14,7 @@ use tokio_rustls::server::TlsStream;
 use super::secure::Tls;
 use super::service::Principal;
 
-/// rustls reads 4 KiB per system call; this buffer makes it two TLS records.
+/// The read buffer size of a TLS connection: two TLS records. Unbuffered, rustls reads only 4 KiB per system call.
 pub(super) const TLS_READ_BYTES: usize = 32 << 10;
 
 pub(super) type Reader = Box<dyn AsyncRead + Send + Unpin>;
@@ -32,7 +32,7 @@ pub(super) struct Transport {
     pub(super) principal: Option<Principal>,
 }
 
-/// The reason why a TLS handshake gave no transport.
+/// The reason why a TLS handshake failed.
 pub(super) enum HandshakeError {
     /// The client left, as a TCP health check does.
     Lost(io::Error),
@@ -59,7 +59,8 @@ impl Transport {
             Ok(stream) => stream,
             Err((error, mut stream)) => {
                 let Some(reason) = tls_failure(&error) else { return Err(HandshakeError::Lost(error)) };
-                // Closing with unread bytes resets the connection, and the client would not see the alert.
+                // Drain the socket before closing it. Unread bytes would cause a reset, and the client would miss
+                // the TLS alert.
                 tokio::time::sleep(failure_delay).await;
                 let _ = stream.shutdown().await;
                 let _ =
@@ -86,7 +87,7 @@ fn principal(der: &[u8], tls: &Tls) -> Result<Principal, String> {
     Ok(Principal { kind: "User".into(), name: name.into() })
 }
 
-/// The cause and remedy, if TLS itself failed and not the network.
+/// Describes the cause and remedy of a TLS error. Returns `None` for a network error.
 pub(super) fn tls_failure(error: &io::Error) -> Option<String> {
     error.get_ref()?.downcast_ref().map(explain)
 }

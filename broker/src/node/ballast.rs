@@ -16,7 +16,7 @@ enum Directories {
     Open(Weak<LogManager>),
 }
 
-/// The ballast of a node's log directories, through its start-up and afterwards.
+/// A handle for releasing the log directories' ballast (reserved disk space), usable during and after start-up.
 #[derive(Clone, Debug)]
 pub(super) struct SharedBallast(Arc<Mutex<Directories>>);
 

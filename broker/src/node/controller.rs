@@ -172,7 +172,7 @@ impl RunningController {
         let stop = CancellationToken::new();
         let connections = TaskTracker::new();
 
-        // The broker already restores `meta.properties` in its log directories.
+        // Restore `meta.properties` if it is deleted. Skip a log directory, where the broker already does that.
         if let Some(found) = found.filter(|_| !(node.is_broker && log_dirs(config).contains(&directory))) {
             connections.spawn(stop.clone().run_until_cancelled_owned(keep_identity(directory, found)));
         }
@@ -221,7 +221,7 @@ fn static_voter(
     Some(Voter { directory, port, ..own })
 }
 
-/// Imports Apache Kafka's log, if there is one and this node is its only voter.
+/// Imports an existing Apache Kafka metadata log, if this node is the only voter of its quorum.
 async fn import_if_sole_voter(config: &BrokerConfig, node: &NodeConfig) -> std::io::Result<()> {
     let directory = MetadataDirectory::of(config, node);
     tokio::task::spawn_blocking(move || migration::import_if_sole_voter(directory)).await?.map_err(|error| {
@@ -231,8 +231,8 @@ async fn import_if_sole_voter(config: &BrokerConfig, node: &NodeConfig) -> std::
     })
 }
 
-/// Rebuilds the missing `meta.properties` of an initial voter that has its metadata. Peers address a voter by
-/// its directory id.
+/// Rebuilds a missing `meta.properties` if the metadata log still exists. The directory id is taken from the
+/// recorded initial voters, because peers address a voter by that id.
 fn rebuild_identity(config: &BrokerConfig, cluster_id: &str) -> Option<MetaProperties> {
     let quorum = quorum_path(config);
     let node_id = BrokerId(config.node_id);

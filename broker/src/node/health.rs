@@ -29,8 +29,8 @@ pub(super) fn has_leader(running: &RunningController) -> Health {
     })
 }
 
-/// The problems that a broker reports: conflicting processes, and those of the active controller and its own
-/// coordinators.
+/// Returns a callback that lists a broker's problems: another process using its id, and any problems reported by
+/// the active controller or the broker's coordinators.
 pub(super) fn problems(broker: &RunningBroker) -> Problems {
     let identity = broker.lifecycle.identity();
     let coordinators = Arc::clone(&broker.coordinators);

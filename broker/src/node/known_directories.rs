@@ -10,7 +10,7 @@ use storage::MetaProperties;
 
 use crate::config::ConfigError;
 
-/// A line with the format version, then one path per line.
+/// The file that lists the node's other directories: a line with the format version, then one path per line.
 const FILE: &str = ".plimsoll_directories";
 const VERSION: &str = "0";
 

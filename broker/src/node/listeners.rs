@@ -25,7 +25,7 @@ pub(super) struct Listeners {
 }
 
 impl Listeners {
-    /// Serves `bound`, the listeners of the static config in their order, until `stop`.
+    /// Serves the listeners in `bound` until `stop` is cancelled. They must be in the order of the static config.
     pub(super) async fn start(
         server: Arc<Server<Broker>>,
         bound: Vec<Listener>,
@@ -74,7 +74,7 @@ impl Listeners {
     }
 
     async fn apply(&mut self, levels: &Levels, node: &NodeConfig) -> Result<(), StartError> {
-        // An invalid value is reported by the task that follows the other settings.
+        // Ignore an invalid config here. The task that applies the other dynamic configs reports it.
         let Ok(config) = levels.effective() else { return Ok(()) };
         self.server.admission.limit_connections(connection_limits(&config, node).await);
         let security = Arc::clone(&self.server.service.security);

@@ -19,13 +19,13 @@ use crate::network::{Admission, ServerMetrics, Service as _, SocketOptions};
 
 const PREFIX: &str = "plimsoll";
 
-/// The endpoints of a node. Without `metrics.listener` nothing runs.
+/// A node's HTTP endpoints for metrics and health checks. They are served only if `metrics.listener` is set.
 #[derive(Debug)]
 pub(super) struct ServedMetrics {
     endpoints: Arc<Endpoints>,
     is_served: bool,
     tasks: TaskTracker,
-    /// Also ends the tasks if start-up fails or is interrupted.
+    /// Cancels the tasks on drop, so that they also end if start-up fails or is interrupted.
     stop: DropGuard,
 }
 
@@ -93,7 +93,7 @@ impl ServedMetrics {
         self.endpoints.add_problems(problems);
     }
 
-    /// Lists the problems of all parts of the node. It does not keep those parts alive.
+    /// Returns a callback that lists the node's current health problems. It holds only a weak reference.
     pub(super) fn problems(&self) -> impl Fn() -> Vec<String> + Send + Sync + use<> {
         let endpoints = Arc::downgrade(&self.endpoints);
         move || endpoints.upgrade().map(|endpoints| Vec::from_iter(endpoints.problems())).unwrap_or_default()

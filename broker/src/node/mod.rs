@@ -390,7 +390,7 @@ fn controller_addresses(
     let is_plaintext = security.to_controllers().protocol() == SecurityProtocol::Plaintext;
     let mut addresses = node.controllers.clone();
     if !is_plaintext && !node.voters.is_empty() && !node.controllers.is_empty() {
-        // The static voters already name this node's controller.
+        // Add no address for this node's own controller, because `controller.quorum.voters` already lists it.
         return addresses;
     }
 
@@ -403,7 +403,8 @@ fn controller_addresses(
         addresses.push(if is_plaintext {
             address.to_string()
         } else {
-            // Certificates and Kerberos principals contain the advertised host.
+            // Connect through the advertised host name, because certificates and Kerberos principals must match
+            // it.
             wire::address::join(&advertised_address(node, name).0, address.port())
         });
     }

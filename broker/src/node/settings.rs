@@ -43,13 +43,14 @@ pub(super) fn storage(config: &BrokerConfig, cluster_id: &str, defaults: LogConf
     }
 }
 
-/// The policy for a directory that holds logs and has no room for its ballast.
+/// What to do at start-up if a directory already holds logs and its ballast file does not fit. The default is to
+/// start the directory as saturated.
 pub(super) fn ballast_failure_with_logs(properties: &Properties, storage: &StorageConfig) -> BallastFailure {
     let is_set = properties.contains_key("log.dir.ballast.startup.failure");
     if is_set { storage.ballast_startup_failure } else { BallastFailure::Saturate }
 }
 
-/// The default ballast grows with the number of logs. A configured size is fixed.
+/// The extra ballast (reserved disk space) per log, or 0 if `log.dir.ballast.bytes` sets a fixed size.
 pub(super) fn ballast_bytes_per_log(properties: &Properties) -> u64 {
     if properties.contains_key("log.dir.ballast.bytes") { 0 } else { 10 * 1024 }
 }

@@ -33,8 +33,8 @@ pub(super) async fn follow(broker: Arc<Broker>) {
                 broker.logs.set_compaction_memory(super::settings::compaction_memory_bytes(&config));
                 let rate = u64::try_from(config.log_scrub_bytes_per_second).unwrap_or_default();
                 broker.logs.configure_scrubber(rate, super::settings::duration(config.log_scrub_interval_ms));
-                // Changes at several levels can put the disk watermarks out of order, although each change
-                // was validated.
+                // Check the order of the disk watermarks again: broker and cluster configs that were each valid
+                // can conflict when combined.
                 let order = config.pressure.check();
                 if let Err(error) = &order
                     && last_order != order

@@ -15,7 +15,8 @@ use super::report::PressureReport;
 const MEASURE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Pressure {
-    /// The [report](Self::report) with `is_full_without_logs`, which may take I/O.
+    /// Returns the [report](Self::report) with `is_full_without_logs` filled in. Computing that field may need
+    /// disk I/O.
     pub(crate) async fn detailed_report(&self) -> PressureReport {
         let mut report = self.report();
         let statuses = self.logs.directories();
@@ -34,7 +35,7 @@ impl Pressure {
     }
 }
 
-/// The space that a saturated directory lacks to come back online.
+/// The number of bytes that must be freed before a saturated directory can come back online.
 pub(super) fn missing_bytes(logs: &LogManager, id: DirectoryId, status: &DirectoryStatus) -> u64 {
     // Count the ballast as available, because a directory that is coming back online has already rewritten it.
     logs.return_bytes(id).saturating_sub(status.usable_bytes.saturating_add(status.ballast_bytes))
@@ -55,22 +56,22 @@ async fn can_free(logs: &LogManager, wanted_bytes: u64) -> bool {
         if bytes >= wanted_bytes {
             break;
         }
-        // The logs of an offline or stalled directory cannot be deleted either.
+        // Skip a log that cannot be measured: its directory is offline or stalled, so it cannot be deleted either.
         let Ok(usage) = log.usage().await else { continue };
         bytes += usage.other_bytes + usage.segments.iter().map(|it| it.disk_bytes).sum::<u64>();
     }
     bytes >= wanted_bytes
 }
 
-/// The space of a log without preallocation or large producer snapshots.
+/// Estimates a log's disk usage without I/O, ignoring preallocation and large producer snapshots.
 fn estimated_bytes(log: &PartitionLog) -> u64 {
-    /// Indexes, small snapshots and partly used blocks.
+    /// The allowance per segment for indexes, small producer snapshots and partly used blocks.
     const SEGMENT_OVERHEAD_BYTES: u64 = 32 << 10;
     log.size_bytes() / 64 * 65 + log.segment_count() as u64 * SEGMENT_OVERHEAD_BYTES
 }
 
-/// The space of the users' logs that will be opened once there is room. Those with unreadable files do not count,
-/// because the advice never offers to delete them.
+/// The disk usage of non-internal logs that could not be opened for lack of space. Logs with unreadable files are
+/// excluded, because deleting them is never suggested.
 async fn unopened_bytes(logs: &LogManager, open: &[PartitionLog]) -> u64 {
     let unopenable = logs.unopenable();
     let mut excluded: HashSet<_> = open.iter().map(PartitionLog::topic_partition).collect();
@@ -86,7 +87,8 @@ async fn unopened_bytes(logs: &LogManager, open: &[PartitionLog]) -> u64 {
     tokio::task::spawn_blocking(measure).await.unwrap_or(0)
 }
 
-/// The blocks of the files in a directory, which may not exist. A file with another hard link frees nothing.
+/// The bytes allocated to the files in `directory`, or 0 if it is missing. Files with another hard link are
+/// excluded, because deleting them frees nothing.
 fn allocated_bytes(directory: &Path) -> u64 {
     let Ok(entries) = directory.read_dir() else { return 0 };
     let files = entries.filter_map(|entry| entry.ok()?.metadata().ok());

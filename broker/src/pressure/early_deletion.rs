@@ -34,7 +34,8 @@ impl Pressure {
             if self.offload(short) {
                 offloaded_at = Some(Instant::now());
             }
-            // Local copies of remote segments go first, because that loses nothing.
+            // Give offloading time to free space first, because deleting local copies of remote segments loses no
+            // data.
             if offloaded_at.is_some_and(|at| at.elapsed() < 2 * MEASUREMENT_DELAY) {
                 continue;
             }
@@ -52,8 +53,7 @@ impl Pressure {
         }
     }
 
-    /// Makes these directories delete the local segments that have remote copies. Returns whether they have
-    /// any.
+    /// Makes the directories in `short` delete local segments that have remote copies. Returns whether any exist.
     fn offload(&self, short: HashSet<DirectoryId>) -> bool {
         let Some(tiering) = &self.tiering else { return false };
         let can_offload = !short.is_empty() && tiering.can_offload(&self.replicas, &short);
@@ -61,7 +61,8 @@ impl Pressure {
         can_offload
     }
 
-    /// Deletes segments, the oldest of all logs first, until the directory's excess is gone.
+    /// Deletes segments, oldest first across all logs, until `directory.excess_bytes` are freed. Returns the bytes
+    /// freed.
     async fn delete_oldest(&self, directory: &DirectoryPressure) -> u64 {
         let mut oldest = Oldest::new();
         let mut freed_bytes = 0;
@@ -71,7 +72,7 @@ impl Pressure {
         while freed_bytes < directory.excess_bytes
             && let Some(((latest_ms, partition), (log, start_offset))) = oldest.pop_first()
         {
-            // The topic may have withdrawn its permission, or raised the age, since the segment was selected.
+            // Check again, because `disk.pressure.retention.ms` may have changed since the segment was selected.
             if !self.may_delete(&log, latest_ms) {
                 continue;
             }

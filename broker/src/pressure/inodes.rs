@@ -22,7 +22,7 @@ pub(crate) struct InodePressure {
     /// The estimated time until inodes run out; `None` unless their use is growing.
     pub(crate) seconds_to_full: Option<u64>,
     pub(crate) watermark_level: Level,
-    /// The number to free until the directory is online and below the high disk watermark; 0 if it is both.
+    /// The number of inodes to free for the directory to be online and below the high disk watermark.
     pub(crate) excess: u64,
     /// Whether inodes are past a watermark, will run out soon, or keep the directory saturated.
     pub(crate) is_short: bool,

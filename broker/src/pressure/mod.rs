@@ -83,8 +83,8 @@ impl Pressure {
         })
     }
 
-    /// Runs until it is dropped. The parts are independent, so that an unreachable controller or a slow disk
-    /// delays only the one that waits for it.
+    /// Runs the disk pressure loops until the future is dropped. They run concurrently, so that an unreachable
+    /// controller or a slow disk delays only the loop that waits for it.
     pub(crate) async fn run(self: Arc<Self>) {
         tokio::join!(self.monitor(), self.publish_levels(), self.move_replicas(), self.delete_early());
     }

@@ -16,9 +16,9 @@ use super::trend::{TopicBytes, Trend, Usage};
 use super::watermarks::Watermarks;
 use crate::config::PressureConfig;
 
-/// The interval at which the storage reads the free space.
+/// The monitoring interval. It matches how often the storage layer measures free space.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The time after which the warning of a directory that will be full soon is repeated.
+/// The interval between repeated warnings that a directory will soon be full.
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The state of one directory between measurements.
@@ -94,10 +94,11 @@ impl History {
         // Exclude the blocks reserved for root, so that the used fraction matches what `df` shows.
         let privileged_bytes = logs.privileged_bytes(id);
         let watermarks = Watermarks::new(config, total_bytes.saturating_sub(privileged_bytes));
-        // The space of a released ballast is not available for records.
+        // Treat a saturated directory as having no free space: the space freed from its ballast is not for
+        // records.
         let level = watermarks.level(self.level, if is_saturated { 0 } else { usable_bytes });
 
-        // Releasing and rewriting the ballast is not growth.
+        // Exclude the ballast file, so that deleting and recreating it does not affect the growth forecast.
         let used_bytes = total_bytes.saturating_sub(usable_bytes).saturating_sub(ballast_bytes);
         let window = Duration::from_millis(config.fill_window_ms.unsigned_abs());
         let mut forecast =
@@ -135,7 +136,7 @@ impl History {
             ..DirectoryPressure::default()
         };
 
-        // The storage logs saturation itself.
+        // Log nothing for a saturated directory, because the storage layer already does.
         if !is_saturated {
             log_level_change(self.level, level, &directory);
             self.warn_if_short_of_inodes(&directory);

@@ -16,7 +16,7 @@ use super::report::DirectoryPressure;
 use super::throttle::{Admission, DELAY_MAX, Location};
 use crate::config::PressureConfig;
 
-/// The delay of a refusal, which keeps its producer from retrying at once.
+/// The delay before a throttled Produce request is rejected, so that the producer does not retry immediately.
 const REFUSAL_DELAY: Duration = Duration::from_millis(500);
 
 /// The result of throttling one request.
@@ -75,7 +75,8 @@ impl Pressure {
                 let admission = self.throttle.lock().admit(&locations, bytes, now);
                 let delay = match admission {
                     Admission::After(delay) => delay,
-                    // With `acks=0` the producer would not see a refusal, and the records would be lost.
+                    // With `acks=0`, delay instead of rejecting: the producer would see no error and lose the
+                    // records.
                     Admission::Refused(_) if request.acks == 0 => DELAY_MAX,
                     Admission::Refused(location) => {
                         throttled.refused.insert((name.to_owned(), id, data.index));

@@ -17,7 +17,8 @@ const SET: i8 = 0;
 const DELETE: i8 = 1;
 /// The time for which a committed change is awaited in this broker's metadata.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause after a failed request. A controller of another version may always refuse the key.
+/// The backoff after a failed config change. The failure may be permanent, if the controller runs a version that
+/// does not know the config key.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 /// Why a change did not take effect.

@@ -33,12 +33,13 @@ impl Request for PressureRequest {
 /// The disk pressure of one broker.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct PressureReport {
-    /// Its online and saturated directories.
+    /// The broker's online and saturated log directories.
     pub(crate) directories: Vec<DirectoryPressure>,
-    /// Absent without tiered storage.
+    /// The state of remote storage; `None` if tiered storage is disabled.
     #[serde(default)]
     pub(crate) remote_storage: Option<RemoteStorageReport>,
-    /// Whether `plimsoll hold return` keeps its directories saturated.
+    /// Whether an operator has run `plimsoll hold return`, which keeps saturated directories from coming back
+    /// online.
     #[serde(default)]
     pub(crate) is_return_held: bool,
     /// Other problems that need an operator, on this node or on the active controller.
@@ -65,13 +66,13 @@ pub(crate) struct DirectoryPressure {
     /// The disk pressure level by bytes or by inodes, whichever is higher.
     pub(crate) level: Level,
     pub(crate) watermarks: Watermarks,
-    /// The bytes to free until it is online and below the high disk watermark; 0 if it is both.
+    /// The number of bytes to free for the directory to be online and below the high disk watermark.
     pub(crate) excess_bytes: u64,
-    /// Whether it is saturated, but has the bytes and the inodes to come back online.
+    /// Whether the directory is still saturated, but has enough free bytes and inodes to come back online.
     #[serde(default)]
     pub(crate) has_room_to_return: bool,
-    /// Whether it would stay saturated if the broker had no logs, because other files take the space. Only a
-    /// [`PressureRequest`] has it measured.
+    /// Whether the directory would stay saturated even if all logs were deleted, because other files fill the
+    /// disk. Computed only in response to a [`PressureRequest`].
     #[serde(default)]
     pub(crate) is_full_without_logs: bool,
     pub(crate) forecast: Forecast,
@@ -84,7 +85,8 @@ pub(crate) struct DirectoryPressure {
 }
 
 impl PressureReport {
-    /// Requests the report. Apache Kafka and earlier releases have none.
+    /// Requests a broker's report. Returns `None` if it lacks the API, as Apache Kafka and older Plimsoll releases
+    /// do.
     pub(crate) async fn request(client: &Client) -> anyhow::Result<Option<Self>> {
         match client.call(PressureRequest::default()).await {
             Err(CallError::Unsupported { .. }) => Ok(None),
@@ -98,7 +100,7 @@ impl DirectoryPressure {
         self.inodes.is_some_and(|inodes| inodes.is_short)
     }
 
-    /// The size of the replicas that it can take while `spare_bytes` stay free.
+    /// The total size of the replicas that this directory can accept while keeping `spare_bytes` free.
     pub(crate) fn room_bytes(&self, spare_bytes: u64) -> u64 {
         let room_bytes = self.usable_bytes.saturating_sub(self.reserved_bytes).saturating_sub(spare_bytes);
         let lacks_inodes = self.inodes.is_some_and(|inodes| inodes.watermark_level > Level::Normal);
@@ -106,7 +108,7 @@ impl DirectoryPressure {
     }
 }
 
-/// A directory id as `meta.properties` has it.
+/// Serializes a directory id in the text form that `meta.properties` uses.
 mod id_text {
     use serde::de::Error as _;
     use serde::{Deserialize as _, Deserializer, Serializer};

@@ -8,7 +8,7 @@ use wire::ids::{BrokerId, DirectoryId};
 /// A directory of any broker.
 pub(super) type Location = (BrokerId, DirectoryId);
 
-/// The longest delay of a request. Producers pipeline five, and time out after 30 seconds.
+/// The longest delay of a Produce request. Five pipelined requests must fit in a producer's 30-second timeout.
 pub(super) const DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// The decision for the records of one partition.
@@ -23,7 +23,7 @@ pub(super) enum Admission {
 #[derive(Clone, Copy, Debug)]
 struct Quota {
     bytes_per_second: u64,
-    /// The time at which the bytes admitted so far are within the rate.
+    /// The earliest time at which more bytes can be admitted without exceeding the rate.
     open_at: Instant,
 }
 
@@ -36,7 +36,8 @@ impl ProducerThrottle {
         self.0.is_empty()
     }
 
-    /// Replaces the throttled directories. One whose rate is unchanged keeps its debt.
+    /// Replaces the set of throttled directories and their rates. A directory whose rate is unchanged keeps its
+    /// accumulated delay.
     pub(super) fn set_rates(&mut self, rates: impl IntoIterator<Item = (Location, u64)>, now: Instant) {
         let quota = |(location, bytes_per_second)| {
             let kept = self.0.get(&location).filter(|quota| quota.bytes_per_second == bytes_per_second);
@@ -45,7 +46,8 @@ impl ProducerThrottle {
         self.0 = rates.into_iter().map(quota).collect();
     }
 
-    /// Decides on `bytes` for a partition with replicas at `locations`. Admitted bytes delay later ones.
+    /// Decides whether to delay or reject a write of `bytes` to a partition with replicas at `locations`. An
+    /// admitted write counts against those directories' rate limits.
     pub(super) fn admit(&mut self, locations: &[Location], bytes: usize, now: Instant) -> Admission {
         let mut delay = Duration::ZERO;
         for (location, quota) in locations.iter().filter_map(|it| Some((it, self.0.get(it)?))) {

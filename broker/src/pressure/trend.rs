@@ -34,7 +34,7 @@ struct Sample {
 pub(crate) struct Forecast {
     /// Negative while space is being freed; unknown just after start-up.
     pub(crate) fill_bytes_per_second: Option<i64>,
-    /// Unknown unless the directory is filling.
+    /// The estimated time until the directory is full; `None` unless its usage is growing.
     pub(crate) seconds_to_full: Option<u64>,
     /// The topics that are growing, fastest first.
     pub(crate) growing_topics: Vec<TopicGrowth>,

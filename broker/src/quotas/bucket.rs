@@ -10,7 +10,7 @@ const THROTTLE_MAX: Duration = Duration::from_secs(300);
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rate {
     pub(super) per_second: f64,
-    /// The time for which unused quota is saved.
+    /// The bucket's capacity, expressed as the time for which unused quota can accumulate.
     pub(super) burst: Duration,
 }
 

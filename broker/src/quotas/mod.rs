@@ -21,13 +21,13 @@ use table::Table;
 
 /// The maximum number of token buckets. Evicting the least used bucket also forgets its debt.
 const BUCKETS_MAX: usize = 100_000;
-/// The longest throttle time for request time, and the longest delay of a new connection, as in Kafka.
+/// The longest throttle time under the request quota, and the longest delay of a new connection, as in Kafka.
 const WINDOW: Duration = Duration::from_secs(1);
 
 /// The quotas of one listener's service.
 #[derive(Debug)]
 pub(crate) struct Quotas {
-    /// The metadata that the table was built from.
+    /// The cached quota lookup table, with the metadata that it was built from.
     table: RwLock<(AccessImage, Arc<Table>)>,
     usage: Arc<Usage>,
 }
@@ -48,7 +48,7 @@ pub struct Meter {
     usage: Arc<Usage>,
 }
 
-/// One client's share of one quota.
+/// The token bucket and rate that track one client's usage of one quota.
 #[derive(Clone, Debug)]
 pub(crate) struct Account {
     bucket: Arc<Mutex<Bucket>>,
@@ -73,7 +73,7 @@ impl Quotas {
         Self { table: RwLock::default(), usage: Arc::new(usage) }
     }
 
-    /// `None` while the metadata has no quota.
+    /// Returns the quotas in force according to `image`, or `None` if no quota is configured.
     pub(crate) fn meter(&self, image: &MetadataImage) -> Option<Meter> {
         let access = image.access();
         if access.quotas.is_empty() {
@@ -87,7 +87,8 @@ impl Quotas {
 }
 
 impl Meter {
-    /// Request time is counted in seconds, mutations in partitions, and the others in bytes.
+    /// Returns the client's token bucket for `quota`, if a limit applies. Request time is counted in seconds,
+    /// controller mutations in partitions, and the other quotas in bytes.
     pub(crate) fn account(&self, quota: Quota, user: &str, client_id: &str) -> Option<Account> {
         let applicable = self.table.of_client(quota, user, client_id)?;
         let key = (quota, applicable.shared_by);

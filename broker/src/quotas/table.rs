@@ -6,7 +6,8 @@ use std::net::IpAddr;
 use metadata::MetadataImage;
 use metadata::quota::{CLIENT_ID, IP, Quota, USER};
 
-/// The quotas by name of one entity type: for named entities, for the default, and where the type is absent.
+/// Quota entries indexed by one entity type (user or client id): those for a specific name, for the default
+/// entity, and those that do not specify this type.
 #[derive(Debug, Default)]
 struct ByName<T> {
     named: HashMap<String, T>,

@@ -11,7 +11,7 @@ pub(super) use crate::lifecycle::placed::Placed;
 use crate::lifecycle::{BrokerStatus, Controllers};
 use crate::network::Backoff;
 
-/// Runs until the replica manager is dropped.
+/// Reports replicas' directory assignments to the controller, until the replica manager is dropped.
 pub(super) async fn report(
     me: BrokerId,
     controllers: Arc<Controllers>,

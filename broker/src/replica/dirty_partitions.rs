@@ -23,7 +23,7 @@ pub(crate) struct Subscription {
     is_queued: AtomicBool,
 }
 
-/// Whether a change completes a waiting fetch or is sent with the next records.
+/// Whether a partition change wakes a follower's waiting fetch now, or is only included in a later response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WakePolicy {
     /// New records were appended, or the role changed.

@@ -44,7 +44,8 @@ impl FetchSession {
         self.established.contains_key(&key)
     }
 
-    /// Resets the session when the leader's copy is uncertain. The next request closes the old one.
+    /// Resets the session when the leader's session state is unknown. The next fetch is full and closes the old
+    /// session.
     pub(super) fn restart(&mut self) {
         *self = Self { id: self.id, ..Self::default() };
     }

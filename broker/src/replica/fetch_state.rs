@@ -48,7 +48,7 @@ impl PartitionFetchState {
         (self.partition.id().topic_id.0, self.partition.name().partition)
     }
 
-    /// Whether the replica still follows that leader, in the same epoch.
+    /// Whether the replica still has the leader and leader epoch for which this fetch state was created.
     pub(super) fn follows(&self) -> bool {
         self.partition.following() == Some(self.following)
     }

@@ -40,13 +40,13 @@ pub struct FetcherConfig {
 
 /// The time allowed for a response on top of the request's `max_wait_ms`.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The fetch wait while partitions are being added, which bounds the delay of a new one.
+/// The `max_wait_ms` while partitions are being added. It is short, so that a new partition soon joins a fetch.
 const BUSY_WAIT: Duration = Duration::from_millis(20);
 /// Partitions are added in bursts, so [`BUSY_WAIT`] applies for this long after each one.
 const BUSY: Duration = Duration::from_secs(1);
 /// The interval at which partitions that no longer follow this leader are removed.
 const SWEEP: Duration = Duration::from_secs(1);
-/// The partitions of one response that are appended to at the same time, which bounds their memory.
+/// The maximum number of concurrent partition appends for one fetch response, which bounds memory use.
 const APPENDS_MAX: usize = 256;
 
 #[derive(Debug, thiserror::Error)]
@@ -137,7 +137,7 @@ impl Fetcher {
         }
     }
 
-    /// Fetches until the sender of its partitions is dropped.
+    /// Fetches until the `added` channel is closed, and then returns this fetcher's partitions.
     pub(super) async fn run(mut self) -> Released {
         let mut backoff = Backoff::up_to(self.config.backoff);
         while !(self.added.is_closed() && self.added.is_empty()) {
@@ -218,7 +218,7 @@ impl Fetcher {
             self.add(partition);
         }
         while let Some(Ok((fetch_state, is_applied))) = self.blocked.try_join_next() {
-            // The partition may have been added again, in a newer leader epoch.
+            // Discard this fetch state if the partition has meanwhile been added again, in a newer leader epoch.
             if !self.fetch_states.contains_key(&fetch_state.key()) {
                 self.reschedule(fetch_state, is_applied);
             }
@@ -290,7 +290,7 @@ impl Fetcher {
         keys.into_iter().for_each(|key| self.want(key));
     }
 
-    /// The connection to the leader's current address. A new connection begins a new session.
+    /// Returns a connection to the leader's current address. Reconnecting starts a new fetch session.
     async fn connected(&mut self) -> Result<Arc<Client>, FetchError> {
         let address = {
             let metadata = self.metadata.borrow();

@@ -35,7 +35,8 @@ impl ResponseMemory {
         Share(Arc::clone(&self.shares))
     }
 
-    /// The `max_bytes` of the next fetch. A leader sends a larger first batch all the same (KIP-74).
+    /// The `max_bytes` of the next fetch: `configured_bytes`, capped at this fetcher's share of the memory. The
+    /// first batch of a response may still exceed it (KIP-74).
     pub(super) fn limit(&self, configured_bytes: i32) -> i32 {
         let share_bytes = self.bytes / self.shares.load(Ordering::Relaxed).max(1);
         configured_bytes.min(share_bytes.max(RESPONSE_BYTES_MIN).try_into().unwrap_or(i32::MAX))
@@ -51,7 +52,8 @@ impl Drop for Share {
 /// The log directories in which one fetcher's appends wait for the disk. An append's records keep their whole response
 /// in memory, so a directory gets no further records until those appends have ended.
 ///
-/// Each append holds a receiver of its directory's channel, whose value is the share for their response.
+/// Each blocked append holds a receiver of its directory's channel, so the channel closes when the last append
+/// ends. The channel's value accounts for the response's memory.
 #[derive(Debug, Default)]
 pub(super) struct BlockedDirectories(HashMap<DirectoryId, watch::Sender<Share>>);
 

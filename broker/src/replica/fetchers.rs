@@ -43,7 +43,7 @@ impl Fetchers {
             spawn(distribute(self.context.clone(), leader, self.count.subscribe(), partitions).boxed());
             added
         });
-        // Sending fails only when the manager has stopped.
+        // Ignore the result: sending fails only after the replica manager has stopped.
         let _ = added.send(Arc::clone(partition));
     }
 }
@@ -84,7 +84,7 @@ async fn distribute(
     }
 }
 
-/// Consecutive partitions of a topic go to consecutive fetchers.
+/// Assigns `partition` to a fetcher. A topic's partitions are spread round-robin over the fetchers.
 fn assign(fetchers: &[mpsc::UnboundedSender<Arc<Partition>>], partition: Arc<Partition>) {
     let first = partition.id().topic_id.0.as_fields().0;
     let index = first.wrapping_add_signed(partition.name().partition) as usize % fetchers.len();

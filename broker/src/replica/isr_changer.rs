@@ -27,7 +27,7 @@ pub(crate) struct Proposal {
     pub(crate) change: IsrChange,
 }
 
-/// Runs until every sender of proposals is dropped.
+/// Sends proposed ISR changes to the controller in batches, until the `proposals` channel is closed.
 pub(super) async fn run(
     me: BrokerId,
     controllers: Arc<Controllers>,
@@ -124,7 +124,7 @@ fn apply_response(proposal: &Proposal, data: Option<PartitionResponse>) {
     partition.step(event);
 }
 
-/// The event that ends a proposal; `None` if the response leaves open whether it was committed.
+/// Converts an AlterPartition response into an event for the replica; `None` if the change's outcome is unknown.
 pub(super) fn response_event(
     change: &IsrChange,
     response: Option<&PartitionResponse>,
@@ -136,8 +136,8 @@ pub(super) fn response_event(
             let isr = response.isr.iter().map(|replica| BrokerId(replica.0)).collect();
             Some(Event::IsrChanged { isr, partition_epoch: response.partition_epoch })
         }
-        // The partition has changed, possibly through this proposal if an earlier response was lost. The next
-        // metadata update settles it.
+        // The outcome is unknown: an earlier attempt may have succeeded and its response been lost. Wait for the
+        // next metadata update.
         Some((_, Some(InvalidUpdateVersion | FencedLeaderEpoch | NewLeaderElected))) => None,
         _ => Some(Event::IsrRefused { partition_epoch: change.partition_epoch, now }),
     }

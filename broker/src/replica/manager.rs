@@ -289,7 +289,7 @@ impl ReplicaManager {
         self.logs.directories().iter().any(|directory| directory.state == State::Saturated)
     }
 
-    /// Immediately ends the role of each replica whose log is unreadable.
+    /// Immediately stops each replica whose log is unreadable from leading or following.
     fn impair(&self) {
         for partition in self.partitions() {
             if let Some(why) = partition.log().unreadable()
@@ -322,7 +322,7 @@ impl ReplicaManager {
                 partition.leader != Some(me) || healthy_in_sync(&metadata.image, partition, me) == 0
             })
         };
-        // It fails only when the broker stops.
+        // Ignore the result: the wait fails only when the broker stops.
         let _ = self.metadata.clone().wait_for(is_over).await;
     }
 

@@ -61,7 +61,8 @@ pub struct Partition {
 }
 
 impl Partition {
-    /// A replica without a role yet. It proposes a changed ISR to `proposals`, one at a time.
+    /// Creates a replica that is neither leader nor follower yet. It sends ISR changes to `proposals`, one at a
+    /// time.
     pub(super) fn new(
         id: TopicIdPartition,
         me: BrokerId,
@@ -161,7 +162,7 @@ impl Partition {
         self.step(Event::Assigned { me, assignment, end, high_watermark, now })
     }
 
-    /// Lets this replica copy its leader's records into the reserve of a saturated directory, or stops that.
+    /// Sets whether this follower may keep replicating into the reserved space of its saturated (full) directory.
     pub(super) fn use_reserve(&self, is_allowed: bool) {
         self.uses_reserve.store(is_allowed, Ordering::Relaxed);
     }
@@ -318,7 +319,8 @@ impl Partition {
             }
             drop(in_flight);
         };
-        // Pinned here, because each async function that takes a future by value stores another copy of it.
+        // Pin the future and pass a reference, because each async function that takes it by value stores another
+        // copy.
         let queued = pin!(self.log.queue_leader(batches, epoch, origin, on_written));
         let appended = self.log.unless_stalled(queued).await??;
         let leader = Arc::clone(self);
@@ -352,7 +354,8 @@ impl Partition {
         let needed = leader.min_isr();
         drop(role);
 
-        // Report a full directory in preference, because that is the cause that the user can act on.
+        // Report a full directory rather than NOT_ENOUGH_REPLICAS, because it is the cause that the user can act
+        // on.
         if is_producer && let Some(unavailable) = self.log.unavailable() {
             return Err(unavailable.into());
         }

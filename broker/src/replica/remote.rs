@@ -34,7 +34,7 @@ struct Waits {
     search: Duration,
 }
 
-/// Empty on a broker without tiered storage.
+/// The broker's remote storage, shared by all replicas. Never set on a broker without tiered storage.
 pub(super) type SharedRemoteStorage = Arc<OnceLock<Arc<RemoteStorage>>>;
 
 /// A replica's use of remote storage.
@@ -42,7 +42,7 @@ pub(super) type SharedRemoteStorage = Arc<OnceLock<Arc<RemoteStorage>>>;
 pub(super) struct RemotePart {
     storage: SharedRemoteStorage,
     log: OnceLock<Arc<RemoteLog>>,
-    /// Locked by the task that restarts a follower's log.
+    /// Locked by the task that resets a follower's log to the leader's local log start offset.
     pub(super) restarting: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -119,7 +119,8 @@ impl Partition {
         })
     }
 
-    /// Finds the first records from `from` on. `None` while they are on their way from remote storage.
+    /// Decides whether a read at `from` is served locally or remotely. Returns `None` while a remote read is
+    /// pending.
     pub(super) fn locate(&self, from: Offset, bytes_max: usize) -> Result<Option<Source>, ResponseError> {
         if from >= self.log().local_start_offset() {
             return Ok(Some(Source::Local(from)));
@@ -151,7 +152,8 @@ impl Partition {
         Ok(Some(records))
     }
 
-    /// Reads at least one batch, local or remote. `None` while it is on its way from remote storage.
+    /// Reads at least one batch from the local log or remote storage. Returns `None` while a remote read is
+    /// pending.
     pub(crate) async fn read_committed(
         &self,
         offsets: Range<Offset>,
@@ -182,7 +184,7 @@ impl Partition {
             .map_err(|error| error.response_error())
     }
 
-    /// The first record from `timestamp_ms` on.
+    /// Finds the first record, local or remote, whose timestamp is at least `timestamp_ms`.
     pub(crate) async fn offset_for_timestamp(
         &self,
         timestamp_ms: i64,

@@ -18,7 +18,7 @@ use crate::network::Connector;
 
 /// Kafka's replica id for a fetch that any replica serves, up to its log end.
 pub(crate) const DEBUGGING_REPLICA: i32 = -2;
-/// The first version that names topics by id.
+/// The first Fetch version that identifies topics by id.
 const VERSION: i16 = 13;
 const TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -87,7 +87,7 @@ pub(crate) struct Leadership {
     followers: Vec<Progress>,
 }
 
-/// The ISR of a leader whose directory is unavailable.
+/// The ISR that a leader remembers while its log directory is unavailable.
 ///
 /// The directory can come back before the metadata shows the leader's own ISR changes. Leading with the
 /// image's ISR would then commit records without a replica that the controller may elect.
@@ -310,7 +310,7 @@ impl Leadership {
         self.epoch
     }
 
-    /// The offset below which every in-sync replica has the log.
+    /// The offset below which every in-sync replica has all records.
     pub(crate) fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
@@ -377,7 +377,8 @@ impl Leadership {
             }
             Event::Fetched { replica, broker_epoch, from, start, eligible, now } => {
                 let follower = self.followers.iter_mut().find(|f| f.replica == replica);
-                // A fetch from an earlier broker epoch says nothing about the follower's current log.
+                // Ignore a fetch from an earlier broker epoch: the follower has restarted since, and may have lost
+                // records.
                 if follower.as_ref().is_some_and(|f| broker_epoch < f.broker_epoch) {
                     return Outcome::default();
                 }

@@ -26,7 +26,8 @@ impl ReplicaView<'_> {
     /// The directory id to assign to a replica whose log is in the directory `own`.
     pub(super) fn directory(&self, own: DirectoryId, is_saturated: bool) -> DirectoryId {
         let is_registered = |id| self.image.broker(self.me).is_some_and(|it| it.directories.contains(&id));
-        // A move to an id that is not registered yet would take the replica out of the ISR.
+        // Choose between the directory's own id and its reserve id (used while it is full). Switch only to an id
+        // that the broker has registered, or the replica would drop out of the ISR.
         let wants_reserve = if is_saturated {
             self.is_needed()
         } else {
@@ -41,7 +42,8 @@ impl ReplicaView<'_> {
         directory.is_reserve() || self.partition.leader == Some(self.me)
     }
 
-    /// Whether the partition needs this saturated replica to have a leader or to commit.
+    /// Whether this replica must stay online on its full disk, for the partition to have a leader or commit
+    /// records.
     fn is_needed(&self) -> bool {
         let Self { image, partition, me, .. } = *self;
         let healthy = healthy_in_sync(image, partition, me);
@@ -66,7 +68,7 @@ impl ReplicaView<'_> {
         let is_complete = |replica: &BrokerId| isr.contains(replica) || eligible.contains(replica);
         let is_recent = |replica: &BrokerId| is_complete(replica) || last_eligible.contains(replica);
         let running = || replicas.iter().filter(|replica| self.is_running(**replica));
-        // Unclean recovery elects the longest log, which may be any replica's.
+        // Keep every replica online during unclean recovery, because any of them may have the longest log.
         let is_recovering = leader.is_none() && !running().any(is_complete);
         is_recent(&self.me) || is_recovering || running().filter(|it| is_recent(it)).count() < self.min_isr()
     }
@@ -123,7 +125,7 @@ pub(crate) fn assign_internal(
     let replicas = |turn: usize| {
         let mut replicas = [rotated(&healthy, turn), rotated(&saturated, turn)].concat();
         replicas.truncate(replication_factor);
-        // Preferred leaders are spread over all brokers, for the time when they have space again.
+        // Rotate the replicas so that preferred leaders are balanced once all brokers have space again.
         replicas.rotate_left(turn % replication_factor);
         replicas
     };

@@ -183,7 +183,7 @@ impl World {
     }
 }
 
-/// Returns the number of acknowledged records.
+/// Runs the simulation for one seed, and returns the number of acknowledged records.
 fn run(seed: u64, is_traced: bool) -> usize {
     let mut world = World::new(seed, is_traced);
     for _ in 0..STEPS {

@@ -39,7 +39,7 @@ impl Traffic {
     }
 }
 
-/// The distance of a follower from its leader.
+/// A follower's replication lag behind its leader.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FollowerLag {
     pub(crate) replica: BrokerId,

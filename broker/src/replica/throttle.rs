@@ -55,7 +55,8 @@ impl Throttles {
         self.change_follower_rate(|rates| rates.configured = rate("follower.replication.throttled.rate"));
     }
 
-    /// Sets the rate of the replicas that move here because of disk pressure, while there are any.
+    /// Sets the replication rate limit for replicas moving here because of disk pressure; `None` removes the
+    /// limit.
     pub(crate) fn limit_moves(&self, bytes_per_s: Option<u64>) {
         self.change_follower_rate(|rates| rates.for_moves = bytes_per_s);
     }

@@ -79,7 +79,8 @@ impl<'a> DeadLetterBatch<'a> {
         true
     }
 
-    /// Adds a dead letter unless the batch is full. A key and value that fit no batch are left out.
+    /// Adds a dead letter, or returns false if the batch is full. The key and value are omitted if they would not
+    /// fit even in an empty batch.
     fn add(&mut self, offset: Offset, key: Option<Bytes>, value: Option<Bytes>) -> bool {
         let headers = self.headers(offset);
         let texts = headers.iter().flat_map(|header| [Some(&header.key), header.value.as_ref()]);
@@ -113,7 +114,7 @@ impl<'a> DeadLetterBatch<'a> {
         .map(|(key, value)| Header { key: key.into(), value: Some(value.into()) })
     }
 
-    /// The last offset that is covered, and the batch unless it is empty.
+    /// Returns the last source offset handled, and the encoded batch unless it is empty.
     pub(super) fn finish(self) -> (Offset, Option<Bytes>) {
         let last = self.next.plus(-1).min(self.letters.last);
         (last, (self.builder.record_count() > 0).then(|| self.builder.build()))
@@ -124,7 +125,8 @@ impl<'a> DeadLetterBatch<'a> {
 mod tests {
     use super::*;
 
-    /// The values of the dead letters for offsets `first..=3` of four records, and the last offset covered.
+    /// Builds dead letters for offsets `first..=3` of a four-record batch. Returns the last offset handled and the
+    /// size of each dead letter's value.
     fn build(first: i64, bytes_max: usize) -> (i64, Vec<Option<usize>>) {
         let mut stored = BatchBuilder::new(Offset(0));
         [10, 20, 5_000, 30].iter().for_each(|size| stored.append(0, None, Some(&vec![7; *size])));

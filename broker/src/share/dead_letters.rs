@@ -23,7 +23,7 @@ const READ_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Debug, thiserror::Error)]
 enum DeadLetterError {
-    /// The records are archived without a dead letter, as in Kafka.
+    /// A permanent failure. The records are archived without a dead letter, as in Kafka.
     #[error("{0}")]
     Refused(String),
     /// The write is retried, and the records stay in the archiving state.
@@ -50,7 +50,7 @@ struct Queue {
 }
 
 impl SharePartition {
-    /// Runs until the share partition is closed.
+    /// Writes rejected and undeliverable records to the dead-letter queue, until the share partition is closed.
     pub(super) async fn write_dead_letters(&self, shares: &Shares) {
         let group = &self.key.group_id;
         let partition = self.replica.name();
@@ -77,7 +77,7 @@ impl SharePartition {
                 }
             };
             backoff = None;
-            // If the share partition has closed, the next leader writes these dead letters again.
+            // Ignore the error of a closed share partition: the next leader writes these dead letters again.
             let _ = self.with(|deliveries| deliveries.archive(letters.first, last));
             self.stepped.notify_one();
         }

@@ -37,7 +37,7 @@ pub(crate) use session::{Member, SessionAction, ShareSessions, Shared};
 
 use settings::ShareSettings;
 
-/// The slot of a share partition. The task that initializes it holds the lock.
+/// Holds a share partition once it is loaded. The loading task holds the lock, so that other requests wait for it.
 type Slot = Arc<tokio::sync::Mutex<Option<Arc<SharePartition>>>>;
 
 type Opened = Result<Arc<SharePartition>, ResponseError>;

@@ -232,7 +232,7 @@ impl SharePartition {
 
     /// Releases the records of a member that has left.
     pub(crate) fn abandon(&self, member: &StrBytes) {
-        // A closed share partition has nothing to release.
+        // Ignore the error: a closed share partition has no records to release.
         let _ = self.with(|deliveries| deliveries.abandon(member));
         self.stepped.notify_one();
     }
@@ -260,7 +260,8 @@ impl SharePartition {
             if let Some((complete_count, change)) = change {
                 let epochs = (self.state_epoch, self.epoch);
                 let written = shares.persister.write(&self.key, epochs, change, complete_count).await;
-                // The state was deleted or reset, or another broker leads.
+                // These errors are final: the share state was deleted or reset, or another broker is now the
+                // leader.
                 let is_over = matches!(
                     written,
                     Err(ResponseError::FencedStateEpoch

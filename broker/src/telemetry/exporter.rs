@@ -1,4 +1,4 @@
-//! Sends clients' metrics to an OTLP/HTTP receiver. Metrics that it does not take are dropped.
+//! Sends clients' metrics to an OTLP/HTTP receiver. Metrics are dropped if the export fails.
 
 use std::time::Duration;
 
@@ -59,7 +59,7 @@ async fn post(endpoint: &Uri, metrics: Bytes) -> Result<(), ExportError> {
     let mut response = std::pin::pin!(sender.send_request(request));
     let response = tokio::select! {
         response = &mut response => response,
-        // The response may have arrived just before the receiver closed the connection.
+        // Still check for a response, which may have arrived just before the receiver closed the connection.
         _ = connection => response.await,
     };
     let status = response?.status();

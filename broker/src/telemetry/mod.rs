@@ -30,7 +30,7 @@ pub(crate) const CODECS: [Compression; 4] =
     [Compression::Zstd, Compression::Lz4, Compression::Gzip, Compression::Snappy];
 /// The limit on remembered client instances, as in Kafka. Forgetting one only resets its throttling.
 const INSTANCES_MAX: usize = 16_384;
-/// The factor by which the added attributes may enlarge a client's metrics.
+/// The maximum factor by which a client's metrics may grow when the broker adds OTLP resource attributes.
 const GROWTH_MAX: usize = 4;
 
 #[derive(Debug)]
@@ -57,7 +57,7 @@ impl Telemetry {
         }
     }
 
-    /// Whether pushed metrics go anywhere.
+    /// Whether an OTLP endpoint is configured to receive the metrics that clients push.
     pub(crate) fn is_exporting(&self) -> bool {
         self.exporter.is_some()
     }

@@ -8,10 +8,11 @@ use wire::records::schema::{get_uvarint, put_uvarint};
 /// The tags of length-delimited fields 1 and 2.
 const FIRST: u8 = 0x0a;
 const SECOND: u8 = 0x12;
-/// A longer attribute is truncated, because it is repeated for every metric.
+/// The length to which attribute values are truncated, because they are repeated for every metric.
 const VALUE_CHARS_MAX: usize = 255;
 
-/// Returns `None` if `metrics` is not a `MetricsData` message, or the result would exceed `bytes_max`.
+/// Adds resource `attributes` to encoded OTLP metrics. Returns `None` if `metrics` is not a `MetricsData` message,
+/// or the result would exceed `bytes_max`.
 pub(super) fn with_attributes(
     mut metrics: &[u8],
     attributes: &[(&str, String)],

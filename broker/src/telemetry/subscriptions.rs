@@ -68,7 +68,7 @@ impl Subscriptions {
         if metrics.contains(ALL_METRICS) {
             metrics.retain(|metric| metric == ALL_METRICS);
         }
-        // As in Kafka, the default is also the longest interval.
+        // As in Kafka, cap the push interval at the default of `interval.ms`.
         let longest = interval(default("interval.ms")).unwrap_or_default();
         Subscription { metrics, interval: matching.map(|(_, one)| one.interval).fold(longest, Duration::min) }
     }
@@ -82,7 +82,7 @@ fn interval(text: &str) -> Option<Duration> {
     text.trim().parse().ok().map(Duration::from_millis)
 }
 
-/// `None` for a subscription that another controller accepted but that is not valid here.
+/// Parses a subscription's configs. Returns `None` if they are invalid here although the controller accepted them.
 fn compile(
     [metrics, interval_ms, conditions]: &Configured,
 ) -> Option<(Vec<(&'static str, Regex)>, Subscription)> {

@@ -22,7 +22,7 @@ use crate::lifecycle::Metadata;
 use crate::memory::BUDGET;
 use crate::replica::{RemoteStorage, ReplicaManager, Throttle};
 
-/// The memory of one upload: a part, and its download for verification.
+/// The memory that one upload needs: one part of a segment, plus the copy that is downloaded to verify it.
 const UPLOAD_BYTES: usize = 8 << 20;
 
 /// The longest pause before failed work is repeated.
@@ -76,7 +76,7 @@ impl Tiering {
         replicas.use_remote_storage(Arc::clone(&self.storage));
     }
 
-    /// Runs until it is dropped.
+    /// Runs the maintenance of the remote store and of each replica, until the future is dropped.
     pub(crate) async fn run(
         self: Arc<Self>,
         replicas: Arc<ReplicaManager>,
@@ -98,7 +98,8 @@ impl Tiering {
         &self.storage.tier
     }
 
-    /// Sets the directories that offload all their copied segments, whatever the local retention.
+    /// Sets the directories that are short of space. They delete every local segment that has a remote copy,
+    /// regardless of local retention.
     pub(crate) fn set_short_of_space(&self, directories: HashSet<DirectoryId>) {
         *self.short_of_space.lock() = directories;
     }

@@ -144,7 +144,8 @@ impl Tiering {
         situation: Situation,
         permits: Arc<Semaphore>,
     ) -> bool {
-        // Keep applying retention while waiting, because a hung store may hold all permits.
+        // Keep applying retention while waiting for a permit, because tasks stuck on a hung store may hold all
+        // permits.
         let acquire = permits.acquire();
         tokio::pin!(acquire);
         let _permit = loop {

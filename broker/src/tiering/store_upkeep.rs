@@ -1,4 +1,4 @@
-//! Checks that the store works, and deletes the objects of deleted topics.
+//! Periodically probes the remote store, and deletes the remote objects of deleted topics.
 
 use metadata::MetadataImage;
 use tiered::RemoteError;

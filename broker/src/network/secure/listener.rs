@@ -44,7 +44,7 @@ impl ListenerSecurity {
         Ok(security)
     }
 
-    /// Loads a Kafka client's properties, which blocks.
+    /// Loads the security settings of a command-line tool from Kafka client properties. Does blocking I/O.
     pub(crate) fn for_command(properties: &Properties) -> Result<Self, SecurityError> {
         const KEY: &str = "security.protocol";
         check_enforced(properties)?;
@@ -77,7 +77,7 @@ impl ListenerSecurity {
         Ok((tls, Sasl::source(properties, &self.usage)))
     }
 
-    /// Loads the parts whose settings or files have changed, without putting them into use.
+    /// Reloads the TLS and SASL settings whose configs or files have changed, without putting them into use.
     pub(super) async fn prepare(
         &self,
         properties: &Properties,

@@ -34,13 +34,13 @@ struct Usage {
     is_served: bool,
     /// Whether the node connects to its own listener too, as a broker does.
     connects_to_itself: bool,
-    /// The key of the SASL mechanism, if the node connects to this listener on other nodes.
+    /// The config key that names the SASL mechanism, if the node connects to this listener on other nodes.
     mechanism_key: Option<&'static str>,
-    /// The host that `advertised.listeners` or `listeners` gives it.
+    /// The listener's host in `advertised.listeners` or `listeners`.
     host: Option<String>,
 }
 
-/// A checked number from a listener's properties, or else the key's default.
+/// Validates and parses the numeric listener config `name`. Uses the config's default if it is unset.
 fn number(properties: &Properties, name: &str) -> Result<u64, ConfigError> {
     let key = listener_key(name).or_else(|| listener_key(name.split_once('.')?.1));
     let value = properties.get(name).map(String::as_str).or_else(|| key?.default).unwrap_or_default();

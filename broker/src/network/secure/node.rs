@@ -55,7 +55,7 @@ impl NodeSecurity {
         Ok(Arc::new(security))
     }
 
-    /// The settings of a listener, which are loaded if it is new.
+    /// Returns a listener's security settings, loading them on first use.
     pub(crate) async fn open(
         &self,
         name: &str,
@@ -115,7 +115,8 @@ impl NodeSecurity {
         self.listeners.lock().iter().find(|listener| listener.usage.name.eq_ignore_ascii_case(name)).cloned()
     }
 
-    /// The connector to other brokers. Only a node without any secured listener may lack the inter-broker one.
+    /// Returns the connector to other brokers. It uses PLAINTEXT if there is no inter-broker listener, which is
+    /// allowed only on a node without secured listeners.
     pub(crate) fn to_brokers(&self) -> Connector {
         Connector::new(self.find(&self.inter_broker_name).unwrap_or_default())
     }
@@ -149,7 +150,7 @@ impl NodeSecurity {
         Ok(())
     }
 
-    /// Refuses another protocol for a listener that is in use.
+    /// Rejects a change to the security protocol of a listener that is in use.
     pub(crate) fn check_protocols(&self, config: &BrokerConfig) -> Result<(), ConfigError> {
         let differs = |known: &Arc<ListenerSecurity>| {
             SecurityProtocol::of(config, &known.usage.name).is_ok_and(|protocol| protocol != known.protocol())
@@ -164,7 +165,8 @@ impl NodeSecurity {
         ))
     }
 
-    /// Applies changed settings and store files once. A listener whose new ones are unusable keeps the old.
+    /// Reloads changed security configs, key stores and trust stores. A listener keeps its old settings on
+    /// failure.
     pub(crate) async fn reload(&self, levels: &Levels) {
         for listener in self.all() {
             self.reload_one(&listener, levels).await;
@@ -182,8 +184,8 @@ impl NodeSecurity {
             .is_ok()
     }
 
-    /// Keeps applying changes. Files are polled because setting a store's path again, which makes Kafka reload
-    /// it, changes nothing in the metadata.
+    /// Reloads the security settings whenever they change. Key and trust stores are polled, because Kafka's way to
+    /// request a reload (setting the same path again) leaves the metadata unchanged.
     pub(crate) async fn follow(self: Arc<Self>, levels: impl Fn() -> Levels) {
         let mut failed = HashMap::new();
         loop {

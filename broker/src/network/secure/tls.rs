@@ -81,7 +81,7 @@ impl Tls {
 
     /// Checks that other nodes with the same trust store, before and after a change, can connect.
     fn check_reachable(&self, usage: &Usage, previous: Option<&Self>) -> Result<(), TlsError> {
-        // Clients may have host name verification turned off, so this is no reason to refuse.
+        // Only warn if the certificate does not match the host, because clients may not verify host names.
         if let Some(Err(error)) = usage.host.as_ref().map(|host| self.context.check_host(host)) {
             tracing::warn!(listener = usage.name, %error, "clients that verify host names cannot connect");
         }
@@ -92,7 +92,7 @@ impl Tls {
         let previous =
             previous.filter(|previous| usage.connects_to_itself || trusts_itself(previous).is_ok());
         match trusts_itself(self) {
-            // A single controller needs no trust store.
+            // Only warn, because a quorum's only controller connects to no peer and needs no trust store.
             Err(error) if !usage.connects_to_itself && previous.is_none() => {
                 tracing::warn!(listener = usage.name, %error, "other controllers may be unable to connect");
             }

@@ -1,4 +1,4 @@
-//! The positions of consumer groups and share groups, and the unread records that a deletion would cost them.
+//! The offsets of consumer groups and share groups, used to count the unread records that a deletion would remove.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::usage::ReplicaUsage;
 /// The committed offsets of the cluster's groups.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GroupOffsets {
-    /// By topic, group and partition.
+    /// The committed offsets, keyed by topic, group and partition.
     offsets: BTreeMap<String, BTreeMap<String, BTreeMap<i32, i64>>>,
     /// Whether a coordinator did not respond, so that groups may be missing.
     pub(crate) is_incomplete: bool,

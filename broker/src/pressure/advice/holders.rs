@@ -1,4 +1,4 @@
-//! The things other than topics' records that use a directory's space or keep it saturated.
+//! Explains disk usage that is not due to user topics' records, and other reasons why a directory stays saturated.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -9,8 +9,7 @@ use super::usage::Freed;
 use super::{Action, Advice, Note, Remedy, Risk};
 use crate::coordinators::internal_topics::is_internal;
 
-/// Internal topics and other programs' files are mentioned once they exceed the filesystem's size divided by
-/// this.
+/// The advice mentions internal topics and other programs' files if they use over `1 / NOTABLE_PART` of the disk.
 const NOTABLE_PART: u64 = 8;
 /// The allowance for indexes and the quorum's files, which are not counted as other programs' files.
 const OWN_FILES_BYTES: u64 = 32 << 20;
@@ -18,7 +17,7 @@ const OWN_FILES_BYTES: u64 = 32 << 20;
 /// The state of one broker that explains what occupies its disks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Holders {
-    /// All its logs, in all directories.
+    /// All of the broker's logs, in all log directories.
     pub(crate) logs: Vec<StoredLog>,
     /// The cluster's reassignments.
     pub(crate) reassignments: HashMap<TopicPartition, Reassignment>,
@@ -42,7 +41,7 @@ pub(crate) enum LogKind {
     Current,
     /// The copy that a move between directories is making.
     Future,
-    /// A stray, with its path.
+    /// A stray log (one that is not assigned to this broker), with its path.
     Stray(PathBuf),
 }
 

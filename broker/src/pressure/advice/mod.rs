@@ -23,7 +23,7 @@ use holders::Holders;
 use topic::TopicAdvisor;
 use usage::{Freed, OpenTransaction, ReplicaUsage};
 
-/// The number of topics that are considered in each directory, by size and by segments.
+/// The advice considers this many of a directory's top topics, ranked by size and by segment count.
 pub(crate) const TOPICS_MAX: usize = 5;
 /// The most moves that are suggested.
 const MOVES_MAX: usize = 5;
@@ -40,7 +40,7 @@ pub(crate) struct Snapshot {
     pub(crate) holders: Holders,
 }
 
-/// The harm that an option does, the least first.
+/// The data that a way of freeing space would lose, ordered from least to most harmful.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Risk {
@@ -68,9 +68,9 @@ pub(crate) enum Action {
     CancelMove {
         partition: i32,
     },
-    /// Ends `plimsoll hold`.
+    /// Releases the hold that an operator placed with `plimsoll hold`.
     ReleaseHold,
-    /// `offsets` has the first and the last offset of each damaged range.
+    /// Drops corrupt records. `offsets` has the first and the last offset of each damaged range.
     DropDamaged {
         partition: i32,
         offsets: Vec<(i64, i64)>,
@@ -81,7 +81,7 @@ pub(crate) enum Action {
     Compact {
         has_lag: bool,
     },
-    /// The new start offset of each partition.
+    /// Sends DeleteRecords. Holds each partition's index and new log start offset.
     DeleteRecords(Vec<(i32, i64)>),
     ConfirmRemoval {
         partition: i32,
@@ -106,7 +106,7 @@ pub(crate) struct Remedy {
     pub(crate) is_unread_incomplete: bool,
 }
 
-/// Something that holds space, or the reason why an option that an operator would expect is not offered.
+/// A remark in the advice: what else uses disk space, or why a usual way to free space is not suggested.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Note {
     NoRoomElsewhere,
@@ -119,7 +119,7 @@ pub(crate) enum Note {
     /// `log.cleaner.enable` keeps the topic from being compacted.
     CleanerOff(String),
     Damaged(TopicPartition),
-    /// Compaction and tiering stop at the transaction's first record.
+    /// An open transaction blocks compaction and tiering from its first record onward.
     OpenTransaction {
         partition: TopicPartition,
         transaction: OpenTransaction,
@@ -147,7 +147,8 @@ impl Snapshot {
         let is_here = |replica: &&ReplicaUsage| {
             replica.broker == self.targets.source.0 && replica.directory == directory
         };
-        // Deleting from an internal topic would lose committed offsets and transactions.
+        // Set internal topics aside, because deleting from them would lose committed offsets and transaction
+        // state.
         let (internal, here): (Vec<_>, Vec<_>) =
             self.replicas.iter().filter(is_here).partition(|it| is_internal(&it.topic));
         let mut advice = Advice { remedies: self.moves(directory, here.clone()), notes: Vec::new() };

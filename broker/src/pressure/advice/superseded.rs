@@ -10,7 +10,7 @@ const KEYS_MAX: usize = 1 << 18;
 /// The limit on a batch's decompressed size. Larger batches are not compacted.
 const INFLATED_BYTES_MAX: usize = 128 << 20;
 
-/// The estimator, which is fed a log's batches in order.
+/// Estimates the bytes that compaction would remove. A log's batches must be added in offset order.
 #[derive(Debug, Default)]
 pub(crate) struct Superseded {
     hasher: RandomState,
@@ -31,7 +31,7 @@ impl Superseded {
             self.retained_bytes += batch.bytes.len() as f64;
             return;
         };
-        // Compression and headers are spread over the records by their sizes.
+        // Divide the batch's stored size among its records in proportion to their key and value sizes.
         let weight =
             |record: KeyedRecord<'_>| 1 + record.key.map_or(0, <[u8]>::len) + record.value_bytes.unwrap_or(0);
         // Ignore a malformed record: those before it suffice for an estimate.

@@ -1,4 +1,4 @@
-//! The ranking, on snapshots of a cluster.
+//! Tests how the ways to free disk space are ranked, given snapshots of a cluster's state.
 
 use super::usage::{CompactionGain, SegmentUsage};
 use super::*;
@@ -26,7 +26,7 @@ fn replica(broker: i32, topic: &str, partition: i32, segments: i64) -> ReplicaUs
     }
 }
 
-/// The advice is for broker 0.
+/// Builds a cluster snapshot with `replicas`, for computing the advice for broker 0.
 fn snapshot(replicas: Vec<ReplicaUsage>) -> Snapshot {
     let assignment =
         |it: &ReplicaUsage| (TopicPartition::new(&it.topic, it.partition), vec![BrokerId(it.broker)]);

@@ -70,7 +70,7 @@ impl<'a> TopicAdvisor<'a> {
         Some(self.on_every_broker(deletion, |replica| Some(replica.high_watermark)))
     }
 
-    /// Names what keeps compaction or tiering from freeing a replica's space.
+    /// Adds a note to `advice` for each thing that keeps compaction or tiering from freeing the replica's space.
     fn name_obstacles(&self, replica: &ReplicaUsage, advice: &mut Advice) {
         let partition = TopicPartition::new(self.topic, replica.partition);
         if let Some(transaction) = replica.open_transaction.filter(|_| replica.compacts || replica.is_tiered)
@@ -125,7 +125,8 @@ impl<'a> TopicAdvisor<'a> {
         }
     }
 
-    /// DeleteRecords for the partitions in the directory, each at most up to `limit`.
+    /// Suggests DeleteRecords for the topic's partitions in this directory. `limit` gives each one's highest
+    /// allowed new start offset.
     fn delete_records(&self, risk: Risk, limit: impl Fn(&ReplicaUsage) -> Option<i64>) -> Remedy {
         let attached = self.here.iter().filter(|replica| !replica.is_detached());
         let cut = |replica: &&'a ReplicaUsage| {
@@ -156,7 +157,7 @@ impl<'a> TopicAdvisor<'a> {
         self.with_losses(Remedy::new(Risk::RemovedSegments, self.topic, action, freed), last)
     }
 
-    /// Adds the losses of a remedy that also applies to the topic's partitions in other directories.
+    /// Adds to a topic-wide `remedy` the unread records that groups would lose, counting replicas on all brokers.
     fn on_every_broker(&self, remedy: Remedy, start_offset: impl Fn(&ReplicaUsage) -> Option<i64>) -> Remedy {
         let everywhere =
             || self.snapshot.replicas.iter().filter(|it| it.topic == self.topic && !it.segments.is_empty());

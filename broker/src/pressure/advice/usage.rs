@@ -1,4 +1,4 @@
-//! The space that replicas take, as a broker reports it for the advice.
+//! The disk usage of replicas, which brokers report as input to the advice on freeing space.
 
 use std::path::PathBuf;
 
@@ -51,7 +51,7 @@ pub(crate) struct ReplicaUsage {
     pub(crate) open_transaction: Option<OpenTransaction>,
 }
 
-/// Damaged records, which stop the compaction and the splitting of their log.
+/// A range of corrupt records. It prevents compacting the log and splitting its segments.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DamagedRange {
     pub(crate) first_offset: i64,
@@ -149,7 +149,8 @@ impl ReplicaUsage {
         self.segments.iter().any(|segment| segment.is_removed)
     }
 
-    /// Deletes the leading committed segments that `is_deleted` accepts.
+    /// Computes the effect of deleting the oldest segments below the high watermark while `is_deleted` returns
+    /// true.
     pub(super) fn cut_while(&self, mut is_deleted: impl FnMut(&SegmentUsage) -> bool) -> Option<Cut> {
         let segments = self.segments.iter().filter(|segment| segment.size_bytes > 0);
         let deleted =
@@ -160,7 +161,7 @@ impl ReplicaUsage {
         })
     }
 
-    /// The effect of `retention.bytes`.
+    /// Computes what would be deleted if `retention.bytes` were `kept_bytes`.
     pub(super) fn cut_to_size(&self, kept_bytes: u64) -> Option<Cut> {
         let mut excess_bytes = self.size_bytes().saturating_sub(kept_bytes);
         self.cut_while(|segment| {

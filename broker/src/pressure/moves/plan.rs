@@ -51,7 +51,8 @@ impl Targets {
         targets
     }
 
-    /// A directory of the same broker if one has room, because that needs no network. Otherwise the emptiest.
+    /// Picks a target directory with room for `candidate`. Prefers the same broker, to avoid network traffic, and
+    /// then the emptiest directory.
     fn best_for(&self, candidate: &Candidate) -> Option<&Target> {
         let fits = |target: &&Target| {
             target.room_bytes >= candidate.bytes && self.may_host(target.broker, candidate)
@@ -62,20 +63,21 @@ impl Targets {
             .max_by_key(|target| (target.broker == self.source, target.room_bytes))
     }
 
-    /// Whether the partition would be on as many brokers and racks as before.
+    /// Whether moving the replica to `broker` keeps the partition on as many brokers and racks as before.
     fn may_host(&self, broker: BrokerId, candidate: &Candidate) -> bool {
         let keeps_racks = keeps_rack_count(&self.racks, &candidate.replicas, self.source, broker);
         broker == self.source || (!candidate.replicas.contains(&broker) && keeps_racks)
     }
 
-    /// Chooses a target for `candidate` and takes its size from the room there.
+    /// Chooses a target for `candidate`, and subtracts the replica's size from that target's `room_bytes`.
     pub(crate) fn reserve(&mut self, candidate: &Candidate) -> Option<Target> {
         let best = self.best_for(candidate)?.clone();
         self.directories.iter_mut().find(|target| **target == best)?.room_bytes -= candidate.bytes;
         Some(best)
     }
 
-    /// The smallest replica that frees `excess_bytes`, or else the largest that fits anywhere.
+    /// Picks a replica to move and its target: the smallest that frees `excess_bytes`, or else the largest that
+    /// fits.
     pub(super) fn choose<'a>(
         &self,
         candidates: &'a [Candidate],
@@ -95,7 +97,7 @@ mod tests {
         Candidate { partition: TopicPartition::new("t", 0), bytes, replicas }
     }
 
-    /// The source is broker 1.
+    /// Builds the targets for a move from broker 1. `rooms` lists each target's broker id and available bytes.
     fn targets(rooms: &[(i32, u64)]) -> Targets {
         let target = |(broker, room_bytes): &(i32, u64)| Target {
             broker: BrokerId(*broker),

@@ -50,7 +50,8 @@ impl Mover<'_> {
         self.pressure.publish(PlannedMove::KEY, Some(planned.to_string())).await
     }
 
-    /// The bytes that still have to leave a directory. A saturated one removes deleted files at once.
+    /// The bytes that must still be moved out of `directory`. Moved replicas that await `file.delete.delay.ms`
+    /// count as freed, except in a saturated directory, which skips that delay and has freed them already.
     fn excess_bytes(&self, directory: &DirectoryPressure) -> u64 {
         let leaving =
             self.leaving.iter().filter(|it| it.directory == directory.id && !directory.is_saturated);
@@ -108,7 +109,7 @@ impl Mover<'_> {
     }
 }
 
-/// The growth of each log of a growing topic, in bytes per second, if they all grow alike.
+/// Estimates each topic's growth per log, in bytes per second, by dividing its growth evenly among its logs.
 fn growth_per_log<'a>(directory: &'a DirectoryPressure, logs: &[PartitionLog]) -> HashMap<&'a str, u64> {
     let share = |growing: &'a TopicGrowth| {
         let count = logs.iter().filter(|log| log.topic_partition().topic.as_str() == growing.topic).count();

@@ -6,15 +6,15 @@ pub(super) enum Progress {
     NotBegun,
     Running,
     Arrived,
-    /// It failed, or an operator cancelled it.
+    /// The copy failed, or an operator cancelled it.
     Ended,
 }
 
-/// The conditions of a move.
+/// The inputs for deciding the next step of a replica move.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Conditions {
     pub(super) progress: Progress,
-    /// Whether `log.dir.pressure.move.scope` allows it.
+    /// Whether `log.dir.pressure.move.scope` allows the move.
     pub(super) is_enabled: bool,
     /// Whether `plimsoll hold` has paused reassignments, or placement on the target.
     pub(super) is_held: bool,

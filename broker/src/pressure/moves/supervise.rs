@@ -22,13 +22,13 @@ const CANCEL_PAUSE: Duration = Duration::from_secs(30);
 /// The time allowed, after `file.delete.delay.ms`, for a moved replica's space to show up as free.
 const REMOVAL_TIME: Duration = Duration::from_secs(3);
 
-/// The state of the published move that is not in the metadata.
+/// The in-memory state of this broker's current replica move, in addition to the plan stored in the metadata.
 pub(super) struct Supervised {
     planned: PlannedMove,
     has_begun: bool,
     confirmed_at: Instant,
     connection: BrokerConnection,
-    /// The replica's directory and size, and the delay of its removal, as last seen before it left.
+    /// The source replica's directory, size and `file.delete.delay.ms`, as last seen before the move completed.
     source: Option<(DirectoryId, u64, Duration)>,
 }
 
@@ -96,7 +96,7 @@ impl Supervised {
         }
     }
 
-    /// Determines the move's conditions, and applies the current pace to a move between directories.
+    /// Collects the inputs for the move's next step, and updates the rate limit of a move between log directories.
     async fn observe(
         &mut self,
         pressure: &Pressure,

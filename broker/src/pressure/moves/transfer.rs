@@ -24,7 +24,8 @@ impl Pressure {
             return Ok(self.logs.relocate_at(name, planned.directory, pace)?);
         }
         let image = self.image();
-        // An operator's reassignment is never replaced.
+        // Do nothing if the partition is already being reassigned, so as not to replace an operator's
+        // reassignment.
         let partition = image.partition(planned.topic_id, planned.partition);
         let Some(partition) = partition.filter(|partition| !partition.is_reassigning()) else {
             return Ok(());
@@ -47,7 +48,7 @@ impl Pressure {
         self.until_partition(planned, |partition| !partition.is_reassigning()).await
     }
 
-    /// Without `replicas`, cancels the running reassignment.
+    /// Reassigns the partition to `replicas`, or cancels its running reassignment if `replicas` is `None`.
     async fn reassign(
         &self,
         name: &TopicPartition,

@@ -51,11 +51,11 @@ struct State {
     slots: HashMap<Key, u64>,
     wanted: HashMap<u64, Wanted>,
     next_slot: u64,
-    /// The slots to read, least recently served first.
+    /// The slots (keys of `wanted`) of the partitions to read, least recently served first.
     pending: VecDeque<u64>,
     /// Whether the controller would let the follower join an ISR, as of its current request.
     is_eligible: bool,
-    /// The slots to read again once the follower is eligible.
+    /// The slots of the partitions to read again once the follower is eligible to join the ISR.
     awaiting_eligibility: HashSet<u64>,
 }
 
@@ -217,8 +217,8 @@ impl State {
                 .into_iter()
                 .for_each(|slot| self.mark_pending(slot));
         }
-        // A fetch with another broker epoch, as from a restored copy of the broker, says nothing about the
-        // registered follower's log.
+        // Record progress only if the fetch has the registered broker epoch. Another process, such as a restored
+        // copy of the broker, may have a different log.
         let is_registered = replicas.is_registered(follower.id, follower.epoch);
         for slot in &self.pending {
             if let Some(wanted) = self.wanted.get_mut(slot) {

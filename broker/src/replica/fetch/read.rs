@@ -25,7 +25,8 @@ use crate::replica::{Awaited, Partition, ReplicaError, ReplicaManager, Watcher};
 pub(crate) enum Reader {
     /// A follower, which reads up to the log end offset.
     Follower(Follower),
-    /// A repair or a tool that compares replicas. It reads up to the log end offset, in any role.
+    /// A replica repairing its log, or a tool that compares replicas. It may read up to the log end offset, from a
+    /// leader or a follower.
     Debugging,
     /// A `read_uncommitted` consumer, which reads up to the high watermark.
     Uncommitted,
@@ -189,7 +190,7 @@ impl Fetch {
         responses
     }
 
-    /// One partition's part of a response that has `total` bytes of records so far.
+    /// Reads one partition for a fetch response that already holds `total` bytes of records.
     async fn respond(
         &self,
         replicas: &ReplicaManager,
@@ -274,7 +275,8 @@ impl Fetch {
             return Ok((response, StoredRecords::default()));
         }
         let Some((records, aborted)) = self.find(partition, from..upto, bytes_max, total == 0).await? else {
-            // A repair must not mistake an empty response for the end of the log.
+            // Return an error to a replica that is repairing its log: it would take an empty response for the log
+            // end.
             return if self.reader == Reader::Debugging {
                 Err(ResponseError::KafkaStorageError)
             } else {
@@ -295,8 +297,8 @@ impl Fetch {
         Ok((response.with_records(Some(placeholder)).with_aborted_transactions(aborted), records))
     }
 
-    /// The records and the aborted transactions among them. `None` if the disk or remote storage would keep
-    /// the fetch's other partitions waiting: the next fetch tries again.
+    /// Reads the records in `offsets` and their aborted transactions. Returns `None` if a slow disk or remote
+    /// storage would delay the fetch's other partitions; the next fetch tries again.
     async fn find(
         &self,
         partition: &Partition,
@@ -322,7 +324,8 @@ impl Fetch {
         };
         let read = log.unless_reads_blocked(read).await.filter(|_| !partition.is_offloaded(from));
         read.transpose().map_err(|error| match error {
-            // A repair must be able to tell a replica that lacks the records from one that is unavailable.
+            // Return CORRUPT_MESSAGE, so that a replica repairing its log can tell damaged records from an
+            // unavailable peer.
             PartitionError::Read(ReadError::Damaged(_)) if self.reader == Reader::Debugging => {
                 ResponseError::CorruptMessage
             }
@@ -337,7 +340,7 @@ pub(super) fn known_epoch(requested: &FetchPartition) -> LeaderEpoch {
 }
 
 pub(super) fn refused(error: ResponseError) -> (PartitionData, StoredRecords) {
-    // Kafka sends an empty list for an unknown partition, and null for the errors of a replica.
+    // As in Kafka, `aborted_transactions` is empty for an unknown partition, and null for other errors.
     let is_unknown = matches!(error, ResponseError::UnknownTopicOrPartition | ResponseError::UnknownTopicId);
     let response = PartitionData::default()
         .with_aborted_transactions(is_unknown.then(Vec::new))
@@ -360,7 +363,7 @@ pub(super) fn diverging(
     let log = partition.log();
     let (epoch, end) = match log.end_offset_for_epoch(last) {
         Some(found) => found,
-        // The log has no record of that epoch or a later one.
+        // The reader's last fetched epoch is newer than any in this log, so use the latest epoch and the log end.
         None if log.latest_epoch().is_none_or(|latest| latest < last) => {
             (log.latest_epoch().unwrap_or_default(), log.end_offset())
         }

@@ -64,7 +64,7 @@ struct Entry {
     wanted: Wanted,
     /// The high watermark, log start offset and error flag last sent to the client.
     last_sent: Option<(i64, i64, bool)>,
-    /// Whether the topic id has ever named a topic.
+    /// Whether the topic id has resolved to an existing topic at any time during this session.
     was_known: bool,
 }
 

@@ -10,7 +10,7 @@ use wire::ids::{BrokerId, DirectoryId, TopicIdPartition};
 use super::ReplicaManager;
 use crate::replica::partition::Partition;
 
-/// The time for which a replica that has lost power waits for remote storage before it takes a role.
+/// How long a replica waits for remote storage after a power loss, before it becomes leader or follower.
 const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The roles that a replica's log is fit for.
@@ -20,8 +20,8 @@ pub(super) enum Fitness {
     Any,
     /// It may follow, but another replica must lead.
     Follower,
-    /// It may take no role. Its tail is lost, so a fetch from its end would acknowledge records that it
-    /// lacks.
+    /// The replica may neither lead nor follow. Its last records are lost, so fetching from its log end offset
+    /// would acknowledge records that it lacks.
     None,
 }
 
@@ -79,8 +79,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Ends the log of a sole replica at the first hole that a power loss has left, unless remote storage may have
-    /// the records. Those are repaired instead.
+    /// Truncates a partition's only replica at the first gap left by a power loss. If remote storage may have the
+    /// missing records, the gap is left to be repaired instead.
     async fn truncate_unsynced(
         &self,
         partition: &Partition,
@@ -102,7 +102,8 @@ impl ReplicaManager {
         self.assign_directory(id, assigned, DirectoryId::LOST);
     }
 
-    /// Keeps a replica whose directory was missing at start-up from leading as if it had always been empty.
+    /// Restores the offsets of a replica whose directory was missing at start-up, so that it does not become
+    /// leader and start again at offset 0.
     pub(super) async fn note_lost_directory(&self, log: &PartitionLog, wanted: &PartitionImage) {
         let may_lead = wanted.leader.is_none() || electable(wanted).any(|it| it == self.config.node_id);
         let is_starting = !*self.ready.borrow();

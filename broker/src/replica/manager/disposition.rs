@@ -31,7 +31,8 @@ pub(super) fn decide(
     let Some(topic) = image.topic(name.topic.as_str()) else { return Disposition::Stray };
     let Some(partition) = topic.partitions.get(&name.partition) else { return Disposition::Stray };
     if !partition.replicas.contains(&me) {
-        // A later epoch in the log shows that the metadata is an older copy.
+        // Keep the log if it has a leader epoch later than the replica's recorded removal: the metadata is then
+        // stale.
         let removed = removals.removed_replica(topic.id, name.partition, me);
         let was_moved = log.topic_id == Some(topic.id) && removed.is_some() && log.latest_epoch <= removed;
         return if was_moved { Disposition::Delete } else { Disposition::Stray };
@@ -81,7 +82,7 @@ mod tests {
         );
     }
 
-    /// The decision of broker 1, which has the image from a snapshot.
+    /// Round-trips `image` through snapshot records, and returns what broker 1 would do with the given log.
     fn decision(image: &MetadataImage, topic: &str, topic_id: Option<TopicId>, epoch: i32) -> Disposition {
         let mut loaded = MetadataImage::default();
         image.to_records().for_each(|record| loaded.apply(MetadataRecord::decode(&record.encode()).unwrap()));

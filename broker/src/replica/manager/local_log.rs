@@ -56,7 +56,7 @@ impl ReplicaManager {
         }
     }
 
-    /// The stray that has a replica's topic id and is in its assigned directory.
+    /// Finds a stray log that belongs to this replica: same topic id and partition, in the assigned directory.
     pub(super) fn own_stray(&self, id: &TopicIdPartition, assigned: Option<DirectoryId>) -> Option<Stray> {
         let name = &id.topic_partition;
         let is_unplaced = matches!(assigned, Some(DirectoryId::UNASSIGNED | DirectoryId::LOST));

@@ -19,7 +19,7 @@ use crate::network::Backoff;
 
 /// The shortest time between two reports.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// The controller keeps reports in memory only, so they are repeated for its successor.
+/// The interval for resending reports. The controller keeps them only in memory, so a failover loses them.
 const REPEAT: Duration = Duration::from_secs(1);
 
 /// The view of a broker's logs from which reports are built.
@@ -33,7 +33,7 @@ pub(in crate::replica) trait LocalLogs {
     }
 }
 
-/// The report at start-up: replicas that the controller counts on, but whose logs are gone.
+/// Builds the start-up report to the controller: the replicas that it could elect but whose logs are missing.
 pub(in crate::replica) fn missing(
     image: &MetadataImage,
     me: BrokerId,
@@ -48,7 +48,7 @@ pub(in crate::replica) fn missing(
     })
 }
 
-/// The report while running: the logs of replicated partitions without a leader.
+/// Builds the report to the controller of this broker's log ends for replicated partitions that have no leader.
 pub(in crate::replica) fn leaderless(
     image: &MetadataImage,
     me: BrokerId,
@@ -160,12 +160,12 @@ fn log_end(log: &PartitionLog) -> LogEnd {
     if offset == Offset(0) {
         return LogEnd::EMPTY;
     }
-    // A log that retention has emptied has no last record, but keeps its last epoch.
+    // Fall back to the latest leader epoch if retention has deleted every record.
     let epoch = log.epoch_at(offset.plus(-1)).or_else(|| log.latest_epoch());
     LogEnd { epoch: epoch.unwrap_or(LeaderEpoch::NONE), offset }
 }
 
-/// The sender of a broker's reports.
+/// Reports this broker's missing logs and log end offsets to the controller.
 pub(super) struct LogReporter {
     pub(super) manager: Arc<ReplicaManager>,
     pub(super) controllers: Arc<Controllers>,
@@ -176,9 +176,9 @@ impl LogReporter {
     /// Waits until the metadata shows this process's registration, then reports missing logs; `None` on
     /// shutdown.
     ///
-    /// Both must precede the first role and the first new log. Older metadata may still name this broker as
-    /// the leader of a log that it has lost, and an empty log in place of a missing one would look intact
-    /// after another restart.
+    /// This must finish before any replica becomes leader or follower and before any log is created. Older
+    /// metadata may still name this broker as the leader of a log that it has lost, and an empty log in place of a
+    /// missing one would look intact after another restart.
     pub(super) async fn report_start(&mut self) -> Option<()> {
         let epoch =
             self.broker_status.wait_for(|broker_status| broker_status.epoch.is_some()).await.ok()?.epoch?;
@@ -221,7 +221,7 @@ impl LogReporter {
         }
     }
 
-    /// Returns whether the controller accepted the reports.
+    /// Sends `reports` to the controller, and returns whether it accepted them.
     async fn send(&self, reports: Vec<LogReport>) -> bool {
         let Some(epoch) = self.broker_status.borrow().epoch else { return false };
         let error =

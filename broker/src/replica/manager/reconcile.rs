@@ -98,8 +98,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Spawns the tasks only as fast as the runtime polls them. Spawning all at once would delay heartbeats
-    /// and requests, and each waiting task would use memory.
+    /// Spawns a reconciliation task for each queued partition, only as fast as the runtime polls them. Spawning
+    /// all at once would delay heartbeats and requests, and each waiting task would use memory.
     pub(super) async fn start_reconciliations(self: Arc<Self>, mut queue: UnboundedReceiver<TopicPartition>) {
         let unstarted = Arc::new(Semaphore::new(UNSTARTED_MAX));
         while let Some(partition) = queue.recv().await {
@@ -114,7 +114,7 @@ impl ReplicaManager {
 
     async fn reconcile_until_done(self: Arc<Self>, partition: TopicPartition) {
         loop {
-            // This pass covers every change so far.
+            // Clear the flag that requests another pass, because this pass sees every change made so far.
             self.reconciling().insert(partition.clone(), false);
             self.reconcile_once(&partition).await;
             let mut reconciling = self.reconciling();
@@ -180,8 +180,8 @@ impl ReplicaManager {
             return;
         }
         if fitness == Fitness::None || directory == DirectoryId::LOST && wanted.leader == Some(me) {
-            // This replica lacks records that others have. The controller elects one of them once it sees the
-            // LOST directory assignment.
+            // Take no role, because this replica lacks records that others have. The controller elects another
+            // replica once it sees this one assigned to the LOST directory.
             return;
         }
 
@@ -190,7 +190,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Reports a replica's directory, unless it is the `assigned` one.
+    /// Reports a replica's log directory to the controller, unless the metadata already has it (`assigned`).
     pub(super) fn assign_directory(
         &self,
         id: &TopicIdPartition,
@@ -257,16 +257,16 @@ impl ReplicaManager {
         if let Some(own) = saturated.filter_map(|it| it.id).find(is_meant) {
             self.assign_directory(id, assigned, own);
         }
-        // The directory is online, so the process has run out of file descriptors. No directory event will
-        // trigger a retry.
+        // A failure in an online directory means that file descriptors ran out. Retry after a delay, because no
+        // directory state change will trigger a retry.
         if matches!(&error, CreateError::Unavailable(why) if why.state == State::Online) {
             tokio::time::sleep(CREATE_RETRY_DELAY).await;
             self.reconcile(name.clone());
         }
     }
 
-    /// Chooses the directory for a new log. An assigned id that no directory has means a replaced disk,
-    /// unless some directory's id is unreadable.
+    /// Chooses the directory for a new log. If no directory has the `assigned` id, its disk is assumed to have
+    /// been replaced, unless some directory's id cannot be read.
     fn placement(&self, assigned: Option<DirectoryId>) -> Placement {
         let Some(assigned) = assigned else { return Placement::Any };
         let directories = self.logs.directories();

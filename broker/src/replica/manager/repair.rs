@@ -76,7 +76,8 @@ impl ReplicaManager {
         }
     }
 
-    /// A failed repair is retried for as long as there are other copies.
+    /// Whether to attempt a repair of the partition's log. A failed repair is retried as long as other copies
+    /// exist.
     pub(super) fn needs_repair(&self, partition: &Partition) -> bool {
         let damage = partition.log().damage();
         if damage.is_empty() {
@@ -158,7 +159,8 @@ impl ReplicaManager {
         outcome
     }
 
-    /// Repairs what the other copies can supply and drops the rest. Returns the dropped ranges, also on failure.
+    /// Repairs damaged records from other replicas or remote storage, and drops those that cannot be repaired.
+    /// Returns the dropped offset ranges, even on failure.
     pub(crate) async fn drop_damaged(
         &self,
         partition: &Partition,

@@ -25,9 +25,9 @@ pub(super) enum Disk {
     Online,
     /// The disk is full. The replica stays online only if the partition needs it.
     Saturated,
-    /// Reported through OfflineLogDirs.
+    /// The disk has failed. The broker reports this in its heartbeat's OfflineLogDirs.
     Offline,
-    /// Reported through AssignReplicasToDirs.
+    /// The disk hangs. The broker reports this through AssignReplicasToDirs.
     Stalled,
 }
 
@@ -70,7 +70,8 @@ impl Broker {
         (self.has_log, self.log, self.role) = (false, Log::default(), Role::default());
     }
 
-    /// Whether the disk has room for another record. A saturated one takes it from its reserve, if allowed.
+    /// Takes disk space for one record, and returns whether it fit. On a full disk it fits only if `from_reserve`
+    /// is set and reserved space is left.
     pub(super) fn take_space(&mut self, from_reserve: bool) -> bool {
         if self.disk != Disk::Saturated {
             return true;
@@ -96,7 +97,7 @@ impl LocalLogs for Broker {
 }
 
 impl World {
-    /// Starts a process, unless the controller still has a session with the previous one.
+    /// Starts broker `id`, unless the controller still has a live session for its previous process.
     pub(super) fn start(&mut self, id: i32) {
         if self.register(id, self.directory_ids(id).usable) {
             self.trace(format_args!("broker {id} has started"));

@@ -65,7 +65,8 @@ impl World {
         result
     }
 
-    /// Release 0.1.0 wrote no cluster-wide `min.insync.replicas`, and accepted one for a single broker.
+    /// Bootstraps the metadata like Plimsoll 0.1.0, which set no cluster-wide `min.insync.replicas` and allowed a
+    /// per-broker value.
     pub(super) fn bootstrap_as_release_0_1_0(&mut self) {
         self.decide(|draft| {
             for (name, levels) in SUPPORTED_FEATURES {
@@ -77,14 +78,14 @@ impl World {
         });
     }
 
-    /// A controller takes over, knowing nothing but the metadata.
+    /// Simulates a controller failover. The new controller has only the metadata, and no in-memory state.
     pub(super) fn activate_controller(&mut self) {
         let unfenced = self.versions.last().unwrap().0.brokers().filter(|broker| !broker.fenced);
         self.sessions.restart(unfenced.map(|broker| broker.id), self.now);
         self.decide(controller::bootstrap);
     }
 
-    /// Returns whether the controller accepted the registration.
+    /// Registers broker `id` with the controller, and returns whether the registration was accepted.
     pub(super) fn register(&mut self, id: i32, directories: HashSet<DirectoryId>) -> bool {
         let broker = &self.brokers[&id];
         let features =

@@ -120,8 +120,7 @@ impl World {
         self.lost_power = Some(id);
     }
 
-    /// Whether `other` remains a replica, and has every record that was or may yet be acknowledged because
-    /// `id` has it.
+    /// Whether broker `other` stays a replica and has all of broker `id`'s acknowledged and in-flight records.
     fn backs_up(&self, other: BrokerId, id: i32) -> bool {
         let is_assigned = |image: &MetadataImage| {
             image.partition(self.topic, 0).is_some_and(|partition| partition.replicas.contains(&other))

@@ -1,4 +1,4 @@
-//! The liveness check for full disks: after any history, the partition serves once the other faults are over.
+//! The liveness check for full disks: once all other faults end, the partition must be available again.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use crate::replica::role::Event;
 const ROUNDS_MAX: usize = 300;
 
 impl World {
-    /// Fills all disks or most. Then every acknowledged record must become readable, a coordinator's record
-    /// must be committed, and a healthy in-sync replica must lead if there is one.
+    /// Fills most or all disks. Then checks that every acknowledged record becomes readable, that a coordinator's
+    /// write is committed, and that a healthy in-sync replica leads if there is one.
     pub(super) fn serve_while_full(&mut self) {
         let is_everywhere = self.random.random_bool(0.6);
         for id in 1..=BROKERS {

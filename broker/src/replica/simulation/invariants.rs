@@ -1,4 +1,4 @@
-//! The checks after every step.
+//! The invariants that the replication simulation checks after every step.
 
 use wire::ids::{BrokerId, Offset};
 
@@ -41,7 +41,8 @@ impl World {
                 assert!(self.has_all(*id), "broker {id} is in the {set}, and lacks acknowledged records");
             }
         }
-        // Consumers read up to a leader's high watermark.
+        // Check that every in-sync replica has the records below the leader's high watermark, which consumers can
+        // read.
         let leader = partition.leader.and_then(|id| Some((id.0, self.brokers[&id.0].role.leadership()?)));
         if let Some((id, leader)) = leader.filter(|(_, it)| it.epoch() == partition.leader_epoch) {
             let exposed = &self.brokers[&id].log.records[..leader.high_watermark().0 as usize];

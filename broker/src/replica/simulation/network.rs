@@ -65,8 +65,8 @@ pub(super) enum Response {
 }
 
 impl World {
-    /// Delivers a message, unless it is lost or its broker is cut off. A leader retries AlterPartition
-    /// forever.
+    /// Delivers a message, or drops it at random or because its broker is partitioned. AlterPartition messages are
+    /// only delayed, because a leader retries them forever.
     pub(super) fn transmit(&mut self, message: Message) {
         let is_retried = matches!(message, Message::Alter { .. } | Message::Altered { .. });
         let is_cut = self.cut_off.is_some_and(|id| message.concerns(id));

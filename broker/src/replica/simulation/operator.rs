@@ -38,7 +38,8 @@ impl World {
                 self.reassign(Some(target));
             }
             6 | 7 if !self.has_hidden_loss() => self.reassign(None),
-            // Changing the config cannot undo a power loss that has already happened.
+            // Change no config after a power loss, which was injected as safe only under the current
+            // `min.insync.replicas`.
             _ if self.lost_power.is_some() => {}
             8..11 => self.alter_min_isr(&ConfigResource::Topic(TOPIC.into())),
             11 | 12 => self.alter_min_isr(&ConfigResource::Broker(None)),
@@ -62,7 +63,7 @@ impl World {
     fn alter_min_isr(&mut self, resource: &ConfigResource) {
         let value = Some(self.random.random_range(0..=3)).filter(|value: &i32| *value > 0);
         self.trace(format_args!("setting {MIN_ISR} of {resource:?} to {value:?}"));
-        // The leader often learns of the change late, and continues with the old value meanwhile.
+        // Half of the time, withhold new metadata from the leader, so that it keeps using the old value.
         if let Some(BrokerId(leader)) = self.partition().leader {
             self.broker(leader).has_stale_metadata |= self.random.random_bool(0.5);
         }
