@@ -92,7 +92,7 @@ fn drained_socket() -> std::net::TcpStream {
     socket
 }
 
-/// Sends all records as a fetch does, 1 MiB at a time, beside `sendfile` of the same bytes.
+/// Measures sending all records as a fetch does, 1 MiB at a time, against a plain `sendfile` of the same bytes.
 fn read(folder: &Path) {
     let mut log = log(folder, "read");
     let batch = batch(64 << 10);

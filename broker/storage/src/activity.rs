@@ -23,7 +23,7 @@ pub(crate) fn record_progress() {
 #[derive(Debug, Default)]
 pub(crate) struct Activity {
     threads: Mutex<Vec<Tracked>>,
-    /// The result of the last sample.
+    /// The longest time that any thread has been blocked, as of the last sample.
     longest: watch::Sender<Duration>,
 }
 

@@ -57,7 +57,7 @@ impl Default for StorageConfig {
 /// The action at start-up for a directory that has no room for its ballast and no saturation marker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum BallastFailure {
-    /// The broker does not start, as the KIP has it.
+    /// The broker refuses to start, as the KIP specifies.
     #[default]
     Shutdown,
     /// The directory starts saturated.

@@ -1,4 +1,4 @@
-//! Released names that have been replaced.
+//! Deprecated aliases of methods that were renamed after a release.
 
 use wire::ids::Offset;
 

@@ -19,12 +19,12 @@ pub struct FileError {
 }
 
 impl FileError {
-    /// For `map_err`: `operation` on `path`, which needed no space worth counting.
+    /// Returns a `map_err` closure for an `operation` on `path` that needs no significant disk space.
     pub fn of(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         Self::needing(operation, path, 0)
     }
 
-    /// For `map_err`: `operation` on `path`, which needed `needed_bytes` of space.
+    /// Returns a `map_err` closure for an `operation` on `path` that needs `needed_bytes` of disk space.
     pub fn needing(
         operation: &'static str,
         path: &Path,

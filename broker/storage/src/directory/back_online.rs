@@ -92,9 +92,8 @@ impl LogDirectory {
         Ok(())
     }
 
-    /// Brings a saturated directory back online if there is room: the ballast is written again, then
-    /// `recover` recovers the logs. Until both are done the directory stays saturated. True when it is online
-    /// again.
+    /// Brings a saturated directory back online if there is room: recreates the ballast file, then calls `recover`
+    /// to recover the logs. The directory stays saturated until both succeed. Returns whether it is online.
     pub(crate) fn try_return(
         &self,
         backoff: &mut ReturnBackoff,
@@ -114,7 +113,8 @@ impl LogDirectory {
             return false;
         }
 
-        // Remove the marker last, so that the directory is still saturated after a crash.
+        // Remove the saturation marker file last, so that the directory restarts as saturated after a crash
+        // midway.
         let returned = self
             .ballast
             .hold()

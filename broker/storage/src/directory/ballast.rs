@@ -32,7 +32,7 @@ const BALLAST: &str = ".plimsoll_ballast";
 const MARKER: &str = ".plimsoll_saturated";
 const CHUNK_BYTES: usize = 1024 * 1024;
 
-/// The ballast of one log directory.
+/// A log directory's ballast: a file that reserves disk space, and is released when the disk fills up.
 #[derive(Debug)]
 pub(super) struct Ballast {
     directory: PathBuf,
@@ -76,7 +76,7 @@ impl Ballast {
         }
     }
 
-    /// The target size: the configured one, or more for many logs.
+    /// The ballast's target size: the larger of `log.dir.ballast.bytes` and the size scaled to the number of logs.
     pub(super) fn size_bytes(&self) -> u64 {
         self.size_bytes.max(self.scaled_bytes.load(Ordering::Relaxed))
     }
@@ -116,13 +116,13 @@ impl Ballast {
         io::sync_dir(&self.directory)
     }
 
-    /// Gives the ballast's space back, and leaves the marker.
+    /// Frees the ballast's space and inodes, and turns its file into the empty saturation marker.
     pub(super) fn release(&self) -> Result<(), FileError> {
         self.release_inodes()?;
         match io::rename(&self.path(), &self.marker()) {
             Ok(()) => io::truncate(&self.marker())?,
             Err(error) if io::is_not_found(&error) => drop(DiskFile::create(self.marker())?),
-            // A copy-on-write filesystem needs space for a rename.
+            // Truncate first and retry, because a copy-on-write filesystem needs free space even for a rename.
             Err(error) if io::is_full(&error) => {
                 io::truncate(&self.path())?;
                 self.publish_freed();

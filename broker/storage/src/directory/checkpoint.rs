@@ -94,8 +94,8 @@ enum CheckpointError {
 const VERSION: &str = "0";
 
 impl Checkpoint {
-    /// The write order. A crash may interrupt it, so the recovery point is lowered first: one that is too low
-    /// only costs time.
+    /// All checkpoint files, in write order. The recovery point comes first, so that a crash midway cannot leave
+    /// it too high. A recovery point that is too low only slows recovery.
     const ALL: [Self; 4] = [Self::RecoveryPoint, Self::Replication, Self::LogStart, Self::Cleaner];
 
     /// The offset that this checkpoint keeps.
@@ -117,10 +117,11 @@ impl Checkpoint {
         })
     }
 
-    /// The offsets in a directory's checkpoint; none when there is no such file.
+    /// Reads this checkpoint file in `directory`. Returns an empty map if the file does not exist.
     fn read(self, directory: &Path) -> Result<BTreeMap<TopicPartition, Offset>, CheckpointError> {
         let path = self.path(directory);
-        // Kafka creates each file empty, and some stay so.
+        // Treat an empty file as having no entries: Kafka creates checkpoint files empty, and may never write
+        // them.
         let Some(content) = io::read(&path)?.filter(|content| !content.is_empty()) else {
             return Ok(BTreeMap::new());
         };

@@ -11,14 +11,14 @@ fn path(directory: &Path) -> PathBuf {
     directory.join(".kafka_cleanshutdown")
 }
 
-/// Writes the marker. The broker sends `epoch` when it registers again, so that the controller knows that its
-/// replicas have lost nothing (KIP-966).
+/// Writes the clean shutdown marker. The broker sends `epoch` when it registers again, so that the controller
+/// knows that its replicas have lost nothing (KIP-966).
 pub(crate) fn mark(directory: &Path, epoch: Option<BrokerEpoch>) -> Result<(), FileError> {
     let epoch = epoch.map_or(-1, |epoch| epoch.0);
     io::replace(&path(directory), format!(r#"{{"version":0,"brokerEpoch":{epoch}}}"#).as_bytes())
 }
 
-/// Whether the marker is there.
+/// Whether `directory` has the clean shutdown marker file.
 pub(crate) fn is_marked(directory: &Path) -> bool {
     path(directory).exists()
 }

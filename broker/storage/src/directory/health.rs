@@ -113,7 +113,8 @@ impl LogDirectory {
         }
     }
 
-    /// Saturates an online directory, and those that share its space. Returns whether it was online.
+    /// Marks an online directory as saturated, along with those that share its free space. Returns whether it was
+    /// online.
     pub(crate) fn saturate(&self, cause: &str) -> bool {
         if self.state() != State::Online {
             return false;
@@ -142,8 +143,8 @@ impl LogDirectory {
         }
         match self.stall.activity.track(|| self.ballast.release()) {
             Ok(()) => {}
-            // With no ballast there may be no room for the marker either. A restart then finds the disk full
-            // by itself.
+            // Only warn: without a ballast there may be no room for the saturation marker. A restart detects the
+            // full disk even without the marker.
             Err(error) if !is_from_disk(&error) || self.event_of(&error) == Event::NoSpace => {
                 tracing::warn!(%error, "a full log directory could not be marked as saturated");
             }
@@ -232,7 +233,7 @@ impl LogDirectory {
                 status.usable_bytes = space.usable_bytes;
                 status.ballast_bytes = ballast_bytes;
             }
-            // Watchers are woken by state changes, not by changes in free space.
+            // Return false so that watchers are not woken for a mere change in free space.
             false
         });
         Some(space)

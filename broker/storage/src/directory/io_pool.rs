@@ -161,7 +161,7 @@ impl Queue {
     fn work(&self) {
         while let Some(job) = self.next() {
             let began = Instant::now();
-            // The caller gets no result. The thread survives, because the pool is small.
+            // Catch a job's panic so that the pool does not lose a thread. The job's caller gets no result.
             if self.activity.track(|| std::panic::catch_unwind(AssertUnwindSafe(job))).is_err() {
                 tracing::error!("an operation on a log directory panicked");
             }
@@ -182,7 +182,7 @@ impl Queue {
             let me = std::thread::current();
             let id = me.id();
             jobs.idle.push(me);
-            // `park` may return without a wake-up.
+            // Loop, because `park` can return spuriously.
             while jobs.idle.iter().any(|idle| idle.id() == id) {
                 MutexGuard::unlocked(&mut jobs, std::thread::park);
             }
@@ -197,7 +197,7 @@ impl Jobs {
     }
 }
 
-/// Wakes a thread for the waiting jobs, unless one is already on its way. A wake-up costs more than a small append.
+/// Wakes a thread for the queued jobs, unless one is already waking up: a wake-up costs more than a small append.
 fn wake_one(mut jobs: MutexGuard<'_, Jobs>) {
     if !jobs.is_waking
         && !jobs.waiting.is_empty()

@@ -19,7 +19,7 @@ pub struct MetaProperties {
     pub cluster_id: String,
     /// The node that it belongs to.
     pub node_id: BrokerId,
-    /// Its own identity; directories formatted before Kafka 3.7 have none.
+    /// The directory's id; `None` if it was formatted before Kafka 3.7.
     pub directory_id: Option<DirectoryId>,
 }
 
@@ -53,7 +53,7 @@ impl MetaProperties {
         parsed.map(Some).map_err(|(key, reason)| MetaPropertiesError::Damaged { path, key, reason })
     }
 
-    /// Whether a directory has such a file.
+    /// Whether `directory` has a `meta.properties`.
     pub(super) fn exists(directory: &Path) -> Result<bool, FileError> {
         Ok(Identity::named(&directory.join(FILE))?.is_some())
     }

@@ -77,7 +77,7 @@ impl LogDirectory {
         io::create_with_parents(&self.path)?;
         let dir = open_dir(&self.path)?;
         let is_another = Identity::of(&dir, &self.path)? != Identity::of(old, &self.path)?;
-        // Another broker's `meta.properties` would make the next start-up fail.
+        // Rename away a `meta.properties` with different ids, because it would make the next start-up fail.
         if is_another && MetaProperties::read(&self.path).ok().flatten() != metadata_files.identity {
             MetaProperties::put_aside(&self.path)?;
         }
@@ -107,7 +107,8 @@ impl LogDirectory {
         }
         drop(metadata_files);
 
-        // A directory that is becoming saturated has released its ballast.
+        // Hold the state lock, so that a ballast that is being released for a full disk is not mistaken for a
+        // deleted one.
         let _changing = self.changing();
         if self.state() == State::Online && self.ballast.is_missing()? {
             // Ignore a failure: if the ballast does not fit, the next write detects that the disk is full.

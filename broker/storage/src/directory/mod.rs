@@ -58,9 +58,9 @@ pub(crate) struct LogDirectory {
     pub(crate) path: PathBuf,
     /// Unknown when the directory could not be read at start-up.
     pub(crate) id: Option<DirectoryId>,
-    /// For appends and whatever else changes a log.
+    /// The I/O threads for appends and other operations that change a log.
     pub(crate) writes: IoPool,
-    /// For reads, which do not wait behind writes.
+    /// The I/O threads for reads. They are separate so that reads do not queue behind writes.
     pub(crate) reads: IoPool,
     pub(crate) stall: stall::Stall,
     index: usize,
@@ -78,7 +78,7 @@ pub(crate) struct LogDirectory {
     /// Whether any log with `flush.ms` set may have unsynced records. While false, the timed flush check is
     /// skipped.
     pub(crate) has_timed_flush: AtomicBool,
-    /// The space as it was last seen.
+    /// The latest measurement of the filesystem's free space.
     space: Mutex<space::Space>,
     sharing: sharing::Sharing,
     changing: Mutex<()>,

@@ -23,8 +23,8 @@ use crate::log::io;
 /// The maximum number of queued or running operations in an I/O pool. Further callers wait.
 const SLOTS: usize = 1024;
 
-/// Why a log directory keeps the broker from starting. A disk that fails does not: its directory starts
-/// offline.
+/// A log directory error that prevents the broker from starting. A disk failure is not such an error: it only
+/// leaves the directory offline.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenDirectoryError {
     /// Another broker has the directory.
@@ -48,7 +48,7 @@ pub enum OpenDirectoryError {
         /// The broker's value.
         expected: String,
     },
-    /// There is no room for its ballast.
+    /// The directory has too little free space for its ballast file.
     #[error(
         "no room for the ballast in log directory {}: it needs {needed_bytes} bytes, {free_bytes} are free. Free some space \
          there, or set log.dir.ballast.startup.failure=saturate to start with the directory saturated",
@@ -167,7 +167,7 @@ fn prepare(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Pre
     Ok((lock, identity, hold_ballast(config, path, ballast)?))
 }
 
-/// An error for lack of space keeps the broker from starting, any other leaves the directory offline.
+/// Classifies a start-up I/O error: lack of space is fatal, and any other error leaves the directory offline.
 fn refuse(path: &Path, ballast: &Ballast, error: FileError) -> PrepareError {
     let space = Space::of(path);
     let free_bytes = space.as_ref().map_or(0, |space| space.writable_bytes);
@@ -208,7 +208,7 @@ fn identify(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Id
         return Ok(Identity { id, unwritten: None });
     }
     match refuse(path, ballast, error) {
-        // There is no room for the ballast either, and the directory starts saturated.
+        // The disk is full, so start the directory as saturated and write `meta.properties` once there is room.
         PrepareError::Fatal(_) if config.ballast_startup_failure == BallastFailure::Saturate => {
             Ok(Identity { id, unwritten: Some(properties) })
         }
@@ -259,7 +259,7 @@ fn hold_ballast(
         PrepareError::Fatal(_) if config.ballast_startup_failure == BallastFailure::Saturate => {
             let room = if lacks_inodes { "too few inodes" } else { "no room" };
             tracing::warn!(path = %path.display(), "log directory has {room} for its ballast, and starts saturated");
-            // Where there is no room for the marker, the next start finds the disk full by itself.
+            // Ignore a failure to write the saturation marker: the next start detects the full disk without it.
             let _ = ballast.mark_missing();
             Ok(Some(format!("it had {room} for its ballast at start-up")))
         }

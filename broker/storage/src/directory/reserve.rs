@@ -11,13 +11,13 @@ use super::space::Space;
 use super::{Access, DirectoryUnavailable, LogDirectory, State};
 use crate::log::SplitBudget;
 
-/// The space left to deletion, however small the ballast is.
+/// The minimum space kept free for deleting data on a full disk, regardless of the ballast size.
 const SHARE_BYTES_MIN: u64 = 256 << 10;
 const LIMITED_SHARE_BYTES_MIN: u64 = 1 << 10;
 
 /// The inodes reserved for deleting data, which has to rewrite a few small files.
 const INODES_MIN: u64 = 8;
-/// The inodes left to rolls and to compaction, which free space for the coordinators.
+/// The inodes kept free for segment rolls and compaction, which reclaim space for the coordinators' writes.
 const STEP_INODES: u64 = 24;
 /// The inodes that a new segment needs: its log file, two indexes and a producer snapshot.
 const SEGMENT_INODES: u64 = 4;
@@ -92,8 +92,8 @@ impl Reserve {
 }
 
 impl LogDirectory {
-    /// Runs `load` while protecting the reserve of a directory without a ballast. The reserve is given up if
-    /// logs cannot be opened otherwise.
+    /// Runs `load`. In a full directory without a ballast, a placeholder file first takes most of the free space
+    /// so that loading cannot use it up. All of that space is released if the load is incomplete.
     pub(crate) fn keeping_reserve<T>(
         &self,
         load: impl FnOnce() -> T,
@@ -141,7 +141,7 @@ impl LogDirectory {
         let inodes_min = match purpose {
             ReserveUse::CatchUp => STEP_INODES,
             ReserveUse::NewLog if self.ballast.limited_reserve_bytes().is_none() => STEP_INODES,
-            // An append needs inodes only if it begins a segment.
+            // Require no free inodes for an append, which needs them only if it rolls a segment.
             _ => 0,
         };
         if is_set_aside || self.reserve_bytes(inodes_min) >= self.levels().floor_bytes(purpose) + bytes {
@@ -193,12 +193,13 @@ impl LogDirectory {
             .map_or(step_bytes, |environment| step_bytes.min(environment.step_bytes_max()))
     }
 
-    /// The size of the records in one step. The rest of its space is for their indexes.
+    /// The record bytes that one compaction, split or repair step may write. A quarter of its space is left for
+    /// indexes.
     pub(crate) fn step_record_bytes(&self) -> u64 {
         self.step_bytes() / 4 * 3
     }
 
-    /// The limits of a split that begins now.
+    /// The limits for splitting a segment into smaller ones, given the current free space and inodes.
     pub(crate) fn split_budget(&self) -> SplitBudget {
         let space = self.refresh_space().unwrap_or_default();
         let spare_inodes = space.free_inodes.map(|free| self.own_part(free).saturating_sub(2 * INODES_MIN));

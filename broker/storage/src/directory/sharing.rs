@@ -51,7 +51,8 @@ pub(crate) fn link_neighbors(directories: &[Arc<LogDirectory>]) {
     }
 }
 
-/// Whether the free space at `other` lies between two readings at `path`.
+/// Whether two paths appear to share their free space. To tolerate concurrent writes, `other` is measured between
+/// two measurements of `path`, and must lie within their range.
 fn has_same_space(path: &Path, other: &Path) -> bool {
     let free = |path: &Path| {
         Space::of(path).ok().map(|space| [space.writable_bytes, space.free_inodes.unwrap_or(0)])

@@ -22,10 +22,10 @@ const EXT4_SUPER_MAGIC: FsWord = 0xEF53;
 const FUSE_SUPER_MAGIC: FsWord = 0x6573_5546;
 const BTRFS_SUPER_MAGIC: FsWord = 0x9123_683E;
 const ZFS_SUPER_MAGIC: FsWord = 0x2FC1_2FC1;
-/// Not even root gets the last 2% of ext4's blocks, up to this number.
+/// The cap on the blocks that ext4 keeps for internal use (2% of all blocks), which not even root can allocate.
 const EXT4_INTERNAL_BLOCKS_MAX: u64 = 4096;
 
-/// Whether the kernel takes this process for user 0. The root of a rootless container is another user.
+/// Whether this process runs as the host's root user. False for the root user of a rootless container.
 static IS_ROOT: LazyLock<bool> = LazyLock::new(|| {
     let maps_root = |map: String| map.lines().any(|line| line.split_whitespace().take(2).eq(["0", "0"]));
     rustix::process::geteuid().is_root()
@@ -175,7 +175,7 @@ mod tests {
         let roomy = 100 * MIB;
         for (operation, errno, needed_bytes, usable_bytes, inodes, expected) in [
             ("write to", Errno::NOSPC, 4096, 0, 9, Event::NoSpace),
-            // ext4 refuses a write of 1 MiB whole while 0.7 MiB are free.
+            // This counts as a full disk: ext4 rejects an entire 1 MiB write when only 0.7 MiB are free.
             ("write to", Errno::NOSPC, MIB, 7 * MIB / 10, 9, Event::NoSpace),
             ("write to", Errno::NOSPC, 4096, roomy, 99, Event::Failed),
             ("create", Errno::NOSPC, 4096, roomy, 0, Event::NoSpace),

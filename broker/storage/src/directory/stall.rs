@@ -78,7 +78,8 @@ impl LogDirectory {
         if self.is_stalled() { Err(DirectoryUnavailable::stalled(&self.path)) } else { Ok(()) }
     }
 
-    /// Waits for `operation`, but not beyond the start of a stall. It may still take effect after the error.
+    /// Waits for `operation`, or fails as soon as the disk is found stalled. The operation may still take effect
+    /// later.
     pub(crate) async fn unless_stalled<T>(
         &self,
         operation: impl Future<Output = T>,

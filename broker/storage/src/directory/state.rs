@@ -44,7 +44,7 @@ pub enum Event {
 }
 
 impl State {
-    /// The state after `event`: the table above.
+    /// Returns the state after `event`. The documentation of `State` has the transition table.
     #[must_use]
     pub const fn transition(self, event: Event) -> Self {
         match (self, event) {

@@ -69,7 +69,7 @@ impl DirectoryStatus {
         self.state == State::Detached || self.detached_logs > 0
     }
 
-    /// Why the directory takes no records, if it does not.
+    /// The reason why the directory rejects appends; `None` if it accepts them.
     #[must_use]
     pub fn unavailable(&self) -> Option<DirectoryUnavailable> {
         if self.stalled {

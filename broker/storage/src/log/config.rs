@@ -13,7 +13,8 @@ pub struct LogConfig {
     pub segment_bytes: u64,
     /// `segment.ms`: a segment that is older is rolled.
     pub segment_ms: i64,
-    /// `segment.jitter.ms`: up to this much earlier, so that not all logs roll at once.
+    /// `segment.jitter.ms`: the maximum random time subtracted from `segment.ms`, so that not all logs roll at
+    /// once.
     pub segment_jitter_ms: i64,
     /// `segment.index.bytes`: a segment whose index would grow larger is rolled.
     pub segment_index_bytes: u64,

@@ -17,7 +17,8 @@ impl LogReader {
 }
 
 impl Log {
-    /// Makes an empty copy begin at `offset`, with the `producers` that its source has there.
+    /// Prepares this empty log to receive a copy of another log from `offset` on. `producers` is the source log's
+    /// producer state at that offset.
     pub(crate) fn begin_copy(
         &mut self,
         offset: Offset,

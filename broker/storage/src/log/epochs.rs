@@ -35,8 +35,8 @@ impl Epochs {
         self.0.is_sorted_by(|a, b| a.epoch < b.epoch && a.start_offset <= b.start_offset)
     }
 
-    /// Reconciles the epochs with the batch at `offset..next_offset`. Entries that contradict it predate a
-    /// truncation.
+    /// Corrects the epoch entries to match a batch of `epoch` at `offset..next_offset`. Entries that contradict
+    /// the batch are left over from before a truncation, and are removed.
     pub(super) fn confirm(&mut self, epoch: LeaderEpoch, offset: Offset, next_offset: Offset) {
         let inside = offset.plus(1)..next_offset;
         if self.0.iter().any(|entry| inside.contains(&entry.start_offset)) {
@@ -64,7 +64,8 @@ impl Epochs {
         epochs
     }
 
-    /// Adds those of the `earlier` epochs that precede the first one here, in a log that ends at `end_offset`.
+    /// Prepends the entries of `earlier` that start before this log's first epoch, or before `end_offset` if it
+    /// has none.
     pub(super) fn prepend(&mut self, earlier: &[(LeaderEpoch, Offset)], end_offset: Offset) {
         let first = self.starts().next().unwrap_or(end_offset);
         let earlier = earlier.iter().copied().filter(|(_, start_offset)| *start_offset < first);

@@ -38,7 +38,7 @@ mod fault {
     }
 }
 
-/// The hooks before a system call that changes a file.
+/// Runs the fault injection and simulation hooks before a system call that changes a file.
 fn check_change(operation: &str, path: &Path, change: Change<'_>) -> Result<(), Errno> {
     fault::check(operation).and_then(|()| simulation::admit(path, change))
 }
@@ -58,7 +58,8 @@ pub(crate) fn is_full(error: &FileError) -> bool {
     matches!(error.source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
-/// Tolerates a lack of space, for a file that the log can do without for now.
+/// Ignores an out-of-space error, unless it came from fsync. Use it for writes that the log can do without for
+/// now.
 pub(crate) fn unless_full(result: Result<(), FileError>) -> Result<(), FileError> {
     result.or_else(|error| if is_full(&error) && error.operation != SYNC { Ok(()) } else { Err(error) })
 }
@@ -138,7 +139,7 @@ impl DiskFile {
         Ok(duplicate)
     }
 
-    /// The same file, which is about to be renamed to `path`.
+    /// Updates the stored path of a file that is about to be renamed to `path`.
     pub(super) fn named(self, path: PathBuf) -> Self {
         Self { path, ..self }
     }

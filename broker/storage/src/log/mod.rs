@@ -90,17 +90,18 @@ pub struct Log {
     /// The directory was created by this process and is not synced yet. It holds nothing that must survive a
     /// crash.
     is_new: bool,
-    /// The content of `plimsoll.damage`.
+    /// The damaged ranges as last saved in the `plimsoll.damage` file.
     saved_damage: DamageList,
-    /// Whether `plimsoll.truncated` may exist.
+    /// Whether a `plimsoll.truncated` file may exist. It records a truncation that is not yet checkpointed.
     is_truncation_noted: bool,
-    /// Whether a `plimsoll.local-start.N` may exist.
+    /// Whether a `plimsoll.local-start.N` file may exist. Its name records a tiered log's local start offset.
     may_have_local_start: bool,
     /// Whether the producer state may be missing the effects of records that are only in remote storage.
     has_forgotten_producers: bool,
-    /// The offset in the name of `plimsoll.rolled.N`.
+    /// The base offset of the last segment that this broker rolled, as recorded in the file name
+    /// `plimsoll.rolled.N`.
     rolled: Option<Offset>,
-    /// From the recovery point to the end of the log, as they were when it was opened.
+    /// The offsets between the recovery point and the log end offset at the time the log was opened.
     recovered: Range<Offset>,
     /// The end offset of the last compaction. It exceeds the first dirty offset if that compaction continued past
     /// an open transaction.

@@ -7,9 +7,9 @@ use wire::ids::Offset;
 pub(super) const EPOCHS: &str = "leader-epoch-checkpoint";
 pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 pub(super) const DELETED: &str = ".deleted";
-/// Written by compaction, not yet valid.
+/// The suffix of a file that compaction is still writing.
 pub(super) const CLEANED: &str = ".cleaned";
-/// Written by compaction and valid: takes the place of the files that it was made from.
+/// The suffix of a complete compaction output file, which is about to replace the original segments.
 pub(super) const SWAP: &str = ".swap";
 
 /// A segment file that is being restored from its deleted original.
@@ -87,7 +87,7 @@ impl Kind {
         dir.join(format!("{:020}{}", offset.0, self.suffix()))
     }
 
-    /// The path of a file that is not, or no longer, a part of the log.
+    /// The path of a segment file with an extra `suffix`, such as `.cleaned` or `.deleted`.
     pub(super) fn path_with(self, dir: &Path, offset: Offset, suffix: &str) -> PathBuf {
         dir.join(format!("{:020}{}{suffix}", offset.0, self.suffix()))
     }

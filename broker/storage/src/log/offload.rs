@@ -38,17 +38,18 @@ impl Log {
         self.save_start_offset(local_start).map(drop)
     }
 
-    /// Drops the local records before `offset`, which remote storage has. Does nothing unless the last of
-    /// them is still of `epoch`. Their segments are deleted by the next [`reclaim`](Self::reclaim).
+    /// Drops the local records before `offset`, which are in remote storage. Does nothing unless the record just
+    /// before `offset` has leader epoch `epoch`. The next [`reclaim`](Self::reclaim) deletes the segments.
     pub(crate) fn offload(&mut self, offset: Offset, epoch: LeaderEpoch) -> Result<(), FileError> {
         self.check_writable()?;
         let history = self.reader().history();
         if offset <= history.local_start || !history.ends_with(offset, epoch) {
             return Ok(());
         }
-        // The epochs of these records cannot be rebuilt from the log afterwards.
+        // Save the leader epochs first, because they cannot be rebuilt once the local records are gone.
         self.save_or_remove_epochs()?;
-        // The producer state cannot be rebuilt afterwards either.
+        // Ensure that the first remaining segment has a producer snapshot: the offloaded records cannot be
+        // replayed.
         let first_kept = self.shared.read().segment_at(offset).0.base_offset;
         self.ensure_snapshot(first_kept)?;
         io::unless_full(self.flush().map(drop))?;
@@ -79,7 +80,8 @@ impl Log {
         producers.save(&self.dir, offset)?;
         self.sync_local_start()?;
 
-        // In a damaged log, a later snapshot is more complete than a replay.
+        // Rebuild the producer state by replay only if the log is intact, because a replay would miss damaged
+        // records.
         if self.has_forgotten_producers && self.reader().damage().is_empty() {
             let end = self.shared.read().end_offset;
             let transactions = self.reload_producers(offset, end)?;
@@ -111,12 +113,13 @@ impl Log {
         // an advanced log start offset.
         let local_start = self.shared.read().start_offset;
         self.truncate_to(local_start, now_ms)?;
-        // A crash before the last rename leaves a log without local records, which is restored again.
+        // Reset the log to the remote start offset. A crash before the local start offset is recorded below leaves
+        // no local records, and the follower then repeats this restart.
         if self.shared.read().offloaded_end().is_none() {
             self.truncate_fully_and_start_at(history.start, now_ms)?;
         }
 
-        // This state cannot be rebuilt from local records, so the snapshot must be written.
+        // Fail if the producer snapshot cannot be written, because it cannot be rebuilt from local records.
         producers.save(&self.dir, history.end)?;
 
         let mut restore = || {
@@ -143,7 +146,8 @@ impl Log {
         restored.inspect_err(|error| self.poison_after(error))
     }
 
-    /// Adds the `earlier` epochs that precede all of this log's own, after its checkpoint of them was lost.
+    /// Restores leader epochs after the epoch checkpoint was lost, by prepending those of `earlier` that precede
+    /// this log's first epoch.
     pub(crate) fn prepend_epochs(&mut self, earlier: &[(LeaderEpoch, Offset)]) -> Result<(), FileError> {
         {
             let mut view = self.shared.write();
@@ -155,10 +159,10 @@ impl Log {
         io::unless_full(self.save_epochs())
     }
 
-    /// Gives the complete copy of a log the epochs and the remote records of its `source`.
+    /// Takes over the leader epochs and the remote offset range of `source`, of which this log is a complete copy.
     pub(crate) fn inherit_history(&mut self, source: &History) -> Result<(), FileError> {
-        // An epoch may begin with records that compaction has removed. Followers need its start offset to
-        // detect divergence.
+        // Use the source's epochs rather than those of the copied batches: compaction may have removed an epoch's
+        // first records, and followers need its true start offset to detect divergence.
         self.shared.write().epochs = Epochs::from_starts(&source.epochs);
         self.epochs_changed = true;
 

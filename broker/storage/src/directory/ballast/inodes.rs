@@ -24,7 +24,7 @@ impl Ballast {
         self.directory.join(format!(".plimsoll_ballast_inode_{index:02}"))
     }
 
-    /// Creates all the files, or none.
+    /// Creates the empty files that reserve inodes. On failure, removes them all.
     pub(super) fn hold_inodes(&self) -> Result<(), FileError> {
         if self.inodes() == 0 || Space::of(&self.directory)?.free_inodes.is_none() {
             return self.release_inodes();
@@ -32,7 +32,7 @@ impl Ballast {
         for file in (0..COUNT).map(|index| self.inode_file(index)).filter(|file| !file.exists()) {
             if let Err(error) = DiskFile::create(file) {
                 let space = Space::of(&self.directory)?;
-                // The next release removes any leftover files.
+                // Ignore a cleanup failure: leftover files are removed when the ballast is next released.
                 let _ = self.release_inodes();
                 let operation = if space.lacks_inodes() { RESERVE_INODE } else { error.operation };
                 // If the disk was full, report `u64::MAX` so that the error is still classified as out of space

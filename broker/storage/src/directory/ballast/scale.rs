@@ -11,7 +11,7 @@ use crate::log::io::{self, DiskFile};
 /// The number of logs is rounded up to a multiple of this, so that the file is seldom resized.
 const STEP_LOGS: u64 = 64;
 
-/// The free space that a growing ballast leaves, so that it is not what fills the directory.
+/// The space to leave free when enlarging the ballast file, so that enlarging it does not fill the disk.
 const SPARE_BYTES: u64 = 4 * MARGIN_BYTES;
 
 impl LogDirectory {
@@ -26,7 +26,7 @@ impl LogDirectory {
             return;
         }
         self.update_ballast_size();
-        // The directory must not release its ballast meanwhile.
+        // Hold the state lock, so that the ballast is not released while it is being resized.
         let changing = self.changing();
         if self.state() != State::Online {
             return;

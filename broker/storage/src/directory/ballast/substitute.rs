@@ -52,7 +52,7 @@ impl Ballast {
         ))
     }
 
-    /// The size of the reserve, if that is less than a ballast.
+    /// The free space that the directory had when it started without a ballast, if that is below the ballast size.
     pub(in crate::directory) fn limited_reserve_bytes(&self) -> Option<u64> {
         Some(self.reserve_bytes_max.load(Ordering::Relaxed)).filter(|bytes| *bytes < self.size_bytes())
     }
@@ -62,15 +62,15 @@ impl Ballast {
         self.limited_reserve_bytes().map_or(0, |_| io::size_bytes(&self.substitute()).unwrap_or_default())
     }
 
-    /// Frees all that the file holds beyond `kept_bytes`.
+    /// Truncates the substitute ballast file to at most `kept_bytes`.
     pub(in crate::directory) fn shrink_substitute(&self, kept_bytes: u64) -> Result<(), FileError> {
         let file = DiskFile::open(self.substitute())?;
         file.truncate(file.size_bytes()?.min(kept_bytes / BLOCK_BYTES * BLOCK_BYTES))?;
-        // Some filesystems return the blocks only when their journal is committed.
+        // Sync, because some filesystems free the truncated blocks only when their journal is committed.
         file.sync()
     }
 
-    /// Shrinks the file by the additional space that an append of `bytes` needs.
+    /// Shrinks the substitute ballast file just enough for an append of `bytes` to fit.
     pub(in crate::directory) fn make_room(&self, bytes: u64, free_bytes: u64) -> Result<(), FileError> {
         match (self.substitute_bytes(), (bytes + BLOCK_BYTES).saturating_sub(free_bytes)) {
             (0, _) | (_, 0) => Ok(()),

@@ -86,7 +86,8 @@ impl Filter<'_> {
     fn apply_marker(&mut self, batch: &Batch) -> Kept {
         let header = &batch.header;
         let Ok(Some(marker)) = marker(batch) else {
-            // An emptied marker, or a control record of another kind.
+            // This control batch has no transaction marker: compaction emptied it earlier, or it has another
+            // record type.
             let stays = header.record_count > 0 || self.must_stay(header);
             return (stays.then(|| batch.bytes.clone()), None);
         };

@@ -1,5 +1,5 @@
-//! Keeps a log's tombstones and transaction markers while it is copied. The copy may already have the records
-//! that they apply to, and it can take longer than `delete.retention.ms`.
+//! Stops compaction from removing tombstones and transaction markers while a log is being copied. The copy may
+//! already have the records that they apply to, and copying can take longer than `delete.retention.ms`.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -5,15 +5,16 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use wire::ids::Offset;
 
-/// The size of a slot of a hash table: a 16-byte hash, an offset and a control byte, and a little for the table that
-/// is growing.
+/// The memory per hash table slot: a 16-byte hash, an 8-byte offset, a control byte, and one byte to allow for
+/// resizing.
 const SLOT_BYTES: usize = 26;
 
 /// The number of hash tables that the keys are sharded over. A resizing table holds both its old and new
 /// allocation, so sharding lowers the peak memory.
 const TABLES: usize = 16;
 
-/// Keys are stored as two randomly keyed hashes. A collision is less likely than a disk error.
+/// Maps each record key to its latest offset. A key is stored as two randomly seeded 64-bit hashes, so a collision
+/// is less likely than a disk error.
 #[derive(Debug)]
 pub(in crate::log) struct Keys {
     secrets: [RandomState; 2],
@@ -24,7 +25,8 @@ pub(in crate::log) struct Keys {
 impl Keys {
     pub(in crate::log) fn new(memory_bytes: usize) -> Self {
         let secrets = [RandomState::new(), RandomState::new()];
-        // A table has a power of two of slots, and doubles when 7/8 are used. The tables fill a little unevenly.
+        // Round the slot count down to a power of two, and fill only 5/6 of it, to stay within `memory_bytes`. A
+        // `HashMap` doubles at 7/8 full, and the margin allows for keys spreading unevenly over the tables.
         let slots = 1 << (memory_bytes / SLOT_BYTES).max(1).ilog2();
         Self { secrets, tables: Default::default(), entries_max: slots - slots / 6 }
     }

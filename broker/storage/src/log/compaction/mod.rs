@@ -65,19 +65,19 @@ pub struct Compaction {
     keeps_tombstones: bool,
     damage_count: u64,
     dirty_bytes: u64,
-    /// The part of the bytes that is new since the last compaction, from 0 to 1.
+    /// The fraction of the compactable bytes that has not been compacted yet, from 0 to 1.
     pub dirty_ratio: f64,
-    /// Whether it is worth the work: the ratio is above `min.cleanable.dirty.ratio`, or
-    /// `max.compaction.lag.ms` is over.
+    /// Whether compaction should run: the dirty ratio exceeds `min.cleanable.dirty.ratio`, or
+    /// `max.compaction.lag.ms` has passed.
     pub is_due: bool,
 }
 
 /// The end of the part that a compaction cleans.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Extent {
-    /// The last segment that ends by the last stable offset.
+    /// Compacts only the segments that lie entirely below the last stable offset.
     WholeSegments,
-    /// The last stable offset. The rest of its segment is copied unchanged.
+    /// Compacts up to the last stable offset. The rest of that offset's segment is copied unchanged.
     UpToStable,
     /// Continues past open transactions, whose records are retained. A `read_committed` consumer could then
     /// miss a key for a while, so this is only for a coordinator's log, which is replayed to its end.
@@ -262,8 +262,8 @@ impl Log {
         }
 
         self.allow_gaps_until(compacted.end_offset)?;
-        // Damage below the log start offset is dropped with its segment, and must not be mistaken for the
-        // cause of a gap.
+        // Forget damaged ranges below the log start offset. They disappear with their segments, and must not be
+        // mistaken later for the cause of an offset gap.
         {
             let mut view = self.shared.write();
             view.damage = view.current_damage();
@@ -315,13 +315,13 @@ impl Compaction {
         let dir = self.dir.clone();
         let bases: Vec<_> = self.segments.iter().map(|segment| segment.base_offset).collect();
         self.write(memory_bytes, stop).inspect_err(|_| {
-            // Leftover files are removed when the log is next opened.
+            // Ignore a cleanup failure: leftover files are removed when the log is next opened.
             let _ = swap::discard(&dir, bases);
         })
     }
 
     fn write(mut self, memory_bytes: usize, stop: &AtomicBool) -> Result<Compacted, CompactionError> {
-        // `end_offset` is lowered if not all keys fit into memory.
+        // Save `end_offset` now, because `read_keys` lowers it if not all keys fit into memory.
         let next_offset = self.end_offset;
         self.read_transactions(next_offset)?;
         let keys = self.read_keys(memory_bytes, stop)?;
@@ -381,7 +381,8 @@ impl Compaction {
         for segment in self.segments.iter().skip(first.saturating_sub(1)) {
             let full = for_each_batch(&self.shared, segment, stop, |batch| {
                 let header = &batch.header;
-                // An undecided record supersedes none: it may yet be truncated or aborted.
+                // Stop at the end of the compactable range. Later records may still be truncated or aborted, so
+                // they must not supersede earlier ones.
                 if header.base_offset >= self.end_offset {
                     return Ok(ControlFlow::Break(self.end_offset));
                 }

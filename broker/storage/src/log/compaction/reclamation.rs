@@ -11,7 +11,7 @@ use crate::log::segment::Segment;
 const LARGE_BYTES: u64 = 1 << 20;
 /// Freeing this many bytes justifies reading a small log.
 const SMALL_BYTES: u64 = 64 << 10;
-/// Less than a filesystem block frees nothing.
+/// The smallest gain worth reclaiming: removing less than one filesystem block frees no space.
 const BLOCK_BYTES: u64 = 4096;
 /// The most bytes that are copied to free one byte of deleted records.
 const COPY_RATIO_MAX: u64 = 16;
@@ -24,14 +24,15 @@ pub(crate) enum Reclamation {
     Compact(Compaction),
 }
 
-/// The settings and the state of a directory that decide what is worth doing.
+/// The inputs for deciding whether compacting or splitting a log on a full disk frees enough space to be
+/// worthwhile.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReclamationPolicy {
     /// `log.cleaner.enable`.
     pub(crate) may_compact: bool,
     /// Whether the reserve is nearly used up.
     pub(crate) is_urgent: bool,
-    /// Whether the log is a coordinator's.
+    /// Whether the log belongs to an internal topic, such as `__consumer_offsets`.
     pub(crate) is_internal: bool,
 }
 

@@ -39,7 +39,7 @@ pub(crate) struct Split {
     gain_bytes: Option<u64>,
     generation: u64,
     damage_count: u64,
-    /// The cuts that are yet to be made, from the last one backwards.
+    /// The remaining split points. They are processed from the end of the segment backwards.
     cuts: Vec<Cut>,
     /// The transactions whose abort markers are in the old file.
     aborted: Vec<AbortedTransaction>,
@@ -64,7 +64,7 @@ impl Log {
         Split { gain_bytes: Some(gain_bytes), ..self.plan_split_behind_hole(base_offset, boundary) }
     }
 
-    /// Plans to move the batches after a hole, which ends at `boundary`, out of its segment.
+    /// Plans to move the batches that follow a damaged range into new segments. The range ends at `boundary`.
     pub(in crate::log) fn plan_split_behind_hole(&self, base_offset: Offset, boundary: Offset) -> Split {
         Split {
             dir: self.dir.clone(),
@@ -80,7 +80,8 @@ impl Log {
         }
     }
 
-    /// Installs a piece as a new segment, and truncates the old one. False if the log has changed.
+    /// Installs the batches copied by a split step as a new segment, and truncates the original segment. Returns
+    /// false if the log has changed since they were copied.
     pub(crate) fn install_piece(&mut self, piece: Piece, now_ms: i64) -> Result<bool, FileError> {
         self.check_writable()?;
         let is_current = {
@@ -154,8 +155,8 @@ impl Split {
         Ok(is_deleted || self.cuts.is_empty() || self.segment()?.sending.stop())
     }
 
-    /// Copies the last batches that are to leave the segment. `None` when the split is complete. It stops
-    /// if they no longer fit into `bytes_max`.
+    /// Copies the batches after the last remaining split point into a new segment file. Returns `None` when the
+    /// split is complete, and aborts the split if they exceed `bytes_max`.
     pub(crate) fn next(
         &mut self,
         bytes_max: u64,
@@ -168,7 +169,7 @@ impl Split {
         }
         let behind = self.aborted.split_off(self.aborted.partition_point(|it| it.last_offset < cut.offset));
         self.copy(&source, &cut, &behind, stop).inspect_err(|_| {
-            // Leftover files are removed when the log is next opened.
+            // Ignore a cleanup failure: leftover files are removed when the log is next opened.
             let _ = swap::discard(&self.dir, [cut.offset]);
         })?;
         Ok(Some(Piece {
@@ -192,7 +193,8 @@ impl Split {
         let mut aborted = aborted.iter().copied().peekable();
         let _: ControlFlow<()> =
             for_each_batch_from(&self.shared, source, cut.offset, stop, |position, batch| {
-                // A repair has rewritten the segment since the cuts were chosen.
+                // Abort if the first batch is not at the planned position, which means that a repair has rewritten
+                // the segment.
                 if output.size_bytes() == 0 && position != cut.position {
                     return Err(CompactionError::Stopped);
                 }

@@ -24,7 +24,7 @@ pub(crate) struct Steps {
     /// segments.
     plan: Compaction,
     keys: Keys,
-    /// The state at `next_offset`.
+    /// The transaction state at `next_offset`.
     transactions: Transactions,
     /// The base offset of the next segment to compact.
     next_offset: Offset,
@@ -35,7 +35,7 @@ pub(crate) struct Steps {
 /// The result of one step.
 #[derive(Debug)]
 pub(crate) enum Step {
-    /// To be installed before the next step.
+    /// The step's compacted output, which must be installed before the next step.
     Written(Compacted),
     /// The next segment must be split first, or [skipped](Steps::skip).
     TooLarge(Oversized),
@@ -107,7 +107,7 @@ impl Steps {
             }
         }
         let group = self.write_group(bytes_max, stop).inspect_err(|_| {
-            // Leftover files are removed when the log is next opened.
+            // Ignore a cleanup failure: leftover files are removed when the log is next opened.
             let _ = swap::discard(&self.plan.dir, [base_offset]);
         })?;
         debug_assert!(self.next_offset > base_offset, "a compaction step makes no progress");
@@ -155,7 +155,7 @@ impl Steps {
         Ok(Group { base_offset, replaced, has_aborted: output.finish()? })
     }
 
-    /// Compacts a segment without writing the result, until that exceeds `bytes_max`.
+    /// Estimates a segment's compacted size with a dry run, which stops once the size exceeds `bytes_max`.
     fn estimate(
         &self,
         segment: &Arc<Segment>,

@@ -19,7 +19,7 @@ pub(super) type Open = BTreeMap<ProducerId, Offset>;
 /// Tracks transactions during an in-order scan of a log.
 #[derive(Clone, Debug)]
 pub(super) struct Transactions {
-    /// By the offset of the marker.
+    /// The aborted transactions, keyed by the offset of their abort marker.
     aborted: BTreeMap<Offset, AbortedTransaction>,
     /// The producers whose open transaction has records.
     with_records: BTreeSet<ProducerId>,

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use super::open_watch::OpenWatch;
 use super::page_cache::{is_cached, is_observable};
 
-/// A smaller file is not worth an inotify watch.
+/// The file size at which tracking of appends starts. A smaller file is not worth an inotify watch.
 const FILE_BYTES_MIN: u64 = 32 << 10;
 /// The distance up to which the kernel is assumed to read ahead. Appended pages themselves start no readahead.
 const READAHEAD_BYTES_MAX: u64 = 32 << 20;
@@ -69,7 +69,7 @@ impl CachedAppends {
             State::Unwritten if bytes.start >= FILE_BYTES_MIN => *state = State::Untracked,
             State::Unwritten if bytes.end >= FILE_BYTES_MIN => {
                 *state = State::Untracked;
-                // `statfs` may block.
+                // Release the lock first, because `is_observable` calls `statfs`, which may block.
                 drop(state);
                 if is_observable(file)
                     && let Some(watch) = OpenWatch::new(file)
@@ -91,8 +91,8 @@ impl CachedAppends {
 
     pub(super) fn before_read(&self, file: BorrowedFd<'_>, bytes: Range<u64>) {
         if let State::Tracked(tracked) = &mut *self.0.lock() {
-            // The first appended page may have been read from disk, in which case accessing it can trigger kernel
-            // readahead.
+            // If the read starts in or before the first appended page, check the readahead window too: that page
+            // may have come from disk, so accessing it can trigger readahead.
             let loaded_end = tracked.bytes.start.next_multiple_of(rustix::param::page_size() as u64);
             let readahead_bytes = if bytes.start < loaded_end { READAHEAD_BYTES_MAX } else { 0 };
             tracked.check(file, bytes.start..bytes.end.saturating_add(readahead_bytes));
@@ -119,7 +119,7 @@ impl CachedAppends {
         }
     }
 
-    /// Forgets the appends so far, before any other change to the file.
+    /// Empties the tracked range of appended bytes. Call this before changing the file other than by appending.
     pub(super) fn clear(&self) {
         if let State::Tracked(tracked) = &mut *self.0.lock() {
             tracked.bytes.start = tracked.bytes.end;

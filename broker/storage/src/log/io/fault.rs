@@ -9,7 +9,8 @@ use rustix::io::Errno;
 pub(crate) enum Fault {
     /// The call fails once.
     Once(Errno),
-    /// A write is short, and from then on nothing that takes space succeeds; what frees space does.
+    /// Simulates a full disk: one write is short, and all later calls that need space fail. Calls that free space
+    /// succeed.
     Full,
 }
 
@@ -43,7 +44,7 @@ pub(super) fn check(operation: &str) -> Result<(), Errno> {
     }
 }
 
-/// The bytes of a write that still fit.
+/// Applies the injected fault to a write of `bytes`. Returns how many bytes may be written, or the error.
 pub(super) fn check_write(bytes: usize) -> Result<usize, Errno> {
     let Some((plan, call)) = count() else { return Ok(bytes) };
     match plan.fault {

@@ -57,7 +57,7 @@ impl Watches {
 
     fn remove(&mut self, watch: i32) {
         if self.unopened.remove(&watch) {
-            // This fails if an event has already ended the watch.
+            // Ignore the error, which occurs if the one-shot watch has already fired.
             let _ = inotify::remove_watch(&self.inotify, watch);
         }
     }

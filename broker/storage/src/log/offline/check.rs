@@ -219,7 +219,7 @@ impl PartitionCheck<'_> {
             && self.listing.orphans(self.dir)?.range(hole.offsets.clone()).next().is_none())
     }
 
-    /// Reports a hole, unless no record is missing because of it. True if it did.
+    /// Reports an unreadable range of a segment as damage if it has lost records. Returns whether it was reported.
     fn hole(&mut self, file: &DiskFile, mut hole: Hole, is_final: bool) -> Result<bool, FileError> {
         let position = hole.bytes.start;
         let note = |reason| Finding { position: Some(position), ..Finding::new(file.path().into(), reason) };

@@ -59,7 +59,8 @@ pub fn dump<E: From<FileError>>(
     Ok(())
 }
 
-/// Accepts renamed copies too, such as `copy.log` and `00000000000000000042.log.deleted`.
+/// Derives a file's base offset and kind from its name. Also accepts renamed copies, such as `copy.log` and
+/// `00000000000000000042.log.deleted`.
 fn identify(path: &Path) -> Result<(Offset, Kind), FileError> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let mut parts = name.split('.');

@@ -48,7 +48,8 @@ pub struct Spare {
 }
 
 impl Spare {
-    /// `None` if nothing would be freed. A hard link shows that someone else uses the file.
+    /// Describes the space that truncating `path` to `kept_bytes` would free. Returns `None` if there is none, or
+    /// if the file has another hard link and so may be in use elsewhere.
     pub(crate) fn of(path: PathBuf, kind: SpareKind, kept_bytes: u64) -> Option<Self> {
         let file = path.symlink_metadata().ok().filter(|file| file.is_file() && file.nlink() == 1)?;
         let used_bytes = (file.blocks() * 512).min(file.len().next_multiple_of(BLOCK_BYTES));
@@ -71,7 +72,7 @@ const BLOCK_BYTES: u64 = 4096;
 
 pub(crate) fn spare_in_partition(dir: &Path, last_stop: LastStop) -> Result<Vec<Spare>, FileError> {
     let listing = Listing::read(dir)?;
-    // An interrupted compaction needs its files.
+    // Free nothing if there are `.swap` files, because recovery must first complete the interrupted compaction.
     if listing.has_swap() {
         return Ok(Vec::new());
     }

@@ -16,7 +16,8 @@ use crate::log::names::{DELETED, Kind, TRUNCATED};
 use crate::log::segment::batches::{Hole, MAGIC, MAGIC_AT};
 use crate::log::segment::read_buffer::ReadBuffer;
 
-/// A power loss leaves unwritten blocks as zeros. Records themselves rarely end with this many.
+/// The number of trailing zero bytes that marks a batch as torn. A power loss leaves unwritten blocks as zeros,
+/// whereas records rarely end with this many.
 const ZEROS_MIN: usize = 16;
 
 /// What a log's other files say about its end offset before the restart.
@@ -43,7 +44,7 @@ impl EndEvidence {
         Ok(Self { synced, witnessed: snapshot.max(last_stop.offsets.high_watermark), damaged })
     }
 
-    /// The end that the log had, if that is later than the `end` of its intact batches.
+    /// The log's former end offset, if records after `end` (the end of its intact batches) were lost.
     pub(crate) fn lost_end(&self, end: Offset, has_garbage: bool) -> Option<Offset> {
         let synced = if has_garbage || self.witnessed > end { self.synced } else { end };
         Some(synced.max(self.damaged)).filter(|lost| *lost > end)
@@ -77,7 +78,8 @@ pub(crate) fn complete_batch_end(
             .then(|| hole.offsets.start.plus(i64::from(header.last_offset_delta) + 1))
     };
 
-    // An interrupted reuse of a segment file leaves batches from before its base offset.
+    // A first batch below the segment's base offset is not damage: it is left over from an interrupted reuse of
+    // the file.
     if hole.bytes.start == 0 && (Offset(0)..hole.offsets.start).contains(&header.base_offset) {
         return Ok(None);
     }
@@ -124,7 +126,7 @@ pub(crate) fn lost_start(dir: &Path, last_stop: LastStop, epochs: &Epochs, first
     (is_recorded && start < first && !was_deleting()).then_some(start)
 }
 
-/// The offsets that are only in remote storage, given the `local_start` that a file names.
+/// The offsets that are only in remote storage. `local_start` comes from the `plimsoll.local-start.N` file name.
 pub(crate) fn remote_range(
     dir: &Path,
     local_start: Option<Offset>,

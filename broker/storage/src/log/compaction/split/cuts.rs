@@ -23,7 +23,7 @@ const BYTES_PER_SNAPSHOT_BYTE: u64 = 256;
 /// The limits of a split.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SplitBudget {
-    /// The size of the records in one piece.
+    /// The maximum size of the records in each new segment.
     pub(crate) piece_bytes: u64,
     pub(crate) pieces_max: u64,
     /// The space that the new files may take beyond the records that they hold.
@@ -33,7 +33,7 @@ pub(crate) struct SplitBudget {
 }
 
 impl SplitBudget {
-    /// The size of the records that can be moved out of a segment.
+    /// The most record bytes that a split can move into new segments within this budget.
     pub(crate) fn moved_bytes_max(&self) -> u64 {
         let pieces = self.overhead_bytes / (FILES_PER_PIECE * self.block_bytes).max(1);
         self.piece_bytes.saturating_mul(pieces.min(self.pieces_max))
@@ -49,12 +49,14 @@ impl SplitBudget {
 pub(super) struct Cut {
     pub(super) offset: Offset,
     pub(super) position: u64,
-    /// The snapshot to write there. Without one, the state is replayed from an earlier snapshot when it is needed.
+    /// The producer snapshot to write at this offset. If `None`, the producer state is replayed from an earlier
+    /// snapshot when it is needed.
     pub(super) producers: Option<Producers>,
 }
 
 impl Split {
-    /// Finds the cuts. False if there are none, or they exceed the budget, or they cost more space than is gained.
+    /// Chooses the split points. Returns false if there are none, or the new segments would exceed `budget` or use
+    /// more space than the split frees.
     pub(crate) fn prepare(
         &mut self,
         budget: SplitBudget,
@@ -86,7 +88,8 @@ impl Split {
         piece_bytes_max: u64,
         stop: &AtomicBool,
     ) -> Result<bool, CompactionError> {
-        // After a hole, the producers' state is unknown.
+        // Track producer state for the new snapshots, except when splitting after a damaged range, where it is
+        // unknown.
         let (from, mut state) = if self.gain_bytes.is_some() {
             let snapshot = State::load(&self.dir, self.base_offset)?;
             (
@@ -111,7 +114,8 @@ impl Split {
                     return Ok(ControlFlow::Break(()));
                 }
                 if position > 0 && (piece_bytes == 0 || piece_bytes + size_bytes > piece_bytes_max) {
-                    // The offsets of a hole stay in the old segment.
+                    // After a damaged range, split at the next batch's base offset, so that the missing offsets
+                    // stay in the old segment.
                     let offset =
                         if position == previous_end.0 { previous_end.1 } else { batch.header.base_offset };
                     let producers = state.as_ref().map(|state| &state.producers).filter(|producers| {
