@@ -16,7 +16,7 @@ async fn leadership_goes_back_to_the_preferred_replica_by_itself() {
     cluster.stop().await;
 }
 
-/// The replica with the longer log truncates it when it returns.
+/// After an unclean election, the former leader truncates its longer log when it restarts.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_lacks_records_leads_only_once_that_is_allowed() {
     let mut cluster = Cluster::start(3).await;
@@ -42,7 +42,7 @@ async fn a_replica_that_lacks_records_leads_only_once_that_is_allowed() {
     cluster.stop().await;
 }
 
-/// Both brokers stop cleanly, so the controller has no reason of its own to doubt the last leader.
+/// A leader that restarts without its log must not be re-elected, even though it shut down cleanly.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_last_leader_that_returns_without_its_log_does_not_lead() {
     let mut cluster = Cluster::start(3).await;
@@ -56,7 +56,7 @@ async fn a_last_leader_that_returns_without_its_log_does_not_lead() {
     for directory in ["one-0", "two-0"] {
         std::fs::remove_dir_all(cluster.member(2).disk.path().join(directory)).unwrap();
     }
-    // The second start finds the empty logs that the first has created.
+    // Start broker 2 twice, so that the second start finds empty logs instead of missing logs.
     cluster.start_member(2).await;
     cluster.stop_member(2).await;
     cluster.start_member(2).await;
@@ -69,7 +69,7 @@ async fn a_last_leader_that_returns_without_its_log_does_not_lead() {
     cluster.stop().await;
 }
 
-/// A log without its topic id is not a lost log, so the replica that is behind must not win.
+/// A log that lost only its topic id still has its records, so a lagging replica must not be elected instead.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_last_leader_that_lost_only_its_topic_id_keeps_its_records() {
     let mut cluster = Cluster::start(3).await;

@@ -9,7 +9,7 @@ use crate::wait::until;
 async fn metadata_lists_the_responding_broker_when_all_are_fenced() {
     let directory = tempfile::tempdir().unwrap();
     one_node::format(directory.path());
-    // The session expires between two heartbeats.
+    // The session timeout is shorter than the heartbeat interval, so the broker is fenced repeatedly.
     let settings = [("broker.session.timeout.ms", "1000"), ("broker.heartbeat.interval.ms", "4000")];
     let (node, client) = one_node::start_with(directory.path(), &settings).await;
 

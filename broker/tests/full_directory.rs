@@ -77,8 +77,8 @@ async fn a_single_full_broker_names_the_remedy_and_recovers_after_it() {
     cluster.stop().await;
 }
 
-/// With every disk full, the controller's too, any broker still takes a deletion, and all come back by
-/// themselves.
+/// Even when all disks are full, including the controller's, any broker accepts DeleteTopics, and all brokers then
+/// recover automatically.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_without_any_space_is_relieved_through_any_broker() {
     let cluster = Cluster::start(3).await;
@@ -131,7 +131,8 @@ async fn a_full_leader_acknowledges_the_retry_of_a_committed_batch() {
     cluster.stop().await;
 }
 
-/// With `min.insync.replicas=2` and one replica that has space, that one leads and the full one follows.
+/// With two replicas and `min.insync.replicas=2`, the replica with free space leads, and the full replica stays in
+/// the ISR.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_replica_stays_in_sync_where_it_is_needed_but_copies_no_new_records() {
     let mut cluster = Cluster::start(2).await;

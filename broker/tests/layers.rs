@@ -95,8 +95,8 @@ fn sources(path: &Path) -> Vec<PathBuf> {
     path.read_dir().unwrap().flat_map(|entry| sources(&entry.unwrap().path())).collect()
 }
 
-/// Checks the modules in `directory`, which is the module `parent`, and the paths that begin with `parent`
-/// or lead to it through `super`. A name that `parent` re-exports counts as the module that it comes from.
+/// Asserts that each submodule of `parent`, whose source is in `directory`, uses only modules listed after it in
+/// `layers`. Checks both absolute and `super` paths. A name that `parent` re-exports counts as its source module.
 fn assert_layered(directory: &str, parent: &str, layers: &[&str]) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(directory);
     let rank = |module: &str| layers.iter().position(|layer| *layer == module);

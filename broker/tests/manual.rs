@@ -238,7 +238,7 @@ async fn the_metrics_reference_is_current() {
         let (name, help) = lines.next().unwrap().split_once(' ').unwrap();
         let kind = lines.next().unwrap().rsplit(' ').next().unwrap();
         let sample = lines.find(|line| !line.starts_with('#')).unwrap_or_default();
-        // A family that may have no samples names its labels in its help.
+        // Take the label names from the help text if it quotes any, because such a metric may have no samples.
         let (pattern, source) = if quoted.is_match(help) { (&quoted, help) } else { (&label, sample) };
         let labels = pattern.captures_iter(source).map(|found| found.get(1).unwrap().as_str());
         let suffix = if kind == "counter" { "_total" } else { "" };

@@ -37,7 +37,7 @@ impl Broker {
         Self::start_by(Command::new(env!("CARGO_BIN_EXE_plimsoll")))
     }
 
-    /// With 1 GiB of address space besides what glibc reserves for each processor's heap.
+    /// Starts the broker with its address space limited to 1 GiB, plus what glibc reserves for each CPU's heap.
     fn start_under_ulimit() -> Self {
         let kib = (1024 + 128 * std::thread::available_parallelism().unwrap().get()) << 10;
         let mut shell = Command::new("sh");
@@ -65,7 +65,7 @@ impl Broker {
 impl Drop for Broker {
     fn drop(&mut self) {
         let id = rustix::process::Pid::from_child(&self.process);
-        // A clean shutdown also removes its data directory.
+        // Use SIGTERM, so that `plimsoll dev` removes its temporary data directory.
         rustix::process::kill_process(id, rustix::process::Signal::TERM).unwrap();
         self.process.wait().unwrap();
     }

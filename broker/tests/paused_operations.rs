@@ -41,7 +41,7 @@ async fn nothing_new_is_placed_where_that_is_held_or_cordoned() {
     let mut cluster = Cluster::start(2).await;
     assert_eq!(set(&cluster, "", "movements.held", "everything").await, Some(ResponseError::InvalidConfig));
     assert_eq!(set(&cluster, "", "movements.held", "placement@2100-01-01T00:00:00Z").await, None);
-    // The controller listens elsewhere after its restart.
+    // Restart both nodes, because the controller gets a new port when it restarts.
     for id in [2, 1] {
         cluster.stop_member(id).await;
     }

@@ -46,8 +46,7 @@ async fn a_consumer_reads_from_the_replica_in_its_rack() {
     cluster.stop().await;
 }
 
-/// A replica that lags and is throttled is left behind until the throttle is taken away; others do not
-/// notice.
+/// A throttled, lagging replica catches up only after the throttle is removed. Other replicas are unaffected.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_throttled_replica_catches_up_once_it_may() {
     let mut cluster = Cluster::start(3).await;

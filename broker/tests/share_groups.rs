@@ -53,7 +53,7 @@ async fn configure(client: &Client) {
     ask(client, request, is_missing).await;
 }
 
-/// One record per batch, because records are acquired in whole batches.
+/// Produces each record in its own batch, because share consumers acquire whole batches.
 async fn produce(client: &Client, records: usize) {
     let now_ms = i64::try_from(UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap();
     for _ in 0..records {
@@ -76,7 +76,7 @@ struct Member {
 }
 
 impl Member {
-    /// Joins over a new connection.
+    /// Joins the share group over a new connection.
     async fn join(node: &Node, id: &'static str) -> Self {
         let client = Client::connect(node.addresses()[0].1, id).await.unwrap();
         let request = ShareGroupHeartbeatRequest::default()

@@ -1,4 +1,5 @@
-//! A disk that does not respond gives up its leaders, and delays no other directory.
+//! When a disk hangs, leadership of its partitions moves to other brokers, and other log directories are not
+//! delayed.
 
 use std::time::Duration;
 
@@ -37,7 +38,8 @@ async fn a_stalled_leader_fails_over_and_rejoins() {
     cluster.stop().await;
 }
 
-/// Broker 2 has the topic `blocked` on the first disk and `healthy` on the second. No timeout ends a wait.
+/// Starts a cluster where broker 2 has the topic `blocked` on its first disk and `healthy` on its second. The
+/// stall and replica lag timeouts are too long to expire during a test.
 async fn two_disks(replicas: &[i32]) -> ([QuotaDir; 2], Cluster) {
     let disks = [(); 2].map(|()| QuotaDir::builder().quota(64 << 20).build().unwrap());
     let directories = format!("{},{}", disks[0].path().display(), disks[1].path().display());

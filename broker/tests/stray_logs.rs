@@ -31,7 +31,7 @@ async fn strays(cluster: &Cluster, broker: i32) -> Vec<String> {
         .collect()
 }
 
-/// Two brokers, with the record "a" in the topic "t" on the second. Returns that one's log directory too.
+/// Starts two brokers and produces "a" to the topic "t" on broker 2. Also returns broker 2's log directory.
 async fn with_topic() -> (Cluster, PathBuf) {
     let mut cluster = Cluster::start_with(2, |_| vec![("log.segment.delete.delay.ms", "0".to_owned())]).await;
     cluster.create_topic_on("t", &[2]).await;

@@ -1,4 +1,4 @@
-//! Controllers are added and removed through any broker, and no mistake in that stops the quorum.
+//! Voters can be added and removed through any broker, and an invalid request never stops the quorum.
 
 use std::process::Command;
 
@@ -65,7 +65,8 @@ async fn remove(cluster: &Cluster, id: i32) -> Option<ResponseError> {
     error
 }
 
-/// With an unreachable second voter, the quorum could never commit again, not even that voter's removal.
+/// AddRaftVoter must reject an unreachable second voter: the quorum could never commit again, not even that
+/// voter's removal.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_controller_that_is_named_and_runs_is_added() {
     let cluster = Cluster::start(2).await;

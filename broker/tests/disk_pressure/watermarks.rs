@@ -1,11 +1,11 @@
-//! The watermarks with their default actions.
+//! Tests of the disk usage watermarks and the actions that each triggers by default.
 
 use broker::node::Node;
 
 use super::support::*;
 use crate::cluster::{Cluster, until};
 
-/// Creates topics with one replica until six in a row are where `is_expected`.
+/// Creates single-replica topics until `is_expected` accepts the placement of six in a row.
 async fn until_placed(cluster: &Cluster, prefix: &str, is_expected: impl AsyncFn(&str) -> bool) {
     let (mut number, mut in_a_row) = (0, 0);
     until("six topics in a row are placed as expected", async || {
@@ -52,7 +52,7 @@ async fn by_default_nothing_is_throttled_moved_or_deleted() {
     for offset in 12..24 {
         cluster.produce("t", &offset.to_string(), RECORD_BYTES).await.unwrap();
     }
-    // The disk watermarks change at run time. This sequence keeps low <= high <= critical.
+    // Raise the disk watermarks at run time, highest first, so that low <= high <= critical always holds.
     for (mark, next) in [("critical", "high"), ("high", "low"), ("low", "normal")] {
         cluster.configure(ALL_BROKERS, &format!("log.dir.watermark.{mark}.ratio"), "1").await;
         until_directory(&cluster, 1, 0, "watermark_level", next).await;

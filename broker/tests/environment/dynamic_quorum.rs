@@ -38,7 +38,7 @@ async fn until_healthy(nodes: &[Process]) {
     nodes[0].until_status("all is well", |status| status["healthy"] == true).await;
 }
 
-/// A node with a snapshot of the disk, at a new address. It keeps the bootstrap servers.
+/// Clones `node` to a new address, with a copy of its data directory and the same bootstrap servers.
 fn copy_of(node: &Process, is_running: bool) -> Process {
     let mut copy = Process::new();
     is_running.then(|| node.signal(Signal::STOP));
@@ -111,7 +111,8 @@ async fn a_copy_of_a_running_node_is_reported_and_takes_no_place() {
     nodes[1].start();
     nodes[1].until_ready().await;
 
-    // The quorum now needs the original's vote, at its own address.
+    // Kill another voter, so that a commit succeeds only if the quorum still reaches the original node, not its
+    // copy.
     nodes[2].stop(Signal::KILL).await;
     create_topic(&nodes[0], "after", 2).await;
     assert_eq!(copy.get("/health/ready").await.unwrap().0, 503);

@@ -26,7 +26,7 @@ async fn start(topic_options: &str) -> (Process, Shell) {
     (node, shell)
 }
 
-/// Each record is two seconds younger than the one before, so it begins a segment.
+/// Produces one record. Timestamps are two seconds apart, so that each record rolls a new segment.
 async fn produce(client: &Client, partition: i32, number: i32) -> i16 {
     let hour_ago_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64 - 3_600_000;
     let mut batch = BatchBuilder::new(Offset(0));

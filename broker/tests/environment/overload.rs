@@ -25,8 +25,8 @@ const MEMORY_BYTES: u64 = 256 << 20;
 const DISK_BYTES_PER_SECOND: u64 = 8 << 20;
 const TOPICS: usize = 12;
 
-/// A memory cgroup below the test's own in cgroup v1. Version 2 allows none below a group with processes, so it is
-/// a sibling there.
+/// A cgroup with a memory limit. In cgroup v1 it is a child of the test's cgroup. In v2 it is a sibling, because a
+/// cgroup that has processes cannot have such children.
 struct Cgroup(PathBuf);
 
 impl Cgroup {
@@ -61,7 +61,8 @@ impl Drop for Cgroup {
     }
 }
 
-/// Large records, compressible ones, or many small ones. All keys differ, so compaction removes none.
+/// Builds a batch of large records, compressible ones, or many small ones. All keys differ, so compaction removes
+/// none.
 fn batch(producer: usize) -> bytes::Bytes {
     let (compression, records, value_bytes) = match producer % 5 {
         0 => (Compression::Zstd, 4, 1 << 20),

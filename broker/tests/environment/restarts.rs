@@ -1,4 +1,4 @@
-//! Signals, and starts on the same or on replaced volumes.
+//! Tests of signal handling, and of restarts with the same or replaced volumes.
 
 use std::fs;
 
@@ -12,7 +12,7 @@ use crate::monitoring::process::{Process, cluster, started};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_broker_registers_again_within_its_session() {
     let mut nodes = started([BOTH, "broker"], &[("KAFKA_BROKER_SESSION_TIMEOUT_MS", "3600000")]).await;
-    // A paused controller cannot notice that the broker's port was closed.
+    // Pause the controller, so that it cannot notice that the killed broker's port is closed.
     nodes[0].signal(Signal::STOP);
     nodes[1].stop(Signal::KILL).await;
     nodes[1].start();

@@ -1,4 +1,4 @@
-//! A few seconds of each fuzz target, with seeded mutations instead of libFuzzer's. `SEED` chooses others.
+//! Runs each fuzz target for a few seconds with random mutations, without libFuzzer. `SEED` sets the random seed.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 

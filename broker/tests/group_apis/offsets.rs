@@ -23,7 +23,7 @@ async fn offsets_committed_by_topic_id_are_fetched_with_version_1() {
         let partition = &response.topics[0].partitions[0];
         (partition.error_code, partition.committed_offset)
     };
-    // There is no coordinator yet, and version 1 has no error code but the partitions'.
+    // There is no coordinator yet. Version 1 has no top-level error code, so the partition must carry the error.
     assert_ne!(partition(client.call_at(fetch.clone(), 1).await.unwrap()).0, 0);
 
     locate(&client, 0, GROUP).await;

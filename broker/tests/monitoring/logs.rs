@@ -13,7 +13,8 @@ use super::requests::{create, produce, produce_request, produce_until};
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_that_start_and_stop_one_after_the_other_log_no_error() {
     let mut nodes = cluster(["broker,controller"; 3], &[]);
-    // The second start finds a quorum on disk, whose members campaign before the others are up.
+    // Start the cluster twice. The second time, voters find their state on disk and start elections before their
+    // peers are up.
     for _ in 0..2 {
         nodes[0].start();
         nodes[0].until_response("/health/ready", 503, "waiting for the controller").await;

@@ -50,7 +50,7 @@ async fn traffic_size_errors_and_consumer_lag_have_exact_values() {
     assert_eq!(nodes[1].metric(errors).await, Some(1.0));
     assert_eq!(nodes[0].metric(&format!("controller_{errors}")).await, Some(1.0));
 
-    // Whichever broker coordinates the group, one of the topics is led by the other.
+    // Commit offsets for topics with different leaders, so that one leader is not the group's coordinator.
     for (topic, offset) in [("a", 3), ("b", 6)] {
         commit(&clients[0], "a \"b\"\\\nc", topic, offset).await;
     }

@@ -21,12 +21,12 @@ pub(crate) struct Process {
     pub(crate) host: String,
     pub(crate) home: TempDir,
     pub(crate) disk: QuotaDir,
-    /// The variables of `plimsoll container`.
+    /// The environment variables passed to `plimsoll container`.
     pub(crate) variables: Vec<(String, String)>,
     child: Option<Child>,
 }
 
-/// Nodes with these roles and the ids from 1, which have not started yet.
+/// Configures one node for each entry of `roles`, with ids from 1, without starting it.
 pub(crate) fn cluster<const N: usize>(roles: [&str; N], extra: &[(&str, &str)]) -> [Process; N] {
     let mut nodes = roles.map(|_| Process::new());
     let controllers = (1..).zip(&nodes).zip(roles).filter(|(_, roles)| roles.contains("controller"));
@@ -100,7 +100,7 @@ impl Process {
         until_some("the command exits", async || command.kill_on_drop(true).output().await.ok()).await
     }
 
-    /// The error of a command that must fail.
+    /// Runs a command, asserts that it fails, and returns its stderr.
     pub(crate) async fn refusal(&self, arguments: &[&str]) -> String {
         let output = self.run(arguments).await;
         assert!(!output.status.success(), "{arguments:?}");
@@ -153,7 +153,7 @@ impl Process {
         Client::connect(self.address(), "the-client").await.unwrap()
     }
 
-    /// The status code and the body; `None` while nothing listens.
+    /// Sends an HTTP GET and returns the status code and body, or `None` if the connection fails.
     pub(crate) async fn get(&self, path: &str) -> Option<(u16, String)> {
         let (mut stream, mut response) = (TcpStream::connect((&*self.host, 9404)).await.ok()?, String::new());
         stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await.unwrap();

@@ -51,7 +51,7 @@ pub(crate) fn produce_request(topic: Uuid, records: usize, acks: i16) -> Produce
     ProduceRequest::default().with_acks(acks).with_timeout_ms(30_000).with_topic_data(vec![data])
 }
 
-/// Returns the error code.
+/// Sends a Produce request and returns the partition's error code.
 pub(crate) async fn produce(client: &Client, topic: Uuid, records: usize, acks: i16) -> i16 {
     let response = client.call(produce_request(topic, records, acks)).await.unwrap();
     response.responses[0].partition_responses[0].error_code
@@ -62,7 +62,7 @@ pub(crate) async fn produce_until(client: &Client, topic: Uuid, records: usize, 
         .await;
 }
 
-/// Returns the error code and the size of the records.
+/// Fetches from `offset`, and returns the error code and the size of the records in bytes.
 pub(crate) async fn fetch(client: &Client, topic: Uuid, offset: i64) -> (i16, usize) {
     let partition = FetchPartition::default().with_fetch_offset(offset).with_partition_max_bytes(1 << 20);
     let topic = FetchTopic::default().with_topic_id(topic).with_partitions(vec![partition]);

@@ -117,7 +117,7 @@ async fn a_container_keeps_its_cluster_and_refuses_another() {
 async fn a_container_founds_no_open_cluster_in_place_of_the_one_that_was_meant() {
     let mut node = Process::new();
     let data = node.data();
-    // The node must stay on its own address even if it wrongly starts.
+    // Set the listeners, so that a node that starts by mistake binds only this test's address.
     let listeners = format!("PLAINTEXT://{}", node.address());
     let common = [("KAFKA_LOG_DIRS", data.to_str().unwrap()), ("KAFKA_LISTENERS", &listeners)];
     for (name, value, expected) in [

@@ -33,7 +33,7 @@ async fn it_shows_a_full_disk_a_dead_node_the_partitions_at_risk_and_a_lost_quor
     assert!(screen(&first).await.contains(": healthy\n"));
 
     assert!(first.run(&["hold", "balancing", "--broker", &first.address()]).await.status.success());
-    // A rate needs writes after the first measurement.
+    // Keep producing: the time-to-full estimate needs disk usage to grow between two measurements.
     until("there is a time to full", async || {
         produce_until(&client, alone, 100, 0).await;
         let status = first.until_status("there is a status", |_| true).await;

@@ -12,7 +12,7 @@ use kafka_protocol::protocol::{Request, StrBytes};
 use wire::client::Client;
 use wire::ids::{BrokerId, DirectoryId, TopicId};
 
-/// Makes a directory a new node's log directory.
+/// Formats `directory` as the log directory of a new node.
 pub(crate) fn format(directory: &Path) {
     let identity = storage::MetaProperties {
         cluster_id: "test".to_owned(),
@@ -22,7 +22,7 @@ pub(crate) fn format(directory: &Path) {
     identity.write(directory).unwrap();
 }
 
-/// Starts the node whose log directory this is.
+/// Starts a node with `directory` as its log directory.
 pub(crate) async fn start(directory: &Path) -> (Node, Client) {
     start_with(directory, &[]).await
 }

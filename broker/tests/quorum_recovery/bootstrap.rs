@@ -108,7 +108,7 @@ async fn older_metadata_is_refused_by_the_controller_and_by_a_running_broker() {
 
     fs::remove_file(Checkpoint::beside(&controller.quorum()).path()).unwrap();
     controller.start();
-    // The new history has the same epoch, and grows past the broker's offset.
+    // Grow the new metadata log past the broker's offset. Its epoch is the same as that of the old log.
     for number in 0..10 {
         controller.create(&format!("second-{number}")).await;
     }

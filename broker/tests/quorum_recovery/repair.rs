@@ -59,7 +59,7 @@ async fn every_voter_in_turn_loses_its_metadata_and_nothing_is_lost() {
 #[tokio::test]
 async fn a_stalled_leader_or_follower_is_replaced_and_returns() {
     let mut servers = three().await;
-    // The leader under load, a follower, and the leader of an idle cluster.
+    // Stall the disk of three nodes in turn: the leader under load, a follower, and the leader of an idle cluster.
     for (round, (role, is_idle)) in [(0, false), (1, false), (0, true)].into_iter().enumerate() {
         put_leader_first(&mut servers).await;
         let stalled = &servers[role];

@@ -1,4 +1,4 @@
-//! Controllers that imported different logs never continue with both.
+//! Controllers that imported different Kafka metadata logs must not run with diverged metadata.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -17,7 +17,7 @@ fn plimsoll(properties: &Path, arguments: &[&str]) {
     assert!(Command::new(CURRENT).args(arguments).arg("-c").arg(properties).status().unwrap().success());
 }
 
-/// A Kafka controller of a static quorum, whose log has created `topics`.
+/// Writes the files of a Kafka controller in a static quorum, with `topics` in its metadata log.
 fn kafka_controller(root: &Path, net: &str, id: usize, topics: &[&str], feature_level: i16) -> PathBuf {
     let (properties, data) = (root.join(format!("{id}.properties")), root.join(id.to_string()));
     let text = format!(

@@ -24,7 +24,7 @@ const LOCKOUT: &str = "run-plimsoll-migrate-export-before-starting-kafka.log";
 /// A Kafka node's directory on a disk of its own.
 struct KafkaNode {
     disk: QuotaDir,
-    /// A link to the directory, beside which the properties are written.
+    /// A symlink to the data directory. The properties file is written next to the symlink.
     data: PathBuf,
     _outside: tempfile::TempDir,
 }
@@ -123,7 +123,7 @@ async fn a_node_without_a_free_byte_is_rescued() {
 #[tokio::test]
 async fn the_missing_space_is_stated_exactly() {
     let node = KafkaNode::unpack("4.4.0");
-    // A file with a second hard link is not freed.
+    // Hard-link every file, so that the import cannot free space by deleting files.
     for (number, path) in files(&node.data).keys().enumerate() {
         fs::hard_link(node.data.join(path), node.disk.path().join(number.to_string())).unwrap();
     }
@@ -231,7 +231,7 @@ async fn the_export_of_a_saturated_node_assigns_no_replica_to_a_reserve() {
     node.leave_free(0);
     let uses_reserve = || {
         let identity = (CLUSTER_ID, wire::ids::BrokerId(1), wire::ids::DirectoryId::UNASSIGNED);
-        // A running controller may be in the middle of a write.
+        // Tolerate a failed read, because the running controller may be in the middle of a write.
         let image = SavedLog::read(&node.data.join(QUORUM), identity, &BTreeMap::new()).ok()?.image();
         let mut partitions = image.topics().flat_map(|topic| topic.partitions.values());
         Some(partitions.any(|partition| partition.directories.iter().any(|id| id.is_reserve())))
@@ -329,7 +329,7 @@ fn interrupt(command: &str, prepare: fn(&KafkaNode), survives: fn(u64) -> Surviv
     }
 }
 
-/// On a small disk, an import removes indexes and all snapshots but the newest.
+/// Whether the file is an index, snapshot or checkpoint, which an import may delete to free space.
 fn is_derived(name: &Path) -> bool {
     name.extension()
         .is_some_and(|it| ["index", "timeindex", "snapshot", "checkpoint"].iter().any(|other| it == *other))

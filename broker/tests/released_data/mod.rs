@@ -43,7 +43,7 @@ async fn write(binary: &Path, directory: &Path, ending: Signal) {
 async fn verify(directory: &Path) {
     let identity = || std::fs::read(directory.join("meta.properties")).unwrap();
     let before = identity();
-    // The first start may convert files, which the second must then read.
+    // Start twice, to check that any files converted by the first start can be read back.
     Server::start(CURRENT.as_ref(), directory).await.stop(Signal::TERM).await;
     let server = Server::start(CURRENT.as_ref(), directory).await;
     topics::verify(&server).await;

@@ -18,7 +18,8 @@ pub(crate) fn batch(timestamp_ms: i64, value: &str) -> BatchBuilder {
     batch
 }
 
-/// Returns the batch's offset. Like a producer, it retries while the leader or the coordinator is not ready.
+/// Produces `batch` and returns its offset. Like a producer, it retries while the leader or the coordinator is not
+/// ready.
 pub(crate) async fn produce(
     client: &Client,
     topic: &'static str,

@@ -20,11 +20,11 @@ pub(crate) struct Server {
     process: Child,
     pub(crate) client: Client,
     pub(crate) controller: Client,
-    /// The address of the SASL listener of a node that has a store.
+    /// The address of the SASL listener if the fixture enables security and remote storage.
     pub(crate) sasl: Option<String>,
 }
 
-/// The remote storage of a data directory. The first release had neither that nor security.
+/// The remote storage path for a data directory. Fixtures of the first release have no remote storage or security.
 pub(crate) fn store(directory: &Path) -> PathBuf {
     directory.with_extension("store")
 }

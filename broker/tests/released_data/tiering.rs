@@ -10,7 +10,7 @@ use super::topics::configure;
 use crate::one_node::create;
 
 pub(crate) const TOPIC: &str = "tiered";
-/// Each segment holds two records.
+/// The number of records to produce. Each segment holds two.
 const RECORDS: i64 = 7;
 
 fn value(offset: i64) -> String {

@@ -17,7 +17,7 @@ const CONSUMED: i64 = 2;
 
 pub(crate) async fn write(client: &Client) {
     create(client, TOPIC).await;
-    // Producer state expires by the timestamps of records, so those must come from the writer's clock.
+    // Use `LogAppendTime`, because old record timestamps would make the producer state expire.
     configure(client, (2, TOPIC), "message.timestamp.type", "LogAppendTime").await;
     for (name, outcome) in [("committed", Some(true)), ("aborted", Some(false)), ("open", None)] {
         let producer = Producer::init(client, name).await;

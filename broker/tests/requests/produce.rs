@@ -1,4 +1,4 @@
-//! The checks of a Produce request. `storage` tests those of the records.
+//! Tests of Produce request validation. Record validation is tested in the `storage` crate.
 
 use bytes::Bytes;
 use kafka_protocol::ResponseError::*;
@@ -87,7 +87,7 @@ async fn every_transactional_batch_is_verified() {
     assert_eq!(errors(12, std::slice::from_ref(&stranger)).await, [Some(InvalidProducerIdMapping)]);
     assert_eq!(errors(12, &[stranger, twice[0].clone()]).await, [Some(InvalidProducerIdMapping); 2]);
     assert_eq!(errors(12, &[transactional((producer.0, 5), 0)]).await, [Some(InvalidProducerEpoch)]);
-    // The batch of sequence 0 was refused above, and will be sent again.
+    // Sequence 0 was rejected above, so the next batch is out of order until sequence 0 is resent.
     assert_eq!(errors(12, &twice[1..]).await, [Some(OutOfOrderSequenceNumber)]);
     assert_eq!(errors(11, &twice[1..]).await, [Some(OutOfOrderSequenceNumber)]);
     assert_eq!(errors(12, &twice).await, [None; 2]);

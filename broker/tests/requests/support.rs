@@ -86,7 +86,7 @@ pub(crate) fn transactional((id, epoch): Producer, sequence: i32) -> Bytes {
     batch().producer(ProducerId(id), ProducerEpoch(epoch), sequence).transactional().build()
 }
 
-/// A request with one entry for partition 0 for each of `records`.
+/// Builds a Produce request that lists partition 0 once for each item of `records`.
 pub(crate) fn request(
     transactional_id: Option<&'static str>,
     topic: &'static str,

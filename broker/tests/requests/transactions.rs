@@ -1,4 +1,4 @@
-//! The transaction coordinator's requests. `coordinator` tests the transitions.
+//! Tests of the transaction APIs. State transitions are tested in the `coordinator` crate.
 
 use kafka_protocol::ResponseError::{self, *};
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;

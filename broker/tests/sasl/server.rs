@@ -13,7 +13,8 @@ use wire::client::Client;
 pub(crate) use crate::wait::until;
 
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
-/// The node's own connections are anonymous.
+/// Properties that enable the authorizer. ANONYMOUS is a super user, because the node's internal connections use
+/// it.
 pub(crate) const AUTHORIZER: &str =
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
     super.users=User:admin;User:ANONYMOUS\n";
@@ -29,7 +30,7 @@ impl Http for NoHttp {
 }
 
 impl Server {
-    /// Formats `directory` unless that has been done. Each user's password is its name.
+    /// Starts a node, formatting `directory` first if needed. Each user's password is its name.
     pub(crate) async fn start(directory: &Path, more: &str) -> Self {
         let text = format!(
             "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER
@@ -64,7 +65,7 @@ impl Server {
         self.log_in(&format!("username={name} password={name}")).await.unwrap()
     }
 
-    /// Logs in with these JAAS options, unless the node refuses them.
+    /// Authenticates with these JAAS options. Returns `None` if authentication fails.
     pub(crate) async fn log_in(&self, options: &str) -> Option<Client> {
         let text = format!("sasl.mechanism=SCRAM-SHA-256\nsasl.jaas.config={SCRAM} {options};");
         let login = SaslClient::new(

@@ -35,7 +35,7 @@ async fn expire(client: &Client, hmac: &Bytes, period_ms: i64) -> i16 {
     client.call(request).await.unwrap().error_code
 }
 
-/// The sorted owners of the tokens that the client sees.
+/// Sends DescribeDelegationToken and returns the owners of the tokens, sorted.
 async fn owners(client: &Client, of: Option<&'static str>) -> Vec<String> {
     let owner = |name: &'static str| {
         DescribeDelegationTokenOwner::default()

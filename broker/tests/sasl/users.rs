@@ -23,7 +23,7 @@ fn upsertion(name: &'static str) -> ScramCredentialUpsertion {
         .with_salted_password(ScramHash::Sha256.salted_password("new", b"salt", 5000).into())
 }
 
-/// The error codes, in the order of the names.
+/// Sends AlterUserScramCredentials and returns each user's error code.
 async fn alter(
     client: &Client,
     deleted: &[&'static str],
@@ -38,7 +38,7 @@ async fn alter(
     client.call(request).await.unwrap().results.iter().map(|result| result.error_code).collect()
 }
 
-/// Each user's error code and iteration counts.
+/// Sends DescribeUserScramCredentials and returns each user's error code and iteration counts.
 async fn describe(client: &Client, names: &[&'static str]) -> Vec<(i16, Vec<i32>)> {
     let users = names.iter().map(|name| UserName::default().with_name((*name).into()));
     let response =

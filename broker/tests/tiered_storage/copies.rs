@@ -121,7 +121,7 @@ async fn a_disk_without_a_free_byte_offloads_its_active_segment_and_serves_it() 
     alter(&cluster, "t", &[("segment.bytes", "1000000000")]).await.unwrap();
     append(&cluster, "t", 0..20).await;
     saturate(&cluster, 1, "t").await;
-    // Even after the segment is gone, the directory stays over its quota.
+    // Set a quota so low that the directory stays full even after the segment is deleted.
     disk(&cluster, 1).set_quota(4096).unwrap();
     let used = used_bytes(disk(&cluster, 1));
     alter(&cluster, "t", &OFFLOAD[..1]).await.unwrap();
@@ -160,7 +160,7 @@ async fn staging_files_of_interrupted_writes_are_deleted() {
         root.join("probes/1#1"),
     ];
     let kept = [
-        // The records have no other copy, so this upload may still finish.
+        // Cleanup must keep this upload: its records have no other remote copy, and it may still finish.
         partition.join(format!("uploads/{:020}_{:020}_{upload}#1", 12, 8)),
         partition.join(format!("segments/{}_99_{:032x}#1", fields[..5].join("_"), 7)),
         partition.join("segments/notes#1"),
@@ -183,7 +183,7 @@ async fn an_unfinished_upload_is_deleted_only_once_it_has_stopped_growing() {
     let store = Store::new();
     let mut cluster = stopped_after_offloading(&store).await;
 
-    // Another replica copies the first segment too.
+    // Simulate another replica that is also uploading the first segment.
     let manifest = store.objects("/segments/").remove(0);
     let partition = manifest.ancestors().nth(2).unwrap();
     let upload = format!("0_{:032x}", 7);
@@ -193,7 +193,7 @@ async fn an_unfinished_upload_is_deleted_only_once_it_has_stopped_growing() {
     cluster.start_member(1).await;
     for part in 0..3 {
         std::fs::write(data.join(format!("{part:06}.log")), "part").unwrap();
-        // The round that has copied a segment looks for abandoned uploads.
+        // Trigger an upload, after which the broker checks for abandoned uploads.
         append(&cluster, "t", 12 + 4 * part..16 + 4 * part).await;
         until_offset(&cluster, 1, "t", EARLIEST_LOCAL, 12 + 4 * part as i64).await;
     }

@@ -1,4 +1,4 @@
-//! The recovery commands with a tiered topic. None loses a record that the store has.
+//! Tests that the recovery commands lose no record that is in remote storage.
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;
@@ -19,7 +19,7 @@ async fn plimsoll(cluster: &Cluster, arguments: &[&str]) -> Result<String, Strin
     if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
 }
 
-/// One broker with four segments of `t`, of which the store has three.
+/// Starts one broker, writes four segments to `t`, and waits until three are in remote storage.
 async fn with_copies(store: &Store) -> Cluster {
     let cluster = store.start(1).await;
     write(&cluster, "t", &[1], 4).await;
@@ -121,7 +121,8 @@ async fn a_rebuild_names_lost_segments_and_takes_another_name_if_the_old_one_is_
     cluster.stop().await;
 }
 
-/// Broker 2 has three segments of `t`, of which the store has two. It is away while the cluster loses its metadata.
+/// Writes three segments of `t` on broker 2 and offloads two, then recreates the cluster on empty disks. Returns
+/// the new cluster and the stopped broker 2, which keeps its old disk.
 async fn lose_all_but_one_disk(store: &Store) -> (Cluster, Member) {
     let mut cluster = store.start(2).await;
     write_offloaded(&cluster, "t", &[2], 3).await;

@@ -112,7 +112,7 @@ async fn an_empty_store_is_not_taken_for_deleted_records_and_gets_no_segment() {
     append(&cluster, "t", 12..20).await;
     until_problem(&cluster, Some("is not the directory that held the store")).await;
 
-    // An operator accepts the new directory, as the message says.
+    // Follow the error message's advice: accept the new remote storage directory by putting the `id.*` file in it.
     let id =
         aside.read_dir().unwrap().flat_map(|cluster| cluster.unwrap().path().join("v1").read_dir().unwrap());
     let id =

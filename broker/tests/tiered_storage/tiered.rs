@@ -21,7 +21,7 @@ pub(crate) const EARLIEST_LOCAL: i64 = -4;
 pub(crate) const LATEST_TIERED: i64 = -5;
 pub(crate) const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
-/// Keeps only the active segment local.
+/// Topic configs that enable tiering and keep only the active segment on the local disk.
 pub(crate) const OFFLOAD: [(&str, &str); 2] =
     [("remote.storage.enable", "true"), ("local.retention.bytes", "1")];
 
@@ -50,7 +50,7 @@ impl Store {
         Cluster::start_with(brokers, |_| self.settings()).await
     }
 
-    /// The sorted files whose paths have `part`.
+    /// Lists the files in remote storage whose paths contain `part`, sorted.
     pub(crate) fn objects(&self, part: &str) -> Vec<PathBuf> {
         fn walk(path: &Path) -> Vec<PathBuf> {
             match path.read_dir() {
@@ -153,7 +153,7 @@ pub(crate) async fn delete_before(cluster: &Cluster, topic: &str, offset: i64) {
     );
 }
 
-/// Waits until `plimsoll status` has a problem that mentions `text`, or for `None` until it has none.
+/// Waits until `plimsoll status` reports a problem that mentions `text`, or no problems if `text` is `None`.
 pub(crate) async fn until_problem(cluster: &Cluster, text: Option<&str>) {
     until(&format!("the status has the problem {text:?}"), async || {
         let arguments = ["status", "--json", "--broker", &cluster.address(1).to_string()];

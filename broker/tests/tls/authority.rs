@@ -30,7 +30,7 @@ impl Authority {
         self.0.pem()
     }
 
-    /// A key store in PEM for the loopback address, valid until the start of `year`.
+    /// Issues a PEM key and certificate for the loopback address, valid until the start of `year`.
     pub(crate) fn issue(&self, name: &str, year: i32) -> String {
         let (mut params, key) = (named(name, &["localhost", "127.0.0.1"]), KeyPair::generate().unwrap());
         params.not_after = rcgen::date_time_ymd(year, 1, 1);

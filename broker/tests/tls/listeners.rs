@@ -57,7 +57,7 @@ async fn records_in_files_are_sent_through_tls() {
         until("the record is written", async || produce(&client, value).await.then_some(())).await;
     }
 
-    // After a restart no record is in memory.
+    // Restart the broker, so that fetches read from disk instead of memory.
     server.stop().await;
     server.spawn();
     let (client, _) = authority.connect(&server.address("CLIENTS").await, None).await.unwrap();

@@ -11,7 +11,7 @@ use super::server::{PLAIN, Server, free_address, until};
 
 const BROKER: i8 = 4;
 
-/// Sets configs of node 1, and returns the message of a refusal.
+/// Sets configs of node 1. Returns the broker's error message on failure.
 async fn alter(client: &Client, configs: &[(&str, &str)]) -> Result<(), String> {
     let config = |(key, value): &(&str, &str)| {
         AlterableConfig::default()

@@ -19,7 +19,7 @@ use wire::ids::Offset;
 use super::authority::Authority;
 
 const TIMEOUT: Duration = Duration::from_secs(90);
-/// A node whose listeners `CLIENTS` and `CONTROLLER` have the protocols that a test maps them to.
+/// Properties shared by all TLS tests. Each test sets the security protocols of `CLIENTS` and `CONTROLLER`.
 const COMMON: &str = "
 process.roles=broker,controller
 node.id=1
@@ -53,7 +53,7 @@ pub(crate) async fn until<T>(what: &str, attempt: impl AsyncFnMut() -> Option<T>
 }
 
 impl Server {
-    /// Writes the files of a node with `properties` after the common ones, and formats it.
+    /// Writes a node's certificates and configuration (`COMMON` plus `properties`), and formats its log directory.
     pub(crate) async fn new(authority: &Authority, properties: &str) -> Self {
         let server = Self { directory: tempfile::tempdir().unwrap(), process: None, options: "" };
         server.write("ca.pem", &authority.pem());
@@ -75,7 +75,7 @@ impl Server {
         self.write("server.properties", &format!("{COMMON}{properties}"));
     }
 
-    /// Replaces a file in one step.
+    /// Replaces a file atomically.
     pub(crate) fn write(&self, name: &str, content: &str) {
         let new = self.directory.path().join("new");
         std::fs::write(&new, content).unwrap();
@@ -110,7 +110,7 @@ impl Server {
         std::fs::read_to_string(self.directory.path().join("log")).unwrap_or_default()
     }
 
-    /// Waits for a log line that matches, and returns its last group.
+    /// Waits for a log line that matches `pattern`, and returns the last capture group.
     pub(crate) async fn logged(&self, pattern: &str) -> String {
         let expression = Regex::new(pattern).unwrap();
         until(pattern, async || {
@@ -129,7 +129,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // A node that still runs would restore its files while the directory is being removed.
+        // Wait for the process to exit, or it could recreate files while its directory is being removed.
         if let Some(process) = &mut self.process {
             let _ = process.start_kill();
             while matches!(process.try_wait(), Ok(None)) {
