@@ -13,7 +13,7 @@ use crate::RemoteError;
 use crate::layout::UploadId;
 
 const BYTES_MAX: u64 = 48 << 20;
-/// Small downloads count as this much, which bounds their number.
+/// The minimum size charged to the cache for a download. It bounds the number of small entries.
 const WEIGHT_BYTES_MIN: u64 = 256 << 10;
 /// Blocks that no reader has used for this long may be evicted.
 pub(crate) const RESERVED_FOR: Duration = Duration::from_secs(2);
@@ -21,7 +21,7 @@ const KEPT_FOR: Duration = Duration::from_secs(30);
 
 pub(crate) type Download = Shared<BoxFuture<'static, Result<Bytes, RemoteError>>>;
 
-/// Consecutive blocks of one part.
+/// Consecutive blocks of one remote data object, downloaded with a single request.
 #[derive(Clone, Debug)]
 pub(crate) struct Run {
     pub(crate) blocks: Range<usize>,
@@ -34,7 +34,7 @@ struct Entry {
     run: Run,
     weight_bytes: u64,
     used_at: Instant,
-    /// Whether a reader has reached its end.
+    /// Whether a reader has read to the end of this entry's blocks.
     is_read: bool,
 }
 
@@ -95,9 +95,10 @@ impl BlockCache {
         let weight_bytes = bytes.max(WEIGHT_BYTES_MIN);
         let needed_bytes: u64 = entries.iter().filter(|it| it.is_needed()).map(|it| it.weight_bytes).sum();
         let bytes_max = self.bytes_max.load(Ordering::Relaxed);
-        // Reading ahead leaves half of the cache to readers that wait.
+        // Limit prefetching to half of the cache, so that the rest stays available for blocks that are needed now.
         let limit = if need == Need::Now { bytes_max } else { bytes_max / 2 };
-        // A block that is larger than the cache is read alone.
+        // Reject a download that does not fit, unless a reader is waiting for it and no other entry is in use. The
+        // exception lets a block larger than the cache be read.
         if needed_bytes + weight_bytes > limit && (need == Need::Ahead || needed_bytes > 0) {
             return None;
         }
@@ -119,7 +120,7 @@ impl BlockCache {
         Some(run)
     }
 
-    /// Notes that a reader has reached the end of the run with this block.
+    /// Marks the cache entry that contains `block` as fully read, which allows its eviction.
     pub(crate) fn mark_read(&self, segment: UploadId, block: usize) {
         self.entries
             .lock()

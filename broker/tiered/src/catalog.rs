@@ -34,7 +34,7 @@ pub(crate) struct Span {
 }
 
 impl Span {
-    /// The segment's size, in proportion to the offsets.
+    /// Estimates the span's size from its share of the segment's offsets.
     pub(crate) fn size_bytes(&self) -> u64 {
         let count = |base: Offset, end: Offset| u128::from(end.0.abs_diff(base.0));
         let own = count(self.offsets.start, self.offsets.end);
@@ -89,12 +89,12 @@ impl Catalog {
         self.size_bytes
     }
 
-    /// The segments that end at `end` or later, by their ends.
+    /// The segments that end at `end` or later, ordered by end offset.
     pub(crate) fn ending_from(&self, end: Offset) -> impl DoubleEndedIterator<Item = &Segment> {
         ending_from(&self.segments, end)
     }
 
-    /// The segments that have `offset`, whether or not it is valid, by their ends.
+    /// The segments that contain `offset`, including divergent segments, ordered by end offset.
     pub(crate) fn holding(&self, offset: Offset) -> impl Iterator<Item = &Segment> {
         let near = self.by_length.iter().flat_map(|(class, segments)| {
             let limit = last_end(offset, *class);
@@ -131,7 +131,8 @@ impl Catalog {
         differing.min().unwrap_or(end)
     }
 
-    /// The valid copies of `offset`: the intact ones first, and of those the one that reaches furthest.
+    /// The remote spans that start at `offset` and match the leader epochs in `history`. Spans of intact segments
+    /// come first, then longer spans before shorter.
     pub(crate) fn copies(&self, offset: Offset, history: &History) -> Vec<Span> {
         let span =
             |segment: &Segment| Span { segment: *segment, offsets: offset..self.valid_end(segment, history) };
@@ -148,7 +149,7 @@ impl Catalog {
         self.broken.contains(&segment.id)
     }
 
-    /// The intact copies from `from` on, without overlaps. Offsets that have no copy are skipped.
+    /// Iterates over non-overlapping spans of intact remote segments, starting at `from` and skipping gaps.
     pub(crate) fn spans<'a>(&'a self, mut from: Offset, history: &'a History) -> impl Iterator<Item = Span> {
         std::iter::from_fn(move || {
             loop {
@@ -172,7 +173,7 @@ impl Catalog {
         self.by_length.iter().filter_map(first_base).min()
     }
 
-    /// The intact copies from `from` on, up to the first offset that has none.
+    /// Iterates over spans of intact remote segments, starting at `from` and stopping at the first gap.
     pub(crate) fn contiguous<'a>(
         &'a self,
         mut from: Offset,
@@ -187,7 +188,8 @@ impl Catalog {
         self.contiguous(from, history).last().map_or(from, |span| span.offsets.end)
     }
 
-    /// Whether a segment ends among the log's local records, so that a new follower can continue after it.
+    /// Whether an intact remote segment ends within the local log, so that a new follower can start fetching
+    /// there.
     pub(crate) fn has_restart_point(&self, history: &History) -> bool {
         self.ending_from(history.local_start)
             .any(|segment| history.ends_with(segment.end, segment.last_epoch) && !self.is_broken(segment))
@@ -198,7 +200,7 @@ impl Catalog {
 pub(crate) mod tests {
     use super::*;
 
-    /// A segment of 10 bytes a record, whose latest time is its end.
+    /// A segment with 10 bytes per record, whose max timestamp equals its end offset.
     pub(crate) fn segment(base: i64, end: i64, last_epoch: i32) -> Segment {
         let id = UploadId::new(LeaderEpoch(last_epoch));
         let size_bytes = 10 * base.abs_diff(end);

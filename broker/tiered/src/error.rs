@@ -27,7 +27,7 @@ pub enum RemoteError {
     /// No remote segment of this log has the offset.
     #[error("remote storage has no segment with offset {0}")]
     Gap(Offset),
-    /// The log has remote records, but the store knows nothing of it.
+    /// The log has offloaded records, but the object store has no objects for this partition.
     #[error(
         "the records before offset {0} were moved to remote storage, but it has no object of this partition. \
          Check remote.log.storage.url, and that a directory is mounted"
@@ -55,7 +55,7 @@ impl RemoteError {
         Self::Damaged { path: path.to_string(), reason: reason.to_string() }
     }
 
-    /// Whether the store works, but lacks intact data.
+    /// Whether the error means that remote data is missing or corrupt, as opposed to temporarily unavailable.
     #[must_use]
     pub const fn is_loss(&self) -> bool {
         matches!(self, Self::Missing(_) | Self::Damaged { .. } | Self::Gap(_))

@@ -38,7 +38,8 @@ impl Tier {
         Ok(partitions)
     }
 
-    /// The records of the latest leader that has copied any; `None` if the store has no segment.
+    /// Describes a partition's remote log, following the history of the segment with the highest leader epoch.
+    /// Returns `None` if the partition has no remote segments.
     ///
     /// # Errors
     /// When the store fails, or has segments but no intact manifest.
@@ -83,7 +84,7 @@ impl Tier {
         Ok(Some(StoredPartition { topic, history, offsets, last_epoch: last_epoch.unwrap_or_default() }))
     }
 
-    /// The topic's name and the history of the first of `segments` whose manifest is intact.
+    /// Reads the topic name and leader epoch history from the first of `segments` that has an intact manifest.
     async fn latest_history(
         &self,
         paths: &Paths,

@@ -4,12 +4,12 @@ use std::fmt;
 
 use wire::ids::{LeaderEpoch, Offset, TopicId, uuid_to_string};
 
-/// The directory of this format, below the cluster's.
+/// The name of this format version's directory, inside the cluster's directory in the object store.
 pub(crate) const VERSION: &str = "v1";
 pub(crate) const TOPICS: &str = "topics";
 pub(crate) const PROBES: &str = "probes";
 
-/// One attempt to copy a range of a log.
+/// Identifies one attempt to upload a range of a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct UploadId {
     /// The leader epoch when the upload began. A replica never deletes an upload from a later epoch than its own.
@@ -17,7 +17,7 @@ pub(crate) struct UploadId {
     pub(crate) random: u128,
 }
 
-/// A complete remote segment, as the name of its manifest describes it. The order is that of the names.
+/// A fully uploaded segment. The fields are encoded in its manifest's object name, and sort like those names.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Segment {
     pub(crate) end: Offset,
@@ -30,7 +30,7 @@ pub(crate) struct Segment {
     pub(crate) id: UploadId,
 }
 
-/// The record of a started upload, which covers offsets up to at most `end`.
+/// A marker object written before an upload starts. The upload covers at most the offsets `base..end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Intent {
     pub(crate) end: Offset,
@@ -61,7 +61,7 @@ fn parse_range(base: &str, end: &str) -> Option<(Offset, Offset)> {
 }
 
 impl Segment {
-    /// `None` for any name that this format would not write.
+    /// Parses a manifest's object name. Returns `None` unless the name is in canonical form.
     pub(crate) fn parse(name: &str) -> Option<Self> {
         let [end, base, last_epoch, latest_ms, size_bytes, epoch, random] = *Vec::from_iter(name.split('_'))
         else {

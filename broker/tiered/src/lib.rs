@@ -1,7 +1,7 @@
 //! Tiered storage (KIP-405): copies of logs in an object store, and reads from them.
 //!
-//! A [`Tier`] is one broker's connection to the store, and a [`RemoteLog`] the remote part of one replica.
-//! The store itself is the record of what it has, so nothing here needs space on a local disk.
+//! A [`Tier`] is one broker's connection to the store, and a [`RemoteLog`] the remote part of one replica. Remote
+//! segment metadata is kept in the store itself, so nothing here needs space on a local disk.
 
 mod cache;
 mod catalog;

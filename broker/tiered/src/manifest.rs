@@ -22,10 +22,10 @@ pub(crate) struct Manifest {
     pub(crate) snapshot_bytes: u64,
 }
 
-/// Consecutive batches in one part: the unit of reading and of verification.
+/// Consecutive batches within one of a segment's data objects. A block is read and checksummed as a unit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Block {
-    /// The offset after its last batch.
+    /// The offset after the block's last batch.
     pub(crate) end: i64,
     pub(crate) max_timestamp: i64,
     pub(crate) part: u32,
@@ -56,7 +56,7 @@ impl Manifest {
         self.blocks.partition_point(|block| block.end <= offset.0)
     }
 
-    /// The blocks from `first` to the end of its part.
+    /// The indexes of the blocks from `first` to the end of the data object that contains it.
     pub(crate) fn rest_of_part(&self, first: usize) -> Range<usize> {
         let part = self.blocks.get(first).map(|block| block.part);
         first..first + self.blocks.iter().skip(first).take_while(|block| Some(block.part) == part).count()
@@ -81,13 +81,13 @@ impl Manifest {
         overlapping.map(transaction).collect()
     }
 
-    /// Roughly the memory that it takes.
+    /// The manifest's approximate size in memory.
     pub(crate) fn weight_bytes(&self) -> u64 {
         (512 + 32 * (self.blocks.len() + self.aborted.len() + self.epochs.len())) as u64
     }
 }
 
-/// A line of JSON, and a line with its CRC-32C.
+/// Encodes `value` as one line of JSON, followed by a line with the JSON's CRC-32C.
 pub(crate) fn encode(value: &impl Serialize) -> Bytes {
     // Serialization cannot fail for the types used here.
     let json = serde_json::to_string(value).unwrap_or_default();

@@ -44,7 +44,8 @@ impl Local {
         leading.last().map_or(self.history.local_start, |segment| segment.offsets.end)
     }
 
-    /// The offset before which no record should stay on the disk. `expired_end` is that of `local.retention.ms`.
+    /// The offset below which records should be removed from the local disk. The records below `expired_end` are
+    /// older than `local.retention.ms`.
     pub(crate) fn unwanted_end(&self, policy: &Policy, situation: &Situation, expired_end: Offset) -> Offset {
         let by_retention = expired_end.max(self.followed_by(policy.local_retention_bytes));
         match situation {
@@ -54,8 +55,9 @@ impl Local {
         }
     }
 
-    /// The next range to copy after `copied_end`, if copies are due up to `due_end`. A part of a segment is
-    /// copied only from the active one, or if the directory is saturated.
+    /// The next offset range to upload, given that uploads have reached `copied_end` and should reach `due_end`.
+    /// The range stays within one segment. If the last stable offset cuts it short, it is returned only when the
+    /// log directory is saturated.
     pub(crate) fn next_copy(
         &self,
         copied_end: Offset,
@@ -68,7 +70,8 @@ impl Local {
         Some(copied_end..end).filter(|range| !range.is_empty() && (is_whole || is_saturated))
     }
 
-    /// The new local start. Only a saturated directory rewrites a segment to free a part of it.
+    /// The local log start offset after deleting uploaded records. It is a segment boundary, unless the directory
+    /// is saturated, in which case a segment may be rewritten to free part of it.
     pub(crate) fn offload_end(
         &self,
         copied_end: Offset,
@@ -92,7 +95,7 @@ impl Local {
         debug_assert!(start <= local_start, "the log starts after its local start");
         let spans = || catalog.spans(start, &self.history);
         let mut excess_bytes = kept_bytes.map_or(0, |kept| {
-            // No record counts twice, and incomplete or invalid uploads do not count.
+            // Add up the valid remote spans and the local segments after them, so that no record is counted twice.
             let add = |(bytes, _): (u64, Offset), span: crate::catalog::Span| {
                 (bytes.saturating_add(span.size_bytes()), span.offsets.end)
             };

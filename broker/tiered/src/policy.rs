@@ -1,4 +1,4 @@
-//! A topic's settings for tiered storage, and the circumstances of one of its replicas.
+//! A topic's settings for tiered storage, and a replica's role and disk state.
 
 use wire::ids::LeaderEpoch;
 
@@ -19,7 +19,7 @@ pub enum Mode {
 /// A topic's settings. `None` is no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// The use of remote storage.
+    /// Whether segments are uploaded, and whether remote segments are kept.
     pub mode: Mode,
     /// `local.retention.ms`.
     pub local_retention_ms: Option<i64>,
@@ -40,9 +40,9 @@ pub struct Situation {
     pub is_leader: bool,
     /// The number of replicas that should copy before this one does: 0 for the leader.
     pub rank: u32,
-    /// Whether its directory is past the high disk watermark.
+    /// Whether the replica's log directory is past the high disk watermark.
     pub is_short_of_space: bool,
-    /// Whether its directory is saturated.
+    /// Whether the replica's log directory is saturated (out of space).
     pub is_saturated: bool,
 }
 

@@ -33,7 +33,7 @@ pub struct Tier {
     upload_permits: Mutex<usize>,
     /// One permit for each read that waits for the store.
     pub(crate) reads: Arc<Semaphore>,
-    /// Whether the staging files of an earlier process's probes are deleted.
+    /// Whether the temporary files that health probes left before the last restart have been deleted.
     is_probe_clean: AtomicBool,
 }
 
@@ -47,7 +47,7 @@ impl Weighter<UploadId, Arc<Manifest>> for ManifestWeight {
 }
 
 impl Tier {
-    /// Prepares to use a store, without a request to it. At most `reads_max` fetches wait for it.
+    /// Creates the object store client without sending a request. `reads_max` limits concurrent remote reads.
     ///
     /// # Errors
     /// When the configuration is not valid.
@@ -73,8 +73,8 @@ impl Tier {
         }))
     }
 
-    /// Sets the number of parts that are uploaded at a time. A lower one takes effect over repeated calls, as
-    /// uploads end.
+    /// Sets the maximum number of concurrent part uploads. A decrease removes only unused permits, so it may take
+    /// repeated calls to apply fully.
     pub fn limit_uploads(&self, count: usize) {
         let mut permits = self.upload_permits.lock();
         self.uploads.add_permits(count.saturating_sub(*permits));
@@ -95,8 +95,8 @@ impl Tier {
         Arc::new(RemoteLog::new(Arc::clone(self), log))
     }
 
-    /// Keeps the identity of a store that is a directory in a file in the local `directory`, so that an empty
-    /// mount point is refused after a restart too. It must be called before the first request.
+    /// Saves a filesystem store's id in the local `directory`, so that an empty mount point is refused after a
+    /// restart too. It must be called before the first request.
     pub fn save_identity_in(&self, directory: PathBuf) {
         self.store.save_identity_in(directory);
     }

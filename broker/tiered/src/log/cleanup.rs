@@ -1,5 +1,5 @@
-//! Deletes remote objects. Only the leader does, and only with evidence that their records are deleted or have
-//! another copy. It leaves alone what was uploaded in a later leader epoch than its own.
+//! Deletes remote objects. Only the leader deletes, and only objects whose records are deleted from the log or
+//! have another remote copy. It never deletes an upload from a later leader epoch than its own.
 
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
@@ -18,8 +18,8 @@ use crate::{Mode, RemoteError, Situation};
 
 /// The interval at which the leader looks for uploads that its followers abandoned.
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
-/// A new leader looks a second time after this delay, because the previous one may begin an upload before it
-/// learns of the change.
+/// The delay before a new leader's second scan for abandoned uploads. The previous leader may start an upload
+/// before it learns that it was replaced.
 const SECOND_CLEANUP_DELAY: Duration = Duration::from_secs(10);
 /// An upload whose objects have not grown for so long counts as abandoned.
 const ABANDONED_AFTER: Duration = Duration::from_secs(10);
@@ -85,8 +85,8 @@ impl RemoteLog {
         Ok(intents)
     }
 
-    /// The staging files of intents and manifests, each with the upload that it belongs to. They are found by
-    /// their own names, because an intent's staging file has no intent, and a manifest's may outlive it.
+    /// Lists the temporary files left by unfinished writes of intents (upload markers) and manifests, each with
+    /// its upload. Listing intents would miss some, because such a file can exist without an intent.
     async fn staged_uploads(&self, situation: &Situation) -> Result<Vec<(Intent, StagedFile)>, RemoteError> {
         let mut uploads = Vec::new();
         for file in self.tier.store.list_staged(&self.paths.intents()).await? {
@@ -101,7 +101,7 @@ impl RemoteLog {
         Ok(uploads)
     }
 
-    /// Those of `uploads` that have made no progress for a while.
+    /// Returns the `uploads` that have made no progress for a while.
     async fn find_idle(
         &self,
         uploads: HashSet<UploadId>,
@@ -135,7 +135,7 @@ impl RemoteLog {
     }
 
     /// Deletes the unfinished uploads that are idle and whose records are deleted or have another copy. Age alone
-    /// is no evidence: a slow upload may still finish, and a replica may then rely on it.
+    /// is not enough: a slow upload may still finish, and a replica may then rely on it.
     pub(super) async fn delete_abandoned(
         &self,
         situation: &Situation,

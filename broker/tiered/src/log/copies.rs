@@ -1,4 +1,4 @@
-//! The store's copies of local records, for when those are damaged or removed.
+//! Uses remote segments to replace local records that are corrupt or being removed.
 
 use std::time::Duration;
 
@@ -17,7 +17,8 @@ impl RemoteLog {
         self.list_all(Duration::ZERO).await
     }
 
-    /// Reads records for a repair from the last listed segments. A missing offset is not reported as data loss.
+    /// Reads remote batches to repair the local log, using the cached segment listing. A missing offset is not
+    /// reported as data loss.
     pub async fn supply(&self, mut from: Offset, max_bytes: usize) -> Supply {
         loop {
             match self.try_copies(from, &|span| self.read_span(span, max_bytes)).await {

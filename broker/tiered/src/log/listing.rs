@@ -1,4 +1,4 @@
-//! Fills the catalog from the store, and completes the local log's start and epochs from it.
+//! Lists a partition's remote segments, and restores the local log's start offset and leader epochs from them.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -25,7 +25,8 @@ impl RemoteLog {
             return Ok(());
         }
         let began = Instant::now();
-        // A segment that this replica uploads during the listing must not count as vanished.
+        // Snapshot the known segments before listing, so that a concurrent upload is not mistaken for a deleted
+        // segment.
         let mut vanished: BTreeSet<Segment> = self.catalog.read().ending_from(Offset(0)).copied().collect();
         let listed =
             self.tier.store.list(&self.paths.manifests(), None, |name, _| Segment::parse(name)).await?;
@@ -56,7 +57,7 @@ impl RemoteLog {
         Ok(())
     }
 
-    /// Adds the segments that end at `end` or later.
+    /// Lists the remote segments that end at `end` or later, and adds them to the catalog.
     pub(super) async fn list_from(&self, end: Offset) -> Result<(), RemoteError> {
         let directory = self.paths.manifests();
         let after = self.paths.before_manifests(end);
@@ -97,7 +98,7 @@ impl RemoteLog {
             return Ok(());
         }
         let mut candidates: Vec<_> = self.catalog.read().holding(known_from.plus(-1)).copied().collect();
-        // A later leader's copy replaces an earlier one's.
+        // Prefer the segment that was uploaded in the latest leader epoch.
         candidates.sort_by_key(|segment| std::cmp::Reverse(segment.id.epoch));
         for segment in candidates {
             let epochs = match self.manifest(&segment).await {
@@ -113,8 +114,8 @@ impl RemoteLog {
         Ok(())
     }
 
-    /// Skips the leading records that the store has recorded as deleted, which a replica may not know after a
-    /// crash. Any other offset without a copy is a loss.
+    /// Advances the log start offset past records that remote storage marks as deleted, since a crash may have
+    /// lost that update. Reports any other offloaded offset without a remote copy as lost.
     async fn check_remote_records(&self) -> Result<(), RemoteError> {
         let history = self.log.history();
         let (start, copied_end) = {

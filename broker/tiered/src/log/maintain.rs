@@ -38,7 +38,7 @@ pub(super) struct Progress {
     refusal: Option<Refusal>,
 }
 
-/// An upload that the store has refused after it had begun, as a full store does.
+/// The backoff state after the store rejected an upload partway, for example because it is full.
 #[derive(Debug)]
 struct Refusal {
     cause: Arc<str>,
@@ -74,13 +74,14 @@ impl RemoteLog {
             }
             _ => return,
         };
-        // An error shows in the directory's state.
+        // Ignore a failure here: the log directory reports its own errors.
         if start > local.history.start && self.log.set_start_offset(start).await.is_ok() {
             tracing::info!(partition = %self.log.topic_partition(), %start, "deleting remote records before the new log start offset");
         }
     }
 
-    /// Does all the work that is due. Returns whether it succeeded; [`status`](Self::status) has the cause.
+    /// Runs the uploads and deletions that are due. Returns `false` on failure; [`status`](Self::status) has the
+    /// cause.
     pub async fn maintain(&self, policy: &Policy, situation: &Situation, pace: Pace<'_>) -> bool {
         let mut progress = self.progress.lock().await;
         let result = match policy.mode {
@@ -90,7 +91,8 @@ impl RemoteLog {
         if result.is_ok() {
             progress.refusal = None;
         }
-        // The store and the log directory report their own failures.
+        // Record only errors specific to this partition. The object store and the log directory report their own
+        // failures.
         let own = result.clone().err().filter(|error| match error {
             RemoteError::Local(error) => matches!(**error, storage::PartitionError::Read(_)),
             error => !matches!(error, RemoteError::Unavailable(_) | RemoteError::Truncated),
@@ -116,7 +118,7 @@ impl RemoteLog {
         }
         self.ensure_listed().await?;
         self.expire(policy.mode).await;
-        // Deletion comes first, because a full store takes no upload.
+        // Delete before uploading, because a full store rejects uploads.
         self.delete_expired(situation).await?;
         self.restore_producers(situation).await?;
         let copied = match policy.mode {
@@ -200,7 +202,7 @@ impl RemoteLog {
         Ok(self.log.older_until(from, now_ms().saturating_sub(age_ms)).await?)
     }
 
-    /// The end of the closed segments that the leader copies ahead of local retention.
+    /// The offset up to which the leader should upload closed segments, even if local retention still keeps them.
     async fn lag_end(
         &self,
         local: &Local,
@@ -231,7 +233,8 @@ impl RemoteLog {
         let copied_end = catalog.copied_end(history.local_start, history);
         let offsets = local.next_copy(copied_end, due_end, situation.is_saturated)?;
         debug_assert!(offsets.end <= local.stable, "undecided records would be uploaded");
-        // The leader may no longer have the records of a broken segment.
+        // Any replica may upload a broken segment again, because the leader may no longer have its records
+        // locally.
         let is_repair = catalog.holding(copied_end).any(|segment| catalog.is_broken(segment));
         let may_copy = situation.is_leader || situation.is_saturated || is_repair;
         if !may_copy || !progress.is_my_turn(copied_end, local.bytes_among(offsets.clone()), situation.rank) {
@@ -242,7 +245,7 @@ impl RemoteLog {
         Some(offsets)
     }
 
-    /// Deletes the local records before `unwanted_end` whose copies the store confirms.
+    /// Deletes the local records before `unwanted_end` after verifying that their remote copies exist.
     async fn offload(&self, unwanted_end: Offset, situation: &Situation) -> Result<(), RemoteError> {
         let local = self.local();
         let history = &local.history;

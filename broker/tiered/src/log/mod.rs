@@ -35,7 +35,7 @@ pub struct RemoteLog {
     log: PartitionLog,
     paths: Paths,
     catalog: RwLock<Catalog>,
-    /// Whether the catalog has had a complete listing.
+    /// Whether `catalog` has been filled by a full listing of the partition's remote segments.
     is_listed: AtomicBool,
     /// When the last complete listing finished. Locked during a listing.
     listed_at: tokio::sync::Mutex<Option<Instant>>,
@@ -44,7 +44,7 @@ pub struct RemoteLog {
     pending: pending::PendingReads,
     /// The error of the last maintenance.
     failure: Mutex<Option<RemoteError>>,
-    /// An offset that has no intact copy.
+    /// The offset most recently found to be unreadable from remote storage, and the error.
     loss: Mutex<Option<(Offset, RemoteError)>>,
 }
 
@@ -52,13 +52,13 @@ pub struct RemoteLog {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RemoteStatus {
-    /// The remote segments.
+    /// The number of remote segments.
     pub segments: usize,
     /// The total size of the remote segments.
     pub size_bytes: u64,
-    /// The size of the closed local segments that have no copy.
+    /// The size of the closed local segments that have not been uploaded.
     pub lag_bytes: u64,
-    /// Whether the oldest local segment is closed and has a copy.
+    /// Whether the oldest local segment is closed and uploaded, so that it can be deleted locally.
     pub can_offload: bool,
     /// An error specific to this partition, as opposed to an outage of the store.
     pub problem: Option<String>,
@@ -87,7 +87,7 @@ impl RemoteLog {
         self.is_listed().then(|| self.catalog.read().copied_end(history.local_start, &history))
     }
 
-    /// The current state. It makes no request.
+    /// Returns the replica's tiering status from memory, without contacting the object store.
     #[must_use]
     pub fn status(&self) -> RemoteStatus {
         let local = self.local();

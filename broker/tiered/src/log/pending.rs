@@ -1,4 +1,5 @@
-//! Remote reads for fetches, which must not wait for the store: their other partitions may have records.
+//! Runs remote reads in the background, so that a slow object store does not delay the other partitions of a
+//! fetch.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,13 +17,13 @@ use crate::cache::RESERVED_FOR;
 
 type Reading = Shared<BoxFuture<'static, Result<RemoteRecords, RemoteError>>>;
 
-/// The reads that a fetch has started and not collected, by their first offset.
+/// Background remote reads whose results no fetch has picked up yet, keyed by start offset.
 #[derive(Debug, Default)]
 pub(super) struct PendingReads(Mutex<HashMap<Offset, Reading>>);
 
 impl RemoteLog {
     /// As [`read`](Self::read) if the records are in memory. Otherwise the read goes on in the background, and
-    /// calls `wake` when another call would have its result.
+    /// calls `wake` when the result is ready to be polled.
     pub fn poll_read(
         self: &Arc<Self>,
         from: Offset,
@@ -40,7 +41,7 @@ impl RemoteLog {
         if let Some(result) = reading.clone().now_or_never() {
             return Poll::Ready(result);
         }
-        // Without a permit, the client's next fetch tries again.
+        // If too many remote reads are in flight, start no new read. The client's next fetch retries.
         let Ok(permit) = Arc::clone(&self.tier.reads).try_acquire_owned() else { return Poll::Pending };
         pending.insert(from, reading.clone());
         let log = Arc::clone(self);

@@ -19,25 +19,26 @@ use crate::manifest::{Block, Manifest};
 
 /// A read that finds no intact copy lists the segments again, at most this often.
 const RELIST_AFTER: Duration = Duration::from_secs(5);
-/// The pause of a read that waits for room in the cache.
+/// The polling interval of a read that is waiting for space in the block cache.
 const ROOM_CHECK: Duration = Duration::from_millis(5);
-/// The parts that are downloaded ahead of a reader.
+/// The number of segment parts (data objects) to prefetch for a reader.
 const PARTS_AHEAD: usize = 3;
 
 /// Verified batches from remote storage.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RemoteRecords {
-    /// Whole batches. There are none only if compaction has left none before the local start.
+    /// Whole batches. Empty only if compaction removed all records between the fetch offset and the local log
+    /// start.
     pub batches: Bytes,
-    /// The aborted transactions among them.
+    /// The aborted transactions that overlap `batches`.
     pub aborted: Vec<AbortedTransaction>,
     /// The offset at which the next read continues.
     pub next_offset: Offset,
 }
 
-/// The batches of `stored` that have offsets from `offsets.start` on and end within `offsets`: at least one, and
-/// otherwise at most `max_bytes`. Also returns the offset after them.
+/// Selects the batches of `stored` whose last offset is in `offsets`, up to `max_bytes`. The first batch may
+/// exceed that limit. Also returns the offset after the last selected batch.
 pub(super) fn select(stored: &Bytes, offsets: &Range<Offset>, max_bytes: usize) -> (Bytes, Option<Offset>) {
     let mut selected = 0..0;
     let mut next_offset = None;
@@ -57,7 +58,7 @@ pub(super) fn select(stored: &Bytes, offsets: &Range<Offset>, max_bytes: usize) 
 }
 
 impl RemoteLog {
-    /// Reads from the batch that holds `from`: at least that one, and otherwise at most `max_bytes`.
+    /// Reads up to `max_bytes`, starting at the batch that contains `from`. The first batch may exceed that limit.
     ///
     /// # Errors
     /// When the store fails, or has no intact copy of `from`.
@@ -71,7 +72,7 @@ impl RemoteLog {
         }
     }
 
-    /// Applies `read` to the copies of `offset` until one is intact.
+    /// Calls `read` on each remote segment that contains `offset`, until it finds an intact segment.
     pub(super) async fn with_copy<T, F>(
         &self,
         offset: Offset,
@@ -83,7 +84,7 @@ impl RemoteLog {
         self.ensure_listed().await?;
         let mut result = self.try_copies(offset, &read).await;
         if result.as_ref().is_err_and(RemoteError::is_loss) {
-            // Another replica may have uploaded or deleted segments.
+            // Refresh the listing and retry, because another replica may have uploaded or deleted segments.
             self.list_all(RELIST_AFTER).await?;
             self.list_from(offset).await?;
             result = self.try_copies(offset, &read).await;
@@ -165,7 +166,7 @@ impl RemoteLog {
         Ok((stored.slice(skipped..), run.blocks.end))
     }
 
-    /// Starts the downloads of the parts from block `next` on, also in the next segment.
+    /// Prefetches `PARTS_AHEAD` data objects starting at block `next`, continuing into the next segment if needed.
     fn read_ahead(&self, segment: &Segment, manifest: &Arc<Manifest>, mut next: usize) {
         let mut segment = *segment;
         let mut manifest = Arc::clone(manifest);
@@ -182,7 +183,7 @@ impl RemoteLog {
         }
     }
 
-    /// The next segment that is only remote, if its manifest is in memory.
+    /// The remote segment after `segment`, if it starts before the local log and its manifest is cached.
     fn following(&self, segment: &Segment) -> Option<(Segment, Arc<Manifest>)> {
         let history = self.log.history();
         let next = self.catalog.read().copies(segment.end, &history).into_iter().next()?.segment;

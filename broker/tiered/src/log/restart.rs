@@ -1,4 +1,5 @@
-//! Finds the state with which a follower continues when its leader has offloaded the records that it lacks.
+//! Rebuilds a follower's leader epochs and producer state from remote storage, when the records that it needs are
+//! no longer in the leader's local log.
 
 use storage::{History, ProducerSnapshot};
 use wire::ids::{LeaderEpoch, Offset};
@@ -18,8 +19,9 @@ pub struct Restart {
 }
 
 impl RemoteLog {
-    /// The state at the end of the first segment that reaches the leader's `local_start` and that belongs to
-    /// the leader's log, which begins at `start`. `leader_has` tells whether an epoch reaches an offset there.
+    /// Returns the leader epochs and producer state from which a follower can resume fetching. They come from the
+    /// first remote segment that matches the leader's log and ends at or after the leader's `local_start`. `start`
+    /// is the leader's log start offset, and `leader_has` checks an epoch and end offset against the leader's log.
     ///
     /// # Errors
     /// When the store fails, or has no such segment intact.

@@ -1,4 +1,4 @@
-//! Finds remote records by their time. Names and manifests rule out most segments and blocks unread.
+//! Timestamp lookups in remote storage. The max timestamps in object names and manifests avoid most downloads.
 
 use std::cmp::Reverse;
 
@@ -11,7 +11,8 @@ use crate::RemoteError;
 use crate::catalog::Span;
 
 impl RemoteLog {
-    /// The first record from `timestamp_ms` on, among those before `end`, which is at most the local start.
+    /// Finds the first record before `end` with a timestamp of at least `timestamp_ms`. `end` must not exceed the
+    /// local log start offset.
     ///
     /// # Errors
     /// When the store fails, or lacks records that may be the result.
@@ -42,7 +43,8 @@ impl RemoteLog {
         }
     }
 
-    /// The first record with the latest time among those before `end`, if that time is at least `least_ms`.
+    /// Finds the first record with the highest timestamp before offset `end`, if that timestamp is at least
+    /// `least_ms`.
     ///
     /// # Errors
     /// As [`offset_for_timestamp`](Self::offset_for_timestamp).
@@ -75,7 +77,8 @@ impl RemoteLog {
         }
     }
 
-    /// The first record of a span from `timestamp_ms` on, and the span's end.
+    /// Finds the first record in `span` with a timestamp of at least `timestamp_ms`. Also returns the span's end
+    /// offset.
     async fn search(
         &self,
         span: Span,

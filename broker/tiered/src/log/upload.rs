@@ -18,12 +18,12 @@ use crate::manifest::{self, Block, Manifest};
 use crate::{Operation, RemoteError};
 
 const BLOCK_BYTES: usize = 1 << 20;
-/// A part ends with the block that takes it past this size. Each part is one object: an interrupted multipart
-/// upload could not be listed, and would stay in the bucket.
+/// The target size of the parts into which a segment is split; a part may exceed it by one block. Parts are
+/// separate objects, because an interrupted multipart upload could not be listed and cleaned up.
 const PART_BYTES: usize = 7 << 19;
 /// The parts of one segment that are uploaded at the same time.
 const PARTS_AT_ONCE: usize = 4;
-/// A segment ends early after so many aborted transactions, which bounds its manifest.
+/// An upload ends its segment early after this many aborted transactions, to bound the manifest's size.
 const ABORTED_MAX: usize = 10_000;
 
 /// Limits the rate of uploads. It is given a size, and completes when that much may be sent.
@@ -45,7 +45,8 @@ impl Draft {
         self.next >= end || self.aborted.len() >= ABORTED_MAX
     }
 
-    /// Adds the batches at `position` of the current part. Returns whether any is transactional.
+    /// Records `batches` as a block at byte `position` of the current data object. Returns whether any is
+    /// transactional.
     fn add_block(&mut self, batches: &Bytes, position: usize) -> Result<bool, RemoteError> {
         let mut max_timestamp = NO_TIMESTAMP;
         let mut is_transactional = false;
@@ -96,12 +97,12 @@ impl RemoteLog {
         Ok(intent)
     }
 
-    /// Copies decided records from the start of the intent's offsets, usually all of them, and adds the segment
-    /// to the catalog. The manifest is written only after every other object was read back.
+    /// Uploads the intent's offset range, or a prefix of it, and adds the segment to the catalog. The manifest is
+    /// written only after every other object was read back.
     pub(super) async fn upload(&self, intent: Intent, pace: Pace<'_>) -> Result<(), RemoteError> {
         match self.try_upload(intent, pace).await {
-            // The leader may have deleted this upload as abandoned, which it does only if the records no longer
-            // need uploading.
+            // Do not report a store failure if the records no longer need uploading: the leader may have deleted
+            // this upload as abandoned.
             Err(_) if self.is_unnecessary(&intent).await => Err(RemoteError::Truncated),
             result => result,
         }
@@ -238,7 +239,7 @@ impl RemoteLog {
         Ok(pieces)
     }
 
-    /// The next batches; none if compaction has left none before `end`.
+    /// Reads the next block of batches from the local log. Empty if compaction removed all records in `from..end`.
     async fn read_block(&self, from: Offset, end: Offset) -> Result<Bytes, RemoteError> {
         let read = async |max_bytes, upto| match self.log.read(from, max_bytes, upto, true).await {
             Err(PartitionError::Read(ReadError::OutOfRange { .. })) => Err(RemoteError::Truncated),
@@ -248,7 +249,8 @@ impl RemoteLog {
         if !batches.is_empty() {
             return Ok(batches);
         }
-        // A read also finds nothing while its file is truncated or split. Only a later batch proves a gap.
+        // An empty read can also mean that the segment is being truncated or split. Treat it as a compaction gap
+        // only if the next batch starts at or after `end`.
         match BatchHeader::parse(&read(0, self.log.end_offset()).await?) {
             Ok(next) if next.base_offset >= end => Ok(batches),
             _ => Err(RemoteError::Truncated),

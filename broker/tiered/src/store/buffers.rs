@@ -30,7 +30,7 @@ impl BufferPool {
             let mut idle = self.0.lock();
             idle.iter().rposition(|buffer| fitting.contains(&buffer.capacity())).map(|at| idle.remove(at))
         };
-        // The spare room lets it fit a later download of a similar size.
+        // Allocate 1/16 extra, so that the buffer can be reused for a slightly larger download.
         let content = reused.unwrap_or_else(|| Vec::with_capacity(size_bytes + size_bytes / 16));
         Buffer { content, pool: self.clone() }
     }

@@ -17,7 +17,7 @@ impl StoreConfig {
         scheme: &ObjectStoreScheme,
         url: &Url,
     ) -> Result<Arc<dyn ObjectStore>, StoreConfigError> {
-        // A failed operation is repeated as a whole, so the client need not try for long.
+        // Allow only a few retries in the client, because callers retry the whole operation.
         let retry = RetryConfig { max_retries: 2, retry_timeout: self.timeout, ..RetryConfig::default() };
         macro_rules! cloud {
             ($builder:ty, $kind:literal) => {{
@@ -50,7 +50,8 @@ impl StoreConfig {
             implied.push(("allow_http", "true".to_owned()));
         }
         if kind == "S3" {
-            // Otherwise `AWS_ENDPOINT_URL_S3` in the environment would override the configured endpoint.
+            // Also set the S3-specific endpoint, or `AWS_ENDPOINT_URL_S3` in the environment would override the
+            // configured endpoint.
             let is_endpoint = |name: &str| matches!(normalize(name).parse(), Ok(AmazonS3ConfigKey::Endpoint));
             let endpoints = self.options.iter().filter(|(name, _)| is_endpoint(name));
             implied.extend(endpoints.map(|(_, value)| ("aws_endpoint_url_s3", value.trim().to_owned())));

@@ -32,7 +32,7 @@ impl std::fmt::Debug for StoreConfig {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreConfigError {
-    /// The URL is of no known kind.
+    /// The URL is malformed or has an unsupported scheme.
     #[error("s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or an absolute path is expected")]
     Url,
     /// The URL would show a secret in logs.
@@ -51,12 +51,12 @@ pub enum StoreConfigError {
     Client(String),
 }
 
-/// A client, and the place of the objects in its store.
+/// An object store client, and the path prefix of all objects.
 #[derive(Debug)]
 pub(super) struct Backend {
     pub(super) objects: Arc<dyn ObjectStore>,
     pub(super) root: Path,
-    /// The same as `root`, if the store is a directory.
+    /// The filesystem path of `root`, for a filesystem store.
     pub(super) directory: Option<PathBuf>,
 }
 

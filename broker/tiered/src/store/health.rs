@@ -134,7 +134,7 @@ pub(super) fn explain(error: &object_store::Error) -> Failure {
         _ if has(&["403 Forbidden"]) => "access is denied",
         _ => "a request failed",
     };
-    // The rest of an XML response can repeat the request's headers.
+    // Cut an XML error after its message, because the rest may echo the request's headers.
     let text = text.split("</Message>").next().unwrap_or_default();
     Failure::Other(format!("{summary} ({})", Vec::from_iter(text.split_whitespace()).join(" ")))
 }

@@ -33,11 +33,11 @@ pub(crate) use staged::StagedFile;
 use crate::RemoteError;
 use crate::layout::PROBES;
 
-/// The most threads that a hung directory can occupy.
+/// The maximum number of threads that can block on a hung filesystem store.
 const BLOCKING_THREADS_MAX: usize = 32;
 const WORKER_THREADS_MAX: usize = 4;
 
-/// One cluster's objects. Paths are relative to its directory.
+/// An object store client for one cluster. Paths are relative to the cluster's prefix.
 #[derive(Debug)]
 pub(crate) struct Store {
     pub(crate) url: String,
@@ -45,7 +45,7 @@ pub(crate) struct Store {
     objects: Arc<dyn ObjectStore>,
     buffers: BufferPool,
     root: Path,
-    /// The configured directory, and the cluster's within it, if the store is a directory.
+    /// For a filesystem store: the configured root directory, and this cluster's subdirectory.
     directories: Option<(PathBuf, PathBuf)>,
     mount: Option<Arc<Mount>>,
     pub(crate) timeout: Duration,
@@ -66,7 +66,7 @@ impl Store {
         let own: Path = within.into_iter().collect();
         let directories =
             backend.directory.map(|directory| (directory.clone(), directory.join(own.as_ref())));
-        // A simulation decides the order of requests, so they run on its own runtime.
+        // Start no separate runtime in a simulation, which must control the order of requests.
         let runtime = simulation::current().is_none().then(start_runtime).transpose()?;
         Ok(Self {
             url: config.url.clone(),
@@ -86,7 +86,7 @@ impl Store {
         self.root.parts().chain(Path::from(path).parts()).collect()
     }
 
-    /// Runs a request that applies the timeout itself.
+    /// Runs `request` on the store's runtime. Adds no timeout, so `request` must enforce its own.
     async fn run<T: Send + 'static>(
         &self,
         operation: Operation,
@@ -137,7 +137,7 @@ impl Store {
         }
     }
 
-    /// Confirms the store's identity before local records are deleted.
+    /// Checks that a filesystem store is still mounted. Called before local records are deleted.
     pub(crate) async fn confirm_identity(&self) -> Result<(), RemoteError> {
         let Some(mount) = self.mount.clone() else { return Ok(()) };
         let confirm = async move { mount.confirm(Use::Write).await };
@@ -153,7 +153,8 @@ impl Store {
             let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
             let is_range = options.range.is_some();
             let response = match objects.get_opts(&location, options).await.map_err(Failure::from) {
-                // Each kind of store has its own error for a range that begins behind the object's end.
+                // Check the object's size to detect a range past its end, because each backend reports that error
+                // differently.
                 Err(failure @ Failure::Other(_)) if is_range => {
                     let is_short =
                         objects.head(&location).await.is_ok_and(|object| Some(object.size) < range_end);
@@ -199,7 +200,7 @@ impl Store {
         Ok(())
     }
 
-    /// Lets a simulation refuse a write to a directory.
+    /// Fault injection hook: lets a simulation fail a write to a filesystem store.
     fn admit_put(&self, path: &str, bytes: usize) -> std::io::Result<()> {
         let Some((environment, (_, own))) = simulation::current().zip(self.directories.as_ref()) else {
             return Ok(());
@@ -276,7 +277,8 @@ impl Store {
                 let locations = objects.list(Some(&prefix)).map(|object| object.map(|it| it.location));
                 return drain(timeout, objects.delete_stream(locations.boxed()), drop).await;
             };
-            // The client would leave the directories, and the temporary files of interrupted writes.
+            // Remove the tree directly, because `object_store` would leave empty directories and temporary files
+            // behind.
             match within(timeout, async { Ok(tokio::fs::remove_dir_all(&local).await) }).await? {
                 Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                     Err(Failure::Other(format!("cannot remove {}: {error}", local.display())))

@@ -1,7 +1,8 @@
 //! Checks that a filesystem store is still mounted. Otherwise uploads would go to the empty mount point.
 //!
 //! The store's identity is the name of an empty file in it. Brokers that find none at the same time each create
-//! one, so a store can have several. A broker keeps the first one that it sees in a local file's name.
+//! one, so a store can have several. A broker remembers the first id that it sees by creating a local file named
+//! after it.
 //!
 //! A broker that starts without a known id may be looking at the empty mount point. So the id is provisional until
 //! the broker has seen or written records there: if a directory with records appears, the broker adopts its id.
@@ -50,12 +51,13 @@ pub(super) struct Mount {
 #[derive(Clone, Debug, Default)]
 struct Known {
     id: Option<String>,
-    /// An id can be final before it is saved, because a failure to save it does not stop a write.
+    /// Whether `id` can no longer change. This may be true before the id is saved, because writes proceed if
+    /// saving fails.
     is_final: bool,
     saved: Saved,
 }
 
-/// What the broker's local files record, in the order in which they are created.
+/// How much of the store's identity has been saved locally. The variants are in the order of saving.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Saved {
     #[default]
@@ -215,7 +217,7 @@ impl Mount {
     }
 }
 
-/// The lowest id among the names in a directory that may not exist.
+/// Returns the lowest id among the files named `prefix` plus an id. A missing `directory` counts as empty.
 fn find_id(directory: &Path, prefix: &str) -> io::Result<Option<String>> {
     let entries = match std::fs::read_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -268,7 +270,7 @@ mod tests {
             mount
         }
 
-        /// Mounts or unmounts.
+        /// Simulates a mount or unmount by swapping the `store` and `other` directories.
         fn swap(&self) {
             for (from, to) in [("store", "swapped"), ("other", "store"), ("swapped", "other")] {
                 std::fs::rename(self.0.path().join(from), self.0.path().join(to)).unwrap();

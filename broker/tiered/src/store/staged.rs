@@ -16,7 +16,8 @@ pub(crate) struct StagedFile {
 }
 
 impl Store {
-    /// The staging files directly in a directory. Other kinds of store have none, and get no request.
+    /// Lists the temporary files of unfinished writes in `directory`, non-recursively. Always empty for a cloud
+    /// store.
     pub(crate) async fn list_staged(&self, directory: &str) -> Result<Vec<StagedFile>, RemoteError> {
         let Some((_, own)) = &self.directories else { return Ok(Vec::new()) };
         let local = own.join(directory);

@@ -77,7 +77,7 @@ impl Coverage {
         }
     }
 
-    /// The operations that never took effect, and the circumstances that no operation met.
+    /// The operations that never took effect, and the replica states (`Circumstance`) in which none did.
     pub(crate) fn gaps(&self) -> Vec<String> {
         let is_unused = |name: &String| self.counts.get(name).is_none_or(|counts| counts.effective == 0);
         let is_unmet = |index: &usize| self.counts.values().all(|counts| counts.during[*index] == 0);

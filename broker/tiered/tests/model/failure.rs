@@ -23,11 +23,11 @@ pub(crate) enum Kind {
     CommittedHidden,
     /// The last stable offset is held back by a transaction that has ended.
     TransactionHangs,
-    /// A producer's retry is not recognized.
+    /// A producer's retried batch is not detected as a duplicate.
     RetryNotRecognized,
     /// An operation fails although no fault explains it.
     Refused,
-    /// A saturated directory refuses a coordinator's write that its reserve exists for.
+    /// A saturated directory rejects a coordinator write, although space is reserved for such writes.
     ReserveUnavailable,
     /// Records that nothing has damaged are reported as damaged.
     FalseDamage,

@@ -25,7 +25,7 @@ fn variable(name: &str) -> Option<u64> {
     Some(value.parse().expect("MODEL_SEED, MODEL_FIRST_SEED, MODEL_SEEDS and MODEL_SHRINK are numbers"))
 }
 
-/// The shortest sequence found that breaks the same rule as the seed's.
+/// Shrinks the failing operation sequence of `seed` to a shorter sequence that violates the same invariant.
 fn shrunk(seed: u64, failure: Failure) -> (Sequence, Failure) {
     let mut last = failure;
     let sequence = shrink(generate(seed), |candidate| {
@@ -35,7 +35,7 @@ fn shrunk(seed: u64, failure: Failure) -> (Sequence, Failure) {
     (sequence, last)
 }
 
-/// Runs the seeds, which must pass. Of the failures of each kind, `shrunk_max` are shrunk.
+/// Runs each seed and asserts that none fails. Shrinks at most `shrunk_max` failures of each kind.
 fn check_seeds(seeds: impl Iterator<Item = u64>, shrunk_max: u64) -> Coverage {
     let mut coverage = Coverage::default();
     let mut failed = BTreeMap::<Kind, Vec<u64>>::new();
@@ -76,7 +76,7 @@ fn a_seed_does_the_same_in_every_run() {
     assert_eq!(run(), run());
 }
 
-/// With `MODEL_SEED`, it shrinks that seed if it fails, and prints the state after each operation.
+/// If `MODEL_SEED` is set, runs only that seed, shrinks it if it fails, and prints the state after each operation.
 #[test]
 fn soak_random_seeds_pass() {
     if let Some(seed) = variable("MODEL_SEED") {

@@ -1,4 +1,4 @@
-//! Random numbers whose sequence no update of a dependency can change, because seeds are listed in a file.
+//! A self-contained random number generator, so that dependency updates cannot change what a saved seed generates.
 
 /// The SplitMix64 generator.
 #[derive(Debug)]

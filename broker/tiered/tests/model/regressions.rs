@@ -1,5 +1,5 @@
-//! Short sequences for the faults that the model has found and that are fixed. Unlike seeds, they outlast a
-//! change to the generator.
+//! Regression tests for bugs that the model test found. They list operations instead of seeds, so that changes to
+//! the generator do not affect them.
 
 use super::coverage::Coverage;
 use super::sequence::Operation::{self, *};
@@ -101,7 +101,7 @@ const COMMITTED: Operation = Produce(Batch { producer: 2, ..RECORD });
 const END: Operation = EndTransaction { producer: 2 };
 const READ: Operation = Consume { node: 0, max_bytes: 10_000 };
 
-/// Damages the batch with this index among the `count` that node 0 has.
+/// An operation that corrupts batch number `index` on node 0, whose log has `count` batches.
 const fn corrupt(index: usize, count: usize, zeroes: bool) -> Operation {
     CorruptBatch { node: 0, choice: (100 * index).div_ceil(count), zeroes }
 }
@@ -116,7 +116,7 @@ fn a_power_loss_needs_no_operator_and_shows_no_aborted_record() {
 
 #[test]
 fn a_transaction_whose_marker_and_index_are_lost_is_not_taken_for_committed() {
-    // Among the derived files, one of these choices is the transaction index.
+    // Try many values of `choice`, so that at least one run removes the transaction index.
     for choice in (0..100).step_by(8) {
         for zeroes in [false, true] {
             let damage = [corrupt(1, 5, zeroes), RemoveDerivedFile { node: 0, choice }, READ];

@@ -1,4 +1,4 @@
-//! The work of a log directory's own threads, and moves between directories.
+//! Simulates a log directory's background tasks, and replica moves between directories.
 
 use storage::simulation::Task;
 use storage::{Pace, RelocateError};
@@ -21,7 +21,7 @@ impl Cluster<'_> {
         Ok(true)
     }
 
-    /// Returns whether a segment was deleted.
+    /// Runs the node's retention task. Returns whether a segment was deleted.
     pub(super) fn apply_retention(&self, node: usize) -> bool {
         let Some(Replica { manager, log, .. }) = self.replica(node) else { return false };
         let before_bytes = log.size_bytes();
@@ -41,7 +41,7 @@ impl Cluster<'_> {
     pub(super) fn compact(&mut self, node: usize, steps: Option<usize>) -> bool {
         let Some(Replica { manager, log, .. }) = self.replica(node) else { return false };
         let process = self.nodes[node].process();
-        // A directory has one compaction thread, so the earlier compaction ends first.
+        // End any paused compaction first, because a log directory has only one compaction thread.
         process.compaction = None;
 
         let before = log.local_segments();

@@ -93,7 +93,8 @@ impl Cluster<'_> {
     fn skip_unreadable(&self, node: usize, from: i64, error: FetchError) -> Checked<i64> {
         let log = self.replica(node).unwrap().log;
         let error = match error {
-            // Whether the damage is real is checked after each operation.
+            // Skip the corrupt range. A separate check after each operation verifies that the corruption was
+            // injected.
             FetchError::Local(PartitionError::Read(ReadError::Damaged(damage))) => {
                 return Ok(damage.offsets.end.0);
             }
@@ -108,14 +109,15 @@ impl Cluster<'_> {
         if !store.is_mounted() || matches!(error, RemoteError::Local(_)) && self.is_impaired(node) {
             return Ok(local_start);
         }
-        // Another replica may have deleted remote segments before this one has moved its start.
+        // Skip deletable offsets: another replica may delete remote segments before this replica advances its log
+        // start offset.
         if from < self.oracle.allowed.deletable {
             return Ok(self.oracle.allowed.deletable.min(local_start));
         }
         if self.nodes[node].harmed.contains(&from) {
             return Ok(from + 1);
         }
-        // A read goes on to the next segment where compaction has left nothing.
+        // The error may come from a later segment, because reads skip ranges that compaction has emptied.
         let damaged = (from..local_start).find(|offset| store.has_damage_at(*offset));
         let from = damaged.filter(|damaged| self.oracle.may_lack(from..*damaged)).unwrap_or(from);
         require!(store.has_damage_at(from), RemoteUnreadable, "node {node}, offset {from}: {error}");
@@ -124,7 +126,7 @@ impl Cluster<'_> {
     }
 }
 
-/// Adds the records of a response from `from` on. Returns the offset after its last batch.
+/// Adds the fetched records at or after `from` to `consumed`. Returns the offset after the last batch.
 fn take(fetched: Fetched, from: i64, is_stable: bool, consumed: &mut Consumed) -> Checked<Option<i64>> {
     let Fetched { batches, mut aborted } = fetched;
     let mut aborting = BTreeSet::new();

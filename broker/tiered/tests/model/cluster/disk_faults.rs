@@ -1,4 +1,4 @@
-//! Damage to a node's files, and log directories that leave and return.
+//! Injects disk faults: corrupts a node's files, and removes and restores its log directories.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,8 @@ pub(super) fn segment_files(directory: &Path) -> Vec<PathBuf> {
 }
 
 impl Cluster<'_> {
-    /// The replica of a node that has no fault pending and no work paused, with its log synced.
+    /// Finishes the node's background work, syncs its log and returns its replica. Returns `None` if the node is
+    /// stopped or has a disk fault.
     pub(super) fn quiet_replica(&mut self, node: usize) -> Checked<Option<Replica>> {
         let Some(replica) = self.replica(node).filter(|_| self.machine.disks(node).is_reliable()) else {
             return Ok(None);
@@ -48,7 +49,7 @@ impl Cluster<'_> {
         if zeroes {
             overwrite(path, *position as u64, &vec![0; batch.bytes.len()]);
         } else {
-            // The CRC covers a batch from its attributes on.
+            // Flip a bit in the range that the CRC covers, which starts at the attributes field.
             let checked = HEADER_BYTES - 40..batch.bytes.len();
             let at = checked.start + choice % checked.len();
             overwrite(path, (position + at) as u64, &[batch.bytes[at] ^ 0x10]);

@@ -8,7 +8,7 @@ use crate::model::sequence::Operation::{self, *};
 use crate::model::sequence::Work;
 
 impl Cluster<'_> {
-    /// Returns whether the operation had any effect.
+    /// Applies `operation` to the simulated cluster. Returns whether it had any effect.
     pub(super) fn apply(&mut self, operation: Operation) -> Checked<bool> {
         let replicas = self.setup.replicas;
         let id = |node: usize| node % replicas;
@@ -73,7 +73,8 @@ impl Cluster<'_> {
         }
     }
 
-    /// The first node from `node` on that an operation applies to, so that few operations are wasted.
+    /// Picks the first node, starting at `node`, for which `applies` holds, so that few random operations are
+    /// no-ops.
     fn prefer(&self, node: usize, applies: impl Fn(&Node) -> bool) -> usize {
         let mut ids = self.node_ids().map(|step| (node + step) % self.setup.replicas);
         ids.find(|id| applies(&self.nodes[*id])).unwrap_or(node % self.setup.replicas)

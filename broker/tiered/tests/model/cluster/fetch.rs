@@ -17,7 +17,7 @@ pub(super) const FETCH_BYTES: usize = 60_000;
 /// A bound on the fetches needed to catch up. Each reads from one segment, and no log has this many segments.
 const FETCHES_MAX: usize = 500;
 
-/// The leader's verdict on a follower's last epoch.
+/// The result of checking a follower's last leader epoch against the leader's log.
 enum Agreement {
     Agrees,
     Diverges(LeaderEpoch, Offset),
@@ -71,7 +71,7 @@ impl Cluster<'_> {
         self.replicate_to(&self.node_ids().collect())
     }
 
-    /// Lets these followers fetch until that changes nothing. Returns whether it changed anything.
+    /// Runs fetches on the followers in `nodes` until they make no more progress. Returns whether they made any.
     pub(super) fn replicate_to(&mut self, nodes: &BTreeSet<usize>) -> Checked<bool> {
         for round in 0..FETCHES_MAX {
             let mut has_changed = false;
@@ -85,7 +85,7 @@ impl Cluster<'_> {
         fail!(NoProgress, "the followers do not stop fetching")
     }
 
-    /// One request and its response. Returns whether they changed anything.
+    /// Simulates one follower fetch from the leader. Returns whether any state changed.
     pub(super) fn fetch(&mut self, node: usize, max_bytes: usize) -> Checked<bool> {
         let Some(((leader, source), replica)) = self.leading().zip(self.replica(node)) else {
             return Ok(false);
@@ -173,7 +173,8 @@ impl Cluster<'_> {
         };
         let finding =
             replica.remote.find_restart(source.start_offset(), source.local_start_offset(), leader_has);
-        // The follower tries again, and the sequence fails if it never rejoins.
+        // Ignore a failure: the next fetch retries, and the test fails later if the follower never rejoins the
+        // ISR.
         let Ok(restart) = self.run_remote(node, finding) else { return Ok(()) };
 
         self.nodes[node].synced = 0;

@@ -1,4 +1,4 @@
-//! Disks that fill, and the other users of their space.
+//! Simulates full disks, and the other writers that compete with the partition for space.
 
 use bytes::Bytes;
 use storage::simulation::{Environment as _, Task};
@@ -15,7 +15,7 @@ use crate::model::sequence::AMPLE_BALLAST_BYTES;
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 impl Cluster<'_> {
-    /// Another program takes the free space of the disk that holds the log.
+    /// Simulates another program using up the free space of the disk that holds the log.
     pub(super) fn fill_disk(&mut self, node: usize, free_bytes: Option<u64>) -> bool {
         let Some(replica) = self.replica(node) else { return false };
         let is_online = replica.manager.directories().iter().all(|it| it.state == State::Online);
@@ -89,7 +89,7 @@ impl Cluster<'_> {
     }
 }
 
-/// The log of another topic, which is created in `directory` unless the node has it.
+/// Returns the node's log of `topic`, creating it in `directory` if it does not exist.
 fn other_log(replica: &Replica, topic: &str, directory: DirectoryId) -> Option<PartitionLog> {
     let id = TopicIdPartition { topic_id: TopicId::random(), topic_partition: TopicPartition::new(topic, 0) };
     let config = LogConfig {

@@ -8,7 +8,7 @@ use super::node::Replica;
 use crate::model::failure::{Checked, require};
 use crate::model::machine::ready;
 
-/// Whether the replica leaves the leadership to another one, if there is any.
+/// Whether another replica should lead if possible, because this replica's disk is full or its log awaits repair.
 fn prefers_to_follow(replica: &Replica) -> bool {
     replica.log.is_saturated() || replica.log.damage().iter().any(|damage| !damage.is_unrepairable)
 }
@@ -33,7 +33,7 @@ impl Cluster<'_> {
         Ok(true)
     }
 
-    /// Elects a leader if there is none, or a better one.
+    /// Elects a leader if there is none, or if the leader is full or corrupt and a healthy ISR member is running.
     pub(super) fn keep_leader(&mut self) -> Checked {
         let mut candidates = self.running();
         candidates.retain(|(node, _)| self.isr.contains(node));
@@ -52,7 +52,7 @@ impl Cluster<'_> {
         self.leader.is_some_and(|leader| leader != node) && self.isr.remove(&node)
     }
 
-    /// Takes a node's role away. The last member of the ISR stays in it.
+    /// Revokes the node's leadership and removes it from the ISR, unless it is the last ISR member.
     pub(super) fn withdraw(&mut self, node: usize) {
         if self.isr.len() > 1 {
             self.isr.remove(&node);

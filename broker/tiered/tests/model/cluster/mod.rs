@@ -1,5 +1,5 @@
-//! One partition on real log managers and a real store. These files play the part of the broker and the
-//! controller, and each names the code of theirs that it follows.
+//! A simulated cluster with one partition, running the real log and tiered storage code. The submodules stand in
+//! for the broker and the controller, and each names the broker source files that it mirrors.
 
 mod background;
 mod consume;
@@ -50,7 +50,7 @@ struct Cluster<'a> {
     next_value: u64,
 }
 
-/// Plays a sequence, ends its faults, and checks what consumers and producers see then.
+/// Runs a sequence of operations, clears all injected faults, and then checks what consumers and producers see.
 pub(crate) fn run(sequence: &Sequence, coverage: &mut Coverage) -> Checked {
     let step_bytes_max = if sequence.setup.has_small_steps { sequence.setup.segment_bytes } else { u64::MAX };
     let machine = Machine::new(sequence.setup.replicas, step_bytes_max);
@@ -90,7 +90,8 @@ impl<'a> Cluster<'a> {
         for node in self.node_ids() {
             self.start(node)?;
         }
-        // A broker that has never seen its store cannot tell an empty mount point from a new one.
+        // Let each broker see the working store before any store fault. Otherwise it could mistake an empty mount
+        // point for a new store.
         if sequence.operations.iter().any(|operation| matches!(operation, Operation::SetStore(_))) {
             self.set_store(StoreState::Working);
         }

@@ -20,31 +20,31 @@ pub(super) struct Node {
     pub(super) process: Option<Process>,
     /// This node's log is a prefix of the leader's log in this epoch.
     pub(super) followed: LeaderEpoch,
-    /// The offsets on its disks when it last ran.
+    /// The offset range of the node's local log when the node last ran.
     pub(super) local: Range<i64>,
     /// The records before this offset must survive a power loss.
     pub(super) synced: i64,
-    /// The offsets that a fault has destroyed here. A repair does not take them out.
+    /// The offsets that injected faults have destroyed on this node. They stay in the set after a repair.
     pub(super) harmed: BTreeSet<i64>,
     /// The offsets that the node has correctly reported as damaged, including offset gaps next to those in
     /// `harmed`.
     pub(super) reported: BTreeSet<i64>,
     /// Whether any offset in `harmed` was destroyed by something other than a power loss.
     pub(super) was_corrupted: bool,
-    /// Whether it has not recovered from a power loss yet.
+    /// Whether the node lost power and has not yet recovered its log.
     pub(super) has_lost_power: bool,
     /// How the node goes down when its scheduled crash happens.
     pub(super) planned_crash: Shutdown,
-    /// The offset of its last fetch from the current leader.
+    /// The offset of the node's last fetch from the current leader.
     pub(super) fetched: Option<i64>,
     pub(super) removed_disk: Option<RemovedDisk>,
-    /// Whether offset commits have used the reserve since the disk filled.
+    /// Whether offset commits have used the space reserved for coordinators since the disk filled.
     pub(super) has_spent_reserve: bool,
 }
 
 pub(super) struct Process {
     pub(super) replica: Replica,
-    /// Whether it has neither led nor followed yet.
+    /// Whether the replica has been neither leader nor follower since the process started.
     pub(super) is_idle: bool,
     pub(super) relocation: Option<Job>,
     pub(super) compaction: Option<Job>,

@@ -48,7 +48,8 @@ impl Cluster<'_> {
         let Some((first, last)) = removed.first().zip(removed.last()) else { return Ok(false) };
         let offsets = first.offsets.start.0..last.offsets.end.0;
 
-        // The watcher opens the files, so that they can be restored, and later notices their removal.
+        // Run the file watcher before the removal, to open the files so that they can be restored, and again
+        // afterwards, to detect the removal.
         manager.run_task(Task::WatchFiles);
         for segment in removed {
             let name = format!("{:020}.log", segment.offsets.start.0);
@@ -59,7 +60,7 @@ impl Cluster<'_> {
         match then {
             AfterRemoval::Restore => drop(ready(manager.restore())),
             AfterRemoval::Confirm => {
-                // The oldest records of a topic that is not tiered are given up in all replicas.
+                // Without tiering, removing the oldest segments advances the log start offset on all replicas.
                 if log.start_offset().0 >= offsets.start && !self.topic.was_tiered() {
                     self.oracle.allow_deletion_before(offsets.end);
                 }
@@ -84,7 +85,7 @@ impl Cluster<'_> {
         Ok(true)
     }
 
-    /// Every log becomes a stray, and is adopted again.
+    /// Turns each replica's log into a stray (unassigned) log, and then adopts it as an operator would.
     pub(super) fn adopt_strays(&mut self, as_new_topic: bool) -> Checked<bool> {
         let mut strays = Vec::new();
         for node in self.node_ids() {
@@ -101,7 +102,7 @@ impl Cluster<'_> {
             strays.push((manager, stray));
         }
 
-        // The command may refuse a new id. The operator then adopts the logs under their own.
+        // If assigning a new topic id fails, adopt the logs under their original topic id.
         let new_id = TopicId::random();
         let rename =
             |id| strays.iter().all(|(manager, stray)| ready(manager.set_stray_topic_id(stray, id)).is_ok());

@@ -18,7 +18,7 @@ use crate::model::machine::{CLUSTER_ID, Job, ready};
 use crate::model::sequence::Shutdown;
 
 impl Cluster<'_> {
-    /// Returns whether the node was stopped, and runs now.
+    /// Starts a stopped node. Returns `false` if it was already running or failed to start.
     pub(super) fn start(&mut self, node: usize) -> Checked<bool> {
         if self.nodes[node].process.is_some() {
             return Ok(false);
@@ -142,8 +142,8 @@ impl Cluster<'_> {
     pub(super) fn stop(&mut self, node: usize, mut how: Shutdown) -> bool {
         let is_last_in_sync = self.isr.iter().eq([&node]);
         if is_last_in_sync && self.setup.replicas > 1 && how != Shutdown::Clean {
-            // Only kill the last in-sync replica. A power loss could lose committed records, and recovering them
-            // would need an unclean election.
+            // For the last in-sync replica, simulate a kill instead of a power loss. A power loss could lose
+            // committed records, and recovering them would need an unclean election.
             how = Shutdown::Kill;
         }
         if how != Shutdown::Clean {
@@ -183,7 +183,7 @@ impl Cluster<'_> {
     }
 }
 
-/// A stop waits for a running move, which ends at its next step.
+/// Stops the log manager. Resumes any paused replica move, because shutdown waits for the move to exit.
 fn stop_manager(manager: &Arc<LogManager>, relocation: Option<Job>) {
     let mut stopping = pin!(manager.stop(None));
     if stopping.as_mut().now_or_never().is_none() {

@@ -1,4 +1,4 @@
-//! Producers. Their sequences and transactions follow from the leader's history.
+//! Simulated producers. Their sequence numbers and open transactions are derived from the leader's expected log.
 
 use std::rc::Rc;
 
@@ -91,7 +91,8 @@ impl Cluster<'_> {
         Ok(is_appended)
     }
 
-    /// Notes a marker that a log has appended after a truncation. It may abort a transaction of unknown outcome.
+    /// Tells the oracle about a transaction marker that recovery appended after a truncation. The marker may abort
+    /// a transaction whose outcome is unknown.
     pub(super) fn record_recovered_marker(&mut self, producer: usize, commits: bool) -> Checked {
         let end = self.oracle.current().end();
         let transaction = self.oracle.current().open_transaction(producer);
@@ -130,7 +131,7 @@ impl Cluster<'_> {
             require!(first == end, WrongEnd, "node {leader} appends at {first}, not at {end}");
         }
 
-        // A batch whose append a crash interrupts may be in the log afterwards.
+        // Also record a batch whose append was interrupted by a crash, because it may have reached the log.
         if appended.is_some() || self.machine.disks(leader).has_died() {
             self.record(request, end);
         }

@@ -1,4 +1,4 @@
-//! Repairs and `--drop-damaged`, with the sources of `replica/repair_source.rs`.
+//! Simulates log repair and `--drop-damaged`. Repair sources are chosen as in `replica/repair_source.rs`.
 
 use storage::log::ReadError;
 use storage::{
@@ -15,11 +15,11 @@ use crate::model::machine::ready;
 /// A bound on the patches in one repair. Each fills a hole or a segment, and no log has this many.
 const PATCHES_MAX: usize = 300;
 
-/// The other copies of one node's log.
+/// The sources from which a node can repair its log: the other replicas and remote storage.
 struct Copies<'a, 'b> {
     cluster: &'a mut Cluster<'b>,
     node: usize,
-    /// The other nodes, those in the ISR first. The store follows them.
+    /// The replicas to repair from, ISR members first. Remote storage is tried last.
     replicas: Vec<usize>,
     is_store_listed: bool,
 }
@@ -63,7 +63,7 @@ impl Sources for Copies<'_, '_> {
 }
 
 impl Cluster<'_> {
-    /// The repair that a broker starts by itself.
+    /// Runs the automatic log repair that a broker performs without an operator.
     pub(super) fn repair(&mut self, node: usize, pauses: bool) -> Checked<bool> {
         let unsupplied = if self.leader == Some(node) { Unsupplied::DropUnsynced } else { Unsupplied::Keep };
         self.repair_with(node, unsupplied, pauses)
@@ -156,7 +156,7 @@ impl Cluster<'_> {
 
     fn excuse_repair(&self, node: usize, error: PartitionError) -> Checked {
         match error {
-            // The log has moved meanwhile, and with it the patch's file.
+            // These errors are expected if the log moved to another directory during the repair.
             PartitionError::Closed | PartitionError::Unavailable(_) => Ok(()),
             error => self.unless_impaired::<()>(node, Err(error)).map(drop),
         }

@@ -1,4 +1,5 @@
-//! What follows every operation: the controller's reaction, and the checks that need no read.
+//! Runs after every operation: simulates the controller's reaction, and checks the invariants that need no log
+//! read.
 
 use std::collections::BTreeSet;
 
@@ -36,14 +37,15 @@ impl Cluster<'_> {
         !crashed.is_empty()
     }
 
-    /// Notes the offsets that a running node has now.
+    /// Updates the model with the current offset range of a running node's log.
     pub(super) fn observe(&mut self, node: usize) {
         let state = &mut self.nodes[node];
         let log = &state.process().replica.log;
         let local = log.local_start_offset().0..log.end_offset().0;
         state.synced = state.synced.min(local.end);
         state.local = local;
-        // A truncation that a crash interrupts may leave the harmed records.
+        // Forget corrupted offsets past the log end, unless the node crashed: an interrupted truncation may leave
+        // them on disk.
         if !self.machine.disks(node).has_died() {
             state.harmed.split_off(&state.local.end);
         }

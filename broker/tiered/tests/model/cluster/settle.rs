@@ -1,4 +1,5 @@
-//! The end of every sequence: the faults end, and then every replica must rejoin and serve the whole log.
+//! The final phase of a test run: clears all faults, then checks that every replica rejoins and serves the whole
+//! log.
 
 use super::Cluster;
 use super::fetch::FETCH_BYTES;
@@ -7,7 +8,7 @@ use crate::model::coverage::Coverage;
 use crate::model::failure::{Checked, require};
 use crate::model::sequence::{Batch, Shutdown, StoreState};
 
-/// A repair can make another possible, on each replica in turn.
+/// The number of repair passes over all replicas. Repairing one replica can enable the repair of another.
 const REPAIR_ROUNDS: usize = 3;
 
 type Stage<'a> = (&'static str, fn(&mut Cluster<'a>) -> Checked);
@@ -94,7 +95,8 @@ impl<'a> Cluster<'a> {
             self.tier(node, false, None)?;
         }
 
-        // A follower cannot restart after remote records whose segment is damaged.
+        // Allow followers to lag if remote storage is corrupt, because they cannot rebuild state from a corrupt
+        // segment.
         let may_stay_behind = self.machine.store().has_damage();
         for node in self.node_ids().filter(|node| *node != leader && !may_stay_behind) {
             let has_all = self.nodes[node].fetched == Some(self.oracle.current().end());

@@ -1,4 +1,4 @@
-//! The rounds of tiered storage, as `tiering/schedule.rs` starts them.
+//! Runs tiered storage maintenance rounds (uploads and deletions), mirroring `tiering/schedule.rs`.
 
 use std::pin::pin;
 
@@ -13,11 +13,13 @@ use crate::model::failure::{Checked, require};
 use crate::model::machine::Step;
 use crate::model::sequence::StoreState;
 
-/// A round that is paused between two requests to the store. Its result is whether it succeeded.
+/// A tiering maintenance round that is paused between two requests to the store. Its result is whether it
+/// succeeded.
 pub(super) type Round = LocalBoxFuture<'static, bool>;
 
 impl Cluster<'_> {
-    /// Returns whether the round changed the store or the log, or is paused.
+    /// Runs a tiering maintenance round on the node. Returns whether the round changed the store or the log, or is
+    /// paused.
     pub(super) fn tier(
         &mut self,
         node: usize,
@@ -28,7 +30,7 @@ impl Cluster<'_> {
         self.resume_round(node, None)?;
         let Replica { log, tier, remote, .. } = replica;
         let policy = self.topic.policy();
-        // The rank only delays a follower's upload, and any delay can pass.
+        // Give every replica rank 0. A higher rank only delays uploads, and the model may run a round at any time.
         let situation = Situation {
             leader_epoch: self.oracle.epoch,
             is_leader: self.leader == Some(node),
@@ -51,14 +53,14 @@ impl Cluster<'_> {
     }
 
     pub(super) fn set_store(&self, state: StoreState) -> bool {
-        // Every running broker has probed the store since its last change.
+        // Let every running broker probe the store in its current state before that state changes.
         for (node, replica) in self.running() {
             let _ = self.executor.run(replica.tier.probe(BrokerId(node as i32)));
         }
         self.machine.store().set_state(state)
     }
 
-    /// The broker probes the store between rounds, which must not clear the alert of one that takes no segment.
+    /// Checks that a full store is still reported as failing after a health probe, whose small write succeeds.
     fn check_full_store_is_reported(&self, node: usize) -> Checked {
         if self.machine.store().state() == StoreState::Full {
             let tier = self.replica(node).unwrap().tier;
@@ -84,7 +86,8 @@ impl Cluster<'_> {
         Ok(true)
     }
 
-    /// Runs a read of a node's remote log. The node's paused round goes on for as long as it blocks the read.
+    /// Runs a read of a node's remote log. If the node's paused maintenance blocks the read, advances it until the
+    /// read can proceed.
     pub(super) fn run_remote<T>(&mut self, node: usize, read: impl Future<Output = T>) -> T {
         let mut read = pin!(read);
         let paused = &mut self.nodes[node].process().round;

@@ -68,7 +68,7 @@ impl Topic {
 }
 
 impl Cluster<'_> {
-    /// As in Kafka, a tiered topic cannot be compacted.
+    /// Changes `cleanup.policy`, unless the topic has been tiered: as in Kafka, tiered topics cannot be compacted.
     pub(super) fn set_cleanup(&mut self, cleanup: Cleanup) -> Checked<bool> {
         if self.topic.was_tiered() || cleanup == self.topic.cleanup {
             return Ok(false);
@@ -84,13 +84,14 @@ impl Cluster<'_> {
     }
 
     pub(super) fn set_tiering(&mut self, tiering: Tiering) -> bool {
-        // The two logs of a sole replica that has lost its disk would share their remote segments.
+        // Do not change tiering while a sole replica has a second log on a removed disk: both logs would share the
+        // same remote segments.
         let has_two_logs = self.setup.replicas == 1 && self.nodes[0].removed_disk.is_some();
         if self.topic.cleanup != Cleanup::Delete || has_two_logs {
             return false;
         }
         if tiering.mode != self.topic.tiering.mode {
-            // The broker's schedule cancels the rounds of another mode.
+            // Cancel paused maintenance rounds when the tiering mode changes, as the broker does.
             self.nodes.iter_mut().filter_map(|node| node.process.as_mut()).for_each(|it| it.round = None);
         }
         std::mem::replace(&mut self.topic.tiering, tiering) != tiering
@@ -103,8 +104,8 @@ impl Cluster<'_> {
         Ok(true)
     }
 
-    /// Kafka promises nothing to a replica that lags for longer than `delete.retention.ms`, so a long wait
-    /// needs all of them to have the whole log, durably.
+    /// Advances the clock. A long wait first requires all replicas to be caught up and synced, because Kafka gives
+    /// no guarantees to a replica that lags by more than `delete.retention.ms`.
     pub(super) fn wait(&mut self, is_long: bool) -> Checked<bool> {
         if !is_long {
             self.machine.advance(10 * MINUTE_MS);

@@ -64,7 +64,7 @@ impl Disks {
         path.as_os_str().as_encoded_bytes().starts_with(self.root.as_os_str().as_encoded_bytes())
     }
 
-    /// Leaves `free_bytes` on the filesystem at `path`, or with `None` no inodes.
+    /// Limits the filesystem at `path` to `free_bytes` of free space. `None` exhausts its inodes instead.
     pub(crate) fn fill(&mut self, path: PathBuf, free_bytes: Option<u64>) {
         let (bytes, files) = usage(&path);
         self.limit = Some(match free_bytes {
@@ -90,7 +90,7 @@ impl Disks {
         self.changes_left = Some(changes);
     }
 
-    /// Nothing that the node does reaches its disks any more.
+    /// Marks the node as crashed, so that no later write reaches its disks.
     pub(crate) const fn die(&mut self) {
         self.has_died = true;
     }
@@ -104,7 +104,7 @@ impl Disks {
         self.has_died = false;
     }
 
-    /// Whether every change is going to succeed.
+    /// Whether all writes will succeed: there is no space limit, and no crash is scheduled or has happened.
     pub(crate) const fn is_reliable(&self) -> bool {
         self.limit.is_none() && self.changes_left.is_none() && !self.has_died
     }
@@ -142,7 +142,8 @@ impl Disks {
         Ok(())
     }
 
-    /// Loses all unsynced bytes, or for each file its end or some of its blocks.
+    /// Simulates a power loss. Depending on `seed`, drops all unsynced bytes, or a random tail or random blocks of
+    /// each file's unsynced bytes.
     pub(crate) fn lose_power(&mut self, seed: u8) {
         let loses_all = seed.is_multiple_of(4);
         for (path, metadata) in files_below(&self.root) {
@@ -150,7 +151,8 @@ impl Disks {
             let Some(&from) = self.unsynced.get(&metadata.ino()).filter(|from| **from < size_bytes) else {
                 continue;
             };
-            // Some directories have random names, so a file's fate must not depend on the order of the paths.
+            // Seed from the file name to stay reproducible: some directory names are random, so the order of paths
+            // varies.
             let name = path.file_name().unwrap().as_encoded_bytes();
             let mut random = Random::new(u64::from(crc_fast::crc32_iscsi(name)) << 8 | u64::from(seed));
             let truncate = |length| File::options().write(true).open(&path).unwrap().set_len(length).unwrap();

@@ -6,7 +6,7 @@ use std::task::{Context, Poll, Waker};
 use futures::FutureExt as _;
 use tokio::runtime::{Builder, EnterGuard, Runtime};
 
-/// The result of an operation on a log, which never waits in a simulation.
+/// Polls `future` once and returns its output. In a simulation, log operations always complete immediately.
 pub(crate) fn ready<T>(future: impl Future<Output = T>) -> T {
     future.now_or_never().expect("storage operations complete at once")
 }
@@ -23,14 +23,15 @@ impl Executor {
         self.0.enter()
     }
 
-    /// Runs a future that waits for no paused work, and then the downloads that it has started.
+    /// Runs `future` to completion, then finishes any downloads that it started. It must not depend on a paused
+    /// job.
     pub(crate) fn run<T>(&self, future: impl Future<Output = T>) -> T {
         let output = self.0.block_on(future);
         self.finish_requests();
         output
     }
 
-    /// Runs a future up to its next requests, and lets the store answer them.
+    /// Polls `future` once, then completes the object store requests that it issued.
     pub(crate) fn step<F: Future + ?Sized>(&self, future: Pin<&mut F>) -> Step<F::Output> {
         let polled = future.poll(&mut Context::from_waker(Waker::noop()));
         match (polled, self.finish_requests()) {

@@ -1,5 +1,5 @@
-//! Long work on a thread that runs only while the model waits for it, so that the interleaving is the same in
-//! every run.
+//! Background jobs. A job's thread runs only while the test thread waits for it, so the interleaving is
+//! deterministic.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use super::Machine;
 
 thread_local! {
-    /// On a job's thread, the channels that report a pause and that end it.
+    /// The channels on which a job's thread reports that it has paused, and is told to resume.
     static TURN: RefCell<Option<(Sender<()>, Receiver<()>)>> = const { RefCell::new(None) };
 }
 
@@ -35,7 +35,7 @@ impl Job {
         Self { resume, paused }
     }
 
-    /// Runs so many steps, or all. Returns the job unless it has ended.
+    /// Runs `steps` steps, or to completion if `None`. Returns the job if it has not finished.
     pub(crate) fn run(self, steps: Option<usize>) -> Option<Self> {
         (0..steps.unwrap_or(usize::MAX)).all(|_| self.step()).then_some(self)
     }

@@ -34,7 +34,7 @@ pub(crate) struct Machine {
     disks: Vec<Mutex<Disks>>,
     store: Mutex<Store>,
     spawned: Mutex<Option<Work>>,
-    /// The first panic, also if the code has caught it.
+    /// The message of the first panic, even if the code under test caught it.
     panic: Mutex<Option<String>>,
     root: TempDir,
 }
@@ -56,7 +56,7 @@ impl Drop for OnMachine {
 
 impl Machine {
     pub(crate) fn new(nodes: usize, step_bytes_max: u64) -> Arc<Self> {
-        // Durability is simulated, so a filesystem in memory only saves the time of the real syncs.
+        // Prefer tmpfs for speed. Durability is simulated, so real fsyncs are not needed.
         let root = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).unwrap();
         let disks = (0..nodes).map(|node| Mutex::new(Disks::new(root.path().join(format!("node-{node}")))));
         Arc::new(Self {
@@ -146,7 +146,8 @@ impl Environment for Machine {
     }
 }
 
-/// The storage code catches panics and recovers, so a failed assertion would otherwise go unnoticed.
+/// Installs a hook that records panics. The storage code catches them and recovers, so a failed assertion would
+/// otherwise go unnoticed.
 fn record_panics() {
     let default = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| match CURRENT.with_borrow(Clone::clone) {

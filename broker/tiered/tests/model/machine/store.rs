@@ -1,5 +1,5 @@
-//! The object store, which is a directory, and its faults. It reads names as `docs/reference/remote-format.md`
-//! describes them, and asks no broker what the store has.
+//! A directory-backed object store with fault injection. It parses object names independently of the broker,
+//! following `docs/reference/remote-format.md`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -22,7 +22,7 @@ const FULL_OBJECT_BYTES_MAX: u64 = 60;
 #[derive(Debug)]
 pub(crate) struct Store {
     mount_point: PathBuf,
-    /// The place of the objects while the store is not mounted.
+    /// The directory to which the objects are moved to simulate an unmounted store.
     aside: PathBuf,
     state: StoreState,
     /// The ids of the uploads that have a damaged object.
@@ -67,7 +67,7 @@ impl Store {
         matches!(self.state, StoreState::Working | StoreState::Full)
     }
 
-    /// Returns whether the state is a new one.
+    /// Sets the store's fault state. Returns whether it changed.
     pub(crate) fn set_state(&mut self, state: StoreState) -> bool {
         if state == self.state {
             return false;

@@ -38,7 +38,7 @@ impl Oracle {
         Ok(())
     }
 
-    /// Each record is the one that was written, and is shown at the right isolation level.
+    /// Checks that each consumed record matches what was produced, and is visible at the right isolation level.
     fn check_records(&self, consumed: &Consumed) -> Checked {
         let history = self.current();
         for (&offset, content) in &consumed.records {
@@ -62,7 +62,7 @@ impl Oracle {
         Ok(())
     }
 
-    /// A record is missing only if the sequence allows that.
+    /// Checks that every missing record is explained by a deletion, compaction or an injected fault.
     fn check_completeness(&self, consumed: &Consumed) -> Checked {
         let latest = self.latest_by_key();
         for (offset, entry) in
@@ -78,8 +78,8 @@ impl Oracle {
         Ok(())
     }
 
-    /// Whether a log that starts at `start` lacks only what deletion or compaction may have removed. Retention
-    /// cannot know the time of a lost record.
+    /// Whether `start` is a valid log start offset: the earlier records are deletable, compactable or lost. Lost
+    /// records count because retention cannot know their timestamps.
     pub(crate) fn may_start_at(&self, start: i64) -> bool {
         let mut offsets = self.allowed.deletable..start;
         self.may_lack(offsets.clone()) || offsets.all(|offset| self.allowed.lost.contains(&offset))
@@ -149,8 +149,8 @@ impl Oracle {
         consumed.unreadable.contains(&offset) || self.allowed.lost.contains(&offset)
     }
 
-    /// Whether an offset is lost that may have held the marker of the entry's transaction. The transaction may
-    /// then count as aborted.
+    /// Whether the marker of the entry's transaction may have been lost, in which case it may be treated as
+    /// aborted.
     fn has_unknown_outcome(&self, entry: &Entry) -> bool {
         self.may_end_among(entry, &self.allowed.lost)
     }

@@ -101,9 +101,10 @@ impl History {
         self.0.partition_point(|entry| entry.timestamp_ms < time_ms) as i64
     }
 
-    /// The last offset from which on the batches have at least `size_bytes`.
+    /// The highest log start offset that still keeps at least `size_bytes` of batches.
     pub(crate) fn start_keeping(&self, size_bytes: u64) -> i64 {
-        // Compaction makes a record larger when it stores a delete horizon in its batch.
+        // Allow for records growing: when compaction sets a batch's delete horizon, the timestamp deltas get
+        // longer.
         const GROWTH_BYTES_MAX: u64 = 8;
         let mut kept_bytes = 0;
         let mut batches = self.entries().rev().filter(|(offset, entry)| entry.batch.offsets.start == *offset);

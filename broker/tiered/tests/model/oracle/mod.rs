@@ -1,4 +1,4 @@
-//! What was written, and what the sequence allows to be missing. It has no segments, no files and no I/O.
+//! The test oracle: an in-memory model of the records that were written, and of which may legitimately be missing.
 
 mod consumer;
 mod history;
@@ -21,8 +21,8 @@ pub(crate) struct Allowances {
     pub(crate) expirable: i64,
     /// The offsets that at some point had no intact copy because of injected faults.
     pub(crate) lost: BTreeSet<i64>,
-    /// The offsets that only `--drop-damaged --force` could give up. A transaction whose marker was there may take
-    /// the outcome of its producer's next one.
+    /// The offsets dropped by `--drop-damaged --force`. A transaction whose marker was dropped may take the
+    /// outcome of its producer's next transaction.
     pub(crate) forced: BTreeSet<i64>,
 }
 
@@ -56,7 +56,7 @@ impl Oracle {
         self.histories.get_mut(&self.epoch).unwrap().extend(entries);
     }
 
-    /// Begins an epoch whose leader has the log of `followed` up to `end`.
+    /// Starts a new leader epoch. The new leader's log is the log of epoch `followed`, truncated to `end`.
     pub(crate) fn begin_epoch(&mut self, followed: LeaderEpoch, end: i64) {
         let history = self.history(followed).prefix(end);
         self.epoch = LeaderEpoch(self.epoch.0 + 1);
@@ -68,7 +68,7 @@ impl Oracle {
         self.allowed.deletable = self.allowed.deletable.max(offset);
     }
 
-    /// Whether the log of `followed` has the current leader's record at `offset`.
+    /// Whether the log of leader epoch `followed` has the current leader's record at `offset`.
     pub(crate) fn agrees_at(&self, followed: LeaderEpoch, offset: i64) -> bool {
         let epoch_in = |history: &History| history.get(offset).map(|entry| entry.epoch);
         epoch_in(self.history(followed)).is_some_and(|epoch| Some(epoch) == epoch_in(self.current()))

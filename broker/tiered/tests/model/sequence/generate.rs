@@ -153,7 +153,7 @@ pub(crate) fn generate(seed: u64) -> Sequence {
         operations.push(make(&mut draw));
     }
 
-    // Kafka does not tier a compacted topic, but it does one that was compacted earlier.
+    // Switch from compaction to tiering halfway. Kafka forbids both at once, but tiers a formerly compacted topic.
     if draw.has(Feature::Compaction) && draw.has(Feature::Tiered) {
         let switch = [SetCleanup(Cleanup::Delete), SetTiering(draw.tiering(&[Mode::Copy]))];
         let middle = operations.len() / 2;
@@ -167,13 +167,13 @@ pub(crate) fn operation_names() -> BTreeSet<String> {
     CHOICES.iter().map(|(.., make)| make(&mut Draw::new(0)).name()).collect()
 }
 
-/// The choices that hold for a whole sequence.
+/// The generator's state: its random source, and the parameters that are fixed for a whole sequence.
 struct Draw {
     random: Random,
     features: Vec<Feature>,
     /// The node that most operations go to.
     focus: usize,
-    /// Whether the other nodes put compaction off, so that the replicas drift far apart.
+    /// Whether only the `focus` node runs compaction, so that the replicas' logs differ widely.
     only_focus_compacts: bool,
     keys: usize,
     value_bytes: usize,
@@ -187,7 +187,8 @@ impl Draw {
         if !features.contains(&Feature::Tiered) {
             features.retain(|feature| *feature != Feature::StoreFaults);
         }
-        // A saturated directory frees space only in steps of 4 KiB or more.
+        // Use larger values in full-disk runs, because a saturated directory frees space only in steps of 4 KiB or
+        // more.
         let sizes: &[usize] =
             if features.contains(&Feature::FullDisk) { &[8, 400, 400] } else { &[8, 8, 60] };
         Self {

@@ -12,7 +12,8 @@ pub(crate) use operation::{
 };
 pub(crate) use shrink::shrink;
 
-/// A ballast that leaves room for followers, coordinators and compaction when it is released.
+/// A size for the ballast file (reserved disk space) that, once freed, suffices for replication, coordinator
+/// writes and compaction.
 pub(crate) const AMPLE_BALLAST_BYTES: u64 = 1536 << 10;
 
 /// The settings that stay the same during a sequence.
@@ -24,7 +25,7 @@ pub(crate) struct Setup {
     pub(crate) ballast_bytes: u64,
     /// Whether a node's log directories share a filesystem.
     pub(crate) shares_disk: bool,
-    /// Whether a full segment is too large for one step of a compaction or a repair on a full disk.
+    /// Whether compaction and repair on a full disk must process a full segment in several steps.
     pub(crate) has_small_steps: bool,
 }
 

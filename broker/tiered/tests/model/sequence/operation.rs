@@ -1,5 +1,5 @@
-//! The operations. Each is valid in every state, and does nothing where it does not apply, so that any part of
-//! a sequence is a sequence. A node is an index modulo the number of replicas.
+//! The operations of the model test. An operation that does not apply is a no-op, so any subset of a sequence is
+//! still valid. Node indexes are taken modulo the number of replicas.
 
 use tiered::Mode;
 
@@ -7,7 +7,7 @@ use tiered::Mode;
 pub(crate) enum Operation {
     // Clients.
     Produce(Batch),
-    /// Ends the producer's transaction in the way that was drawn when it began.
+    /// Commits or aborts the producer's transaction, as chosen by `Batch::commits` when it began.
     EndTransaction {
         producer: usize,
     },
@@ -20,7 +20,8 @@ pub(crate) enum Operation {
         node: usize,
         max_bytes: usize,
     },
-    /// Commits an offset to an internal topic. A saturated directory gets commits until it refuses one.
+    /// Commits an offset to an internal topic. If the directory is saturated, keeps committing until a commit is
+    /// rejected.
     CommitOffsets {
         node: usize,
     },
@@ -45,7 +46,7 @@ pub(crate) enum Operation {
     },
 
     // Time and settings.
-    /// A long wait exceeds `delete.retention.ms`.
+    /// Advances the clock, by more than `delete.retention.ms` if `is_long`.
     Wait {
         is_long: bool,
     },
@@ -80,7 +81,8 @@ pub(crate) enum Operation {
         is_short_of_space: bool,
         steps: Option<usize>,
     },
-    /// With `pauses`, the first patch is fetched but not installed.
+    /// Repairs the node's log. With `pauses`, stops after fetching the first replacement batches, before writing
+    /// them to the log.
     Repair {
         node: usize,
         pauses: bool,
@@ -157,7 +159,7 @@ pub(crate) enum Operation {
         count: usize,
         then: AfterRemoval,
     },
-    /// The metadata is lost, and the logs are adopted again: under a new topic id with `--as`.
+    /// Simulates losing the cluster metadata and re-adopting the logs, under a new topic id if `as_new_topic`.
     AdoptStrays {
         as_new_topic: bool,
     },
@@ -187,7 +189,7 @@ pub(crate) struct Batch {
     pub(crate) value_bytes: Option<usize>,
     /// The outcome of the transaction, if this batch begins one.
     pub(crate) commits: bool,
-    /// Whether the in-sync followers fetch it at once.
+    /// Whether the in-sync followers fetch the batch at once.
     pub(crate) acks_all: bool,
 }
 
