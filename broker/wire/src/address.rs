@@ -1,12 +1,12 @@
 //! `host:port`, where the host may be an IPv6 address in brackets.
 
-/// Writes an address that [`split`] reads, and that can be connected to.
+/// Formats `host:port`, with brackets around an IPv6 host. The inverse of [`split`].
 #[must_use]
 pub fn join(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// The host, without brackets, and the port.
+/// Splits `address` into the host, without brackets, and the port.
 #[must_use]
 pub fn split(address: &str) -> Option<(&str, u16)> {
     let (host, port) = address.rsplit_once(':')?;

@@ -73,8 +73,8 @@ pub struct Client {
     connection: JoinHandle<()>,
     /// See [`Client::close_after_timeout`].
     grace: Arc<OnceLock<Duration>>,
-    /// Present if the authentication expires. Locked while a request is queued, so that none interrupts a
-    /// login.
+    /// The SASL session, if it expires. Locked while queuing a request, so that no request is sent in the middle
+    /// of re-authentication.
     session: Option<Mutex<Session>>,
 }
 
@@ -200,9 +200,9 @@ impl Client {
         self.outgoing.send(Outgoing { frame, responder: None }).await.map_err(|_| CallError::Closed)
     }
 
-    /// Closes the connection when a call that its caller has dropped, as after a timeout, still has no
-    /// response after `grace`. A connection to a machine that is gone would otherwise stay open for many
-    /// minutes. Only the first call of this method counts.
+    /// Closes the connection if a cancelled request, such as one that timed out, still has no response after
+    /// `grace`. A connection to a dead host would otherwise stay open for many minutes. `grace` can be set only
+    /// once.
     pub fn close_after_timeout(&self, grace: Duration) {
         self.grace.get_or_init(|| grace);
     }
@@ -243,7 +243,8 @@ async fn write_requests(
     }
 }
 
-/// Responses come in the order of the requests, so that no correlation id needs to be looked up.
+/// Passes each response to the oldest waiting caller. Responses arrive in request order, so no lookup by
+/// correlation id is needed.
 async fn read_responses(
     reader: impl AsyncRead + Unpin,
     mut awaited: mpsc::Receiver<oneshot::Sender<Bytes>>,
@@ -267,7 +268,7 @@ async fn read_responses(
                     oldest = awaited.recv().await;
                 }
                 let Some(responder) = oldest else { return };
-                // The caller may have been cancelled.
+                // Ignore a failed send: the caller may have been cancelled.
                 drop(responder.send(frame));
             }
             Ok(None) => return,
@@ -279,7 +280,7 @@ async fn read_responses(
     }
 }
 
-/// Moves the next call into `oldest`, and returns when its caller has been gone for the grace period.
+/// Moves the next in-flight request into `oldest`. Completes `grace` after that request is cancelled.
 async fn until_overdue(
     awaited: &mut mpsc::Receiver<oneshot::Sender<Bytes>>,
     oldest: &mut Option<oneshot::Sender<Bytes>>,

@@ -13,9 +13,8 @@ const HEAD_BYTES: usize = 4 * 1024;
 /// The maximum size of one read, so that memory accounting can stop a frame in time.
 const READ_BYTES_MAX: usize = 1 << 20;
 
-/// The limit on the bytes allocated for frames that are still arriving, in the whole process. Without it, a
-/// few announced lengths would exhaust `RLIMIT_AS`. Further frames grow with what arrives, which costs
-/// copies.
+/// The process-wide limit on memory preallocated for partly received frames, so that a few large length prefixes
+/// cannot exhaust `RLIMIT_AS`. Above the limit, buffers grow as data arrives, at the cost of copying.
 const PREALLOCATED_BYTES_MAX: usize = 64 << 20;
 static PREALLOCATED_BYTES: AtomicUsize = AtomicUsize::new(0);
 
@@ -78,7 +77,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.body(length).await.map(Some)
     }
 
-    /// The length of the next frame, so that a server can reserve memory before it reads the body.
+    /// Reads the length of the next frame, so that a server can reserve memory before it reads the body.
     ///
     /// # Errors
     /// See [`FrameError`].
@@ -99,7 +98,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// The frame whose [`length`](Self::length) was just read.
+    /// Reads the body of the frame whose [`length`](Self::length) was just read.
     ///
     /// # Errors
     /// When the connection breaks or ends first.

@@ -126,10 +126,12 @@ impl DirectoryId {
         Self(Uuid::from_u128(PREFIX | broker.0 as u32 as u128))
     }
 
-    /// The first 48 bits of every reserve id. The other 80 are those of the directory's own id.
+    /// The first 48 bits of a reserve id, the alternate id that a saturated directory registers. The other 80 bits
+    /// come from the directory's normal id.
     const RESERVE_PREFIX: u128 = 0xade4_b1ea_ef7b;
 
-    /// The id that a saturated directory registers in place of its own, for the replicas that keep serving.
+    /// The alternate id that this directory registers with the controller while it is saturated (full). Replicas
+    /// that must stay online are assigned to this id.
     #[must_use]
     pub const fn reserve(self) -> Self {
         Self(Uuid::from_u128(Self::RESERVE_PREFIX << 80 | self.0.as_u128() & ((1 << 80) - 1)))
@@ -141,7 +143,7 @@ impl DirectoryId {
         self.0.as_u128() >> 80 == Self::RESERVE_PREFIX
     }
 
-    /// Whether `assigned` stands for the directory with this id, saturated or not.
+    /// Whether `assigned` is this directory's id, or the alternate id that it uses while saturated.
     #[must_use]
     pub fn is_named_by(self, assigned: Self) -> bool {
         assigned == self || assigned == self.reserve()
@@ -173,7 +175,8 @@ pub fn uuid_from_str(text: &str) -> Result<Uuid, ParseUuidError> {
         .ok_or_else(|| ParseUuidError(text.to_owned()))
 }
 
-/// Random, but never below 100 (reserved) nor with a leading `-`, which command lines take for a flag.
+/// Generates a random UUID, never below 100 (reserved) nor with a leading `-`, which command lines take for a
+/// flag.
 #[must_use]
 pub fn random_uuid() -> Uuid {
     loop {
@@ -232,7 +235,7 @@ impl fmt::Display for TopicName {
 pub struct TopicPartition {
     /// The topic's name.
     pub topic: TopicName,
-    /// Its index in the topic, from 0.
+    /// The partition index.
     pub partition: i32,
 }
 

@@ -29,7 +29,7 @@ pub fn parse(content: &[u8]) -> BTreeMap<String, String> {
 pub fn entries(content: &[u8]) -> Vec<Entry> {
     let text = decode(content).replace("\r\n", "\n");
     let mut entries = Vec::new();
-    // Concatenated files have byte order marks in the middle.
+    // Strip byte order marks from every line, because concatenated files can have them in the middle.
     let lines = text.split(['\n', '\r']).map(|line| line.trim_start_matches('\u{feff}').trim_start());
     let mut lines = lines.zip(1..);
     while let Some((mut part, line)) = lines.next() {
@@ -65,7 +65,7 @@ fn decode(content: &[u8]) -> String {
     }
 }
 
-/// A key ends at the first separator that no `\` precedes.
+/// Splits a line into key and value at the first unescaped separator.
 fn split(line: &str) -> (&str, &str) {
     let mut escaped = false;
     let end = line.find(|letter: char| {
@@ -78,7 +78,7 @@ fn split(line: &str) -> (&str, &str) {
     (key, rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start())
 }
 
-/// `\u` escapes are UTF-16 units, so a character beyond U+FFFF takes two.
+/// Resolves backslash escapes. `\u` escapes are UTF-16 units, so a character beyond U+FFFF takes two.
 fn unescape(text: &str, has_bad_escape: &mut bool) -> String {
     let mut units = Vec::with_capacity(text.len());
     let mut letters = text.chars();

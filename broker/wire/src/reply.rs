@@ -2,7 +2,7 @@
 
 use tokio::sync::{mpsc, oneshot};
 
-/// The reply, or `None` if the task has dropped the request or its end of `queue`.
+/// Waits for `reply`. Returns `None` if the receiving task has dropped the request or its end of `queue`.
 ///
 /// `reply` alone could wait forever: a request that is queued while the task ends stays in the channel, with
 /// its reply's sender, for as long as `queue` exists.

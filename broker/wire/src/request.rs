@@ -97,7 +97,7 @@ pub fn decode<R: Request>(mut rest: Bytes, version: i16) -> Result<R, CodecError
     R::decode(&mut rest, version).map_err(|error| malformed::<R>(version, error))
 }
 
-/// The number of array elements that [`decode`] will allocate for `rest`; 0 if it will reject it.
+/// The number of array elements that [`decode`] will allocate for `rest`; 0 if the request is malformed.
 #[must_use]
 pub fn count_elements(header: &RequestHeader, rest: &Bytes) -> usize {
     let mut body = rest.clone();

@@ -65,7 +65,7 @@ adapters! {
     ShareAcknowledgeResponse { acquisition_lock_timeout_ms = acquisition_lock_timeout_ms }
 }
 
-/// The type of a field of version 2.
+/// Converts an `i32` to the type of a field that was added in version 2.
 trait FromField {
     fn from_field(value: i32) -> Self;
 }

@@ -50,7 +50,7 @@ fn again<R: Request>(message: &Recorded, version: i16) -> Result<(Bytes, Bytes),
         let response = decode_response::<R>(bytes.clone().into(), version)?;
         return Ok((bytes.into(), encode_response::<R>(CORRELATION_ID, version, &response)?));
     }
-    // The header's version is the only byte in which versions with the same body differ.
+    // Patch the API version in the header, because one recording covers all versions with the same body.
     bytes[2..4].copy_from_slice(&version.to_be_bytes());
     let mut rest = Bytes::from(bytes.clone());
     let header = RequestHeader::take(&mut rest)?;

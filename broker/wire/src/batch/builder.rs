@@ -61,7 +61,7 @@ impl BatchBuilder {
         builder.build()
     }
 
-    /// The epoch of the leader that writes it.
+    /// Sets the batch's partition leader epoch.
     #[must_use]
     pub const fn leader_epoch(mut self, epoch: LeaderEpoch) -> Self {
         self.header.leader_epoch = epoch;
@@ -81,7 +81,7 @@ impl BatchBuilder {
         self
     }
 
-    /// Written by an idempotent producer.
+    /// Sets the producer id, producer epoch and base sequence.
     #[must_use]
     pub const fn producer(mut self, id: ProducerId, epoch: ProducerEpoch, base_sequence: i32) -> Self {
         self.header.producer_id = id;
@@ -90,7 +90,7 @@ impl BatchBuilder {
         self
     }
 
-    /// Part of its producer's transaction.
+    /// Marks the batch as transactional.
     #[must_use]
     pub const fn transactional(mut self) -> Self {
         self.header.attributes = self.header.attributes.with_transactional(true);

@@ -59,7 +59,7 @@ impl Compression {
         self as i16
     }
 
-    /// The codec of that number.
+    /// The codec with this id, or `None` if the id is unknown.
     #[must_use]
     pub const fn from_id(id: i16) -> Option<Self> {
         match id {

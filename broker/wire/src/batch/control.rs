@@ -75,13 +75,13 @@ impl Marker {
         Some(Self { committed, coordinator_epoch: value.try_get_i32().ok()? })
     }
 
-    /// The type of its control record.
+    /// The control record type for this marker.
     #[must_use]
     pub const fn control_type(self) -> ControlType {
         if self.committed { ControlType::Commit } else { ControlType::Abort }
     }
 
-    /// The value of its control record (`EndTxnMarker`, version 0).
+    /// Encodes the marker as a control record value (`EndTxnMarker`, version 0).
     #[must_use]
     pub fn value(self) -> Bytes {
         let mut value = BytesMut::with_capacity(6);

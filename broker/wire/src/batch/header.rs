@@ -83,19 +83,19 @@ impl Attributes {
         self.with(Self::LOG_APPEND_TIME, matches!(kind, TimestampType::LogAppendTime))
     }
 
-    /// The same flags, in a transaction or not.
+    /// Returns a copy with the transactional flag set to `on`.
     #[must_use]
     pub const fn with_transactional(self, on: bool) -> Self {
         self.with(Self::TRANSACTIONAL, on)
     }
 
-    /// The same flags, as a control batch or not.
+    /// Returns a copy with the control flag set to `on`.
     #[must_use]
     pub const fn with_control(self, on: bool) -> Self {
         self.with(Self::CONTROL, on)
     }
 
-    /// The same flags, with a delete horizon or not.
+    /// Returns a copy with the delete horizon flag set to `on`.
     #[must_use]
     pub const fn with_delete_horizon(self, on: bool) -> Self {
         self.with(Self::DELETE_HORIZON, on)
@@ -127,7 +127,7 @@ pub struct BatchHeader {
     pub max_timestamp_ms: i64,
     /// The idempotent producer, or [`ProducerId::NONE`].
     pub producer_id: ProducerId,
-    /// Its epoch, or -1.
+    /// The producer epoch, or -1.
     pub producer_epoch: ProducerEpoch,
     /// The first record's sequence number, or [`NO_SEQUENCE`].
     pub base_sequence: i32,
@@ -142,8 +142,8 @@ impl BatchHeader {
     /// When the bytes are too few, the length is impossible, or the magic is not 2.
     pub fn parse(bytes: &[u8]) -> Result<Self, BatchError> {
         let incomplete = |needed_bytes| BatchError::Incomplete { needed_bytes, present_bytes: bytes.len() };
-        // Length and magic have the same position in every format, so a legacy message can be told from
-        // garbage.
+        // Read the length and magic first. They have the same position in every format, so a legacy message can be
+        // distinguished from garbage.
         let mut prefix = bytes.get(8..CRC_AT).ok_or_else(|| incomplete(HEADER_BYTES))?;
         let length_bytes = prefix.get_i32();
         prefix.advance(4);

@@ -20,13 +20,14 @@ pub struct Headers(Bytes);
 
 impl Default for Headers {
     fn default() -> Self {
-        // The number of headers.
+        // An empty list is encoded as a header count of zero.
         Self(Bytes::from_static(&[0]))
     }
 }
 
 impl Headers {
-    /// Takes all of `content`, which must be a record's headers and nothing else.
+    /// Validates and wraps a record's encoded headers. Returns `None` if `content` is malformed or has trailing
+    /// bytes.
     pub(super) fn read(content: Bytes) -> Option<Self> {
         let headers = Self(content);
         let mut rest = headers.0.clone();

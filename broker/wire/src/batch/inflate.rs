@@ -10,7 +10,7 @@ use super::walk::Input;
 use super::{Compression, CompressionError, lz4};
 
 const WINDOW_BYTES: usize = 16 << 10;
-/// A zstd context is kept up to this size, which has room for the 2 MiB window of the default level.
+/// The maximum size of a zstd context that is cached for reuse. It fits the default level's 2 MiB window.
 const KEPT_CONTEXT_BYTES_MAX: usize = 3 << 20;
 
 thread_local! {
@@ -45,7 +45,7 @@ pub(super) fn inflating<T>(
     };
     let decoder = zstd::stream::read::Decoder::with_context(content, &mut context);
     let result = read(Inflating::new(Box::new(decoder), max_bytes));
-    // The reset discards a frame that was damaged or not read to its end.
+    // Reset the context before caching it, to discard any state from a corrupt or partly read frame.
     if context.sizeof() <= KEPT_CONTEXT_BYTES_MAX && context.reset(ResetDirective::SessionOnly).is_ok() {
         ZSTD_CONTEXT.set(Some(context));
     }

@@ -1,4 +1,4 @@
-//! Reads a batch's keys and removes records by them, in memory that does not grow with the decompressed size.
+//! Scans and filters a batch's records by key, with memory use independent of the decompressed size.
 
 use bytes::Bytes;
 
@@ -13,7 +13,7 @@ const HELD_BYTES_MAX: usize = 2 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KeyedRecord<'a> {
-    /// Its position in the partition.
+    /// The record's offset.
     pub offset: Offset,
     /// The key, unless it is null.
     pub key: Option<&'a [u8]>,
@@ -35,12 +35,13 @@ impl<'a> KeyedRecord<'a> {
 #[derive(Debug)]
 pub struct KeyScan<'a> {
     batch: &'a Batch,
-    /// `None` if the records are streamed.
+    /// The decompressed records, or `None` if they are too large to keep and are decompressed again for each pass.
     held: Option<Records>,
 }
 
 impl Batch {
-    /// Prepares to read the keys. Besides the codec's state, that holds 2 MiB of decompressed records, or one key.
+    /// Prepares to scan the batch's keys. Besides the codec's state, the scan buffers up to 2 MiB of decompressed
+    /// records, or one key at a time for a larger batch.
     ///
     /// # Errors
     /// When the records cannot be decompressed within `inflated_bytes_max`. A malformed record is reported either
@@ -53,7 +54,8 @@ impl Batch {
                     Err(error @ RecordError::Compression(CompressionError::TooLarge { .. })) => {
                         return Err(error);
                     }
-                    // Release 0.1.0 stored batches that the streaming decoder rejects, such as LZ4 with linked blocks.
+                    // Fall back to decompressing in memory: release 0.1.0 stored batches that the streaming
+                    // decoder rejects, such as LZ4 with linked blocks.
                     Err(_) => Some(self.read_records(inflated_bytes_max)?),
                 }
             }
@@ -81,7 +83,8 @@ impl KeyScan<'_> {
         Ok(())
     }
 
-    /// The batch with only the records that it `keeps`, and with a new delete horizon if one is given.
+    /// Rebuilds the batch with only the records that `keeps` accepts, and with a new delete horizon if one is
+    /// given.
     ///
     /// # Errors
     /// When a record cannot be decoded, or the codec fails.

@@ -12,7 +12,7 @@ pub(super) struct KeyStream<'a> {
     header: &'a BatchHeader,
     records_left: i32,
     key: Cursor<Vec<u8>>,
-    /// Limited to the rest of the current record.
+    /// The decompressed stream, limited to the remaining bytes of the current record.
     input: Take<BufReader<Box<dyn Read + 'a>>>,
     /// The lock for large zstd windows. It must be dropped after the decoder.
     _window: Option<MutexGuard<'static, ()>>,
@@ -34,7 +34,7 @@ impl<'a> KeyStream<'a> {
         })
     }
 
-    /// The next record and its timestamp. The input then stands at the first byte of its value.
+    /// Reads the next record's key and timestamp, and leaves `input` at the first byte of the value.
     pub(super) fn next_record(&mut self) -> io::Result<Option<(KeyedRecord<'_>, i64)>> {
         io::copy(&mut self.input, &mut io::sink())?;
         self.key.get_mut().clear();
@@ -75,7 +75,8 @@ impl<'a> KeyStream<'a> {
     }
 }
 
-/// The encoded records that a filter keeps, as the input of a compressor. They are counted in a builder.
+/// A reader that yields the encoded records accepted by `keeps`, to feed a compressor. It updates the batch header
+/// in `builder` for each record.
 pub(super) struct Retained<'a> {
     stream: KeyStream<'a>,
     builder: &'a mut BatchBuilder,

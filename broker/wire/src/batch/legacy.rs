@@ -11,7 +11,7 @@ use crate::ids::Offset;
 
 /// The position of the magic byte in every format.
 const MAGIC_AT: usize = 16;
-/// Offset, size, CRC, magic, attributes, and the lengths of key and value.
+/// The minimum size of a legacy message: offset, size, CRC, magic, attributes, and the lengths of key and value.
 const MESSAGE_BYTES_MIN: usize = 26;
 /// Messages that are not compressed are gathered into batches of about this size.
 const BATCH_BYTES: usize = 16 << 10;
@@ -80,7 +80,8 @@ pub fn take_batch(messages: &mut Bytes, inflated_bytes_max: usize) -> Result<Byt
     let first = take(&mut rest)?;
     let batch = if first.compression == Compression::None {
         let mut builder = first.builder(first.offset);
-        // A batch has one timestamp type, and one `LogAppendTime` for all of its records.
+        // Merge only messages with the same timestamp type and `LogAppendTime`, because a batch stores these only
+        // once.
         let append_time_ms = first.append_time_ms();
         let base_offset = first.offset;
         builder.append_record(&first.into_record());
@@ -225,7 +226,7 @@ mod tests {
             for codec in [Compression::None, Compression::Gzip, Compression::Snappy] {
                 // In magic 1, a compressed set has relative offsets.
                 let first = if codec == Compression::None { 40 } else { first };
-                // Compaction has left a gap.
+                // Skip one offset, as in a compacted log.
                 let messages =
                     [message(first, magic, 0, Some(b"k"), b"a"), message(first + 2, magic, 0, None, b"b")]
                         .concat();

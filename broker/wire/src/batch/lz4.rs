@@ -13,7 +13,7 @@ const BLOCK_SIZES: [(u8, usize); 4] = [(0x40, 64 << 10), (0x50, 256 << 10), (0x6
 /// LZ4's maximum compression ratio.
 const RATIO_MAX: usize = 255;
 
-/// Refuses linked blocks and a missing end mark, as Java's consumer does.
+/// Creates an LZ4 frame decoder. It rejects linked blocks and a missing end mark, as Java's consumer does.
 pub(super) fn decoder(content: &[u8]) -> io::Result<impl Read> {
     let Some(frame @ [flags, ..]) = content.strip_prefix(&MAGIC) else {
         return Err(io::Error::other("an LZ4 frame is expected"));
@@ -32,8 +32,8 @@ pub(super) fn decoder(content: &[u8]) -> io::Result<impl Read> {
     Ok(FrameDecoder::new(Cursor::new(header).chain(blocks).chain(MissingEndMark)))
 }
 
-/// The frame's header, with the smallest block size that holds `needed_bytes`. lz4_flex zeroes a buffer of
-/// the stated size, and Go's clients state 4 MiB for the smallest batch.
+/// Rebuilds the frame header with the smallest block size that holds `needed_bytes`. This saves time: lz4_flex
+/// zeroes a buffer of the declared size, and Go clients declare 4 MiB even for tiny batches.
 fn header(descriptor: &[u8], needed_bytes: usize) -> Vec<u8> {
     let mut descriptor = descriptor.to_vec();
     if let Some(stated) = descriptor.get_mut(1)

@@ -176,7 +176,7 @@ impl Batches {
         Self { rest: bytes, failed: false }
     }
 
-    /// The unconsumed bytes: after the last batch, an incomplete one or nothing.
+    /// The bytes not yet consumed. After the last whole batch, this is a partial batch or empty.
     #[must_use]
     pub const fn rest(&self) -> &Bytes {
         &self.rest

@@ -9,15 +9,15 @@ use crate::ids::Offset;
 /// One record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Record {
-    /// Its position in the partition.
+    /// The record's offset.
     pub offset: Offset,
-    /// Its time, set by the producer or the leader.
+    /// The record's timestamp, set by the producer or the leader.
     pub timestamp_ms: i64,
     /// The key, used by compaction and partitioners.
     pub key: Option<Bytes>,
     /// The content; `None` deletes the key from a compacted topic.
     pub value: Option<Bytes>,
-    /// In the producer's order, duplicates included.
+    /// The record headers in the producer's order, duplicates included.
     pub headers: Headers,
 }
 
@@ -119,7 +119,7 @@ fn take_record(content: &mut Bytes, base_offset: Offset, base_timestamp_ms: i64)
     Some(Record { offset, timestamp_ms, key, value, headers })
 }
 
-/// The outer `None` says that the bytes are malformed, the inner one that the field is null.
+/// Reads a length-prefixed field. Returns `None` if it is malformed, and `Some(None)` if it is null.
 #[expect(clippy::option_option, reason = "null is a value of the format")]
 pub(super) fn take_nullable(body: &mut Bytes) -> Option<Option<Bytes>> {
     // Kafka reads every negative length as null.

@@ -43,7 +43,7 @@ impl<'a> SnappyReader<'a> {
     fn next_block(&mut self) -> io::Result<()> {
         let length = if self.is_framed { self.rest.try_get_u32()? as usize } else { self.rest.len() };
         let compressed = self.rest.split_off(..length).ok_or(io::ErrorKind::UnexpectedEof)?;
-        // The block states its size, which is checked before anything is allocated for it.
+        // Validate the block's declared uncompressed size before allocating memory for it.
         let block_bytes = snap::raw::decompress_len(compressed)?;
         if block_bytes > length.saturating_mul(RATIO_MAX) {
             return Err(io::Error::other("a Snappy block states an impossible size"));

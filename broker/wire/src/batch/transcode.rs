@@ -1,4 +1,4 @@
-//! Changes a batch's codec without holding its records decompressed.
+//! Recompresses a batch as a stream, without buffering the decompressed records.
 
 use std::io::{self, Read as _, Write};
 

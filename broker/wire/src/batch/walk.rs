@@ -19,7 +19,7 @@ pub struct RecordSummary {
     pub size_bytes: usize,
 }
 
-/// The uncompressed records. Each method returns `None` at their end.
+/// A source of uncompressed record bytes. Reads return `None` at the end of the input.
 pub(super) trait Input {
     fn byte(&mut self) -> Option<u8>;
 
@@ -71,7 +71,7 @@ impl Batch {
             Compression::None => self.walk(&mut Plain { content, position: 0 }, visit),
             codec => inflating(codec, content, inflated_bytes_max, |mut input| {
                 let walked = self.walk(&mut input, visit);
-                // A codec's error looks like the end of the records to the walk, and is the real cause.
+                // Report a decompression error first: the record parser sees it only as a premature end of input.
                 input.into_error().map_or(walked, |error| Err(error.into()))
             })?,
         }
@@ -137,7 +137,7 @@ fn int(input: &mut impl Input) -> Option<i32> {
     varint(input, 5)?.try_into().ok()
 }
 
-/// Java's consumer refuses a varint of more than `bytes_max`, even if its value is small.
+/// Reads a varint of at most `bytes_max` bytes. The Java consumer rejects longer encodings, even of small values.
 #[inline]
 fn varint(input: &mut impl Input, bytes_max: u32) -> Option<i64> {
     let mut value = 0_u64;

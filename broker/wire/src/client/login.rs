@@ -40,7 +40,8 @@ impl LoginChannel<'_> {
 pub(super) struct Session {
     login: Box<dyn Login>,
     renewal: Option<Instant>,
-    /// Stays set if a login fails or its caller is cancelled, which leaves the server within an exchange.
+    /// Whether a SASL exchange is unfinished. Stays set after a failed or cancelled login, because the server may
+    /// still expect SASL messages.
     is_logging_in: bool,
 }
 
@@ -57,7 +58,7 @@ impl Session {
 }
 
 impl Client {
-    /// Authenticates now, and again before the first request that finds the session near its end.
+    /// Authenticates the connection. Later requests re-authenticate first if the session is about to expire.
     ///
     /// # Errors
     /// When the login fails.

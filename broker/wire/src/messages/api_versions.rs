@@ -39,7 +39,7 @@ schema! {
 
     /// One served API.
     pub struct ApiVersion {
-        /// Its number.
+        /// The API key.
         api_key: i16 [0..],
         /// The oldest version.
         min_version: i16 [0..],
@@ -69,5 +69,5 @@ schema! {
 }
 
 request!(ApiVersionsRequest, api 18 => ApiVersionsResponse);
-// A client must be able to read this response before it knows the peer's versions.
+// Always use header version 0, so that a client can parse this response before it knows the peer's versions.
 message!(ApiVersionsResponse, header 0, flexible header 0);

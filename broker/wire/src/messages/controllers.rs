@@ -16,9 +16,9 @@ schema! {
         timeout_ms: i32 [0..],
         /// The new voter.
         voter_id: i32 [0..],
-        /// The id of its metadata directory.
+        /// The id of the new voter's metadata directory.
         voter_directory_id: Uuid [0..],
-        /// Its endpoints.
+        /// The new voter's endpoints.
         listeners: Vec<VoterListener> [0..],
         /// False allows a response before the change is committed.
         ack_when_committed: bool [1..] = true,

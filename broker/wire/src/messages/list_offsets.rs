@@ -19,7 +19,7 @@ schema! {
 
     /// One topic of the request.
     pub struct ListOffsetsTopic {
-        /// Its name.
+        /// The topic name.
         name: TopicName [0..],
         /// The requested partitions.
         partitions: Vec<ListOffsetsPartition> [0..],
@@ -45,7 +45,7 @@ schema! {
 
     /// The results for one topic.
     pub struct ListOffsetsTopicResponse {
-        /// Its name.
+        /// The topic name.
         name: TopicName [0..],
         /// The results by partition.
         partitions: Vec<ListOffsetsPartitionResponse> [0..],
@@ -61,7 +61,7 @@ schema! {
         timestamp: i64 [1..] = -1,
         /// The offset, or -1.
         offset: Offset [1..] = Offset(-1),
-        /// The epoch in which that record was written.
+        /// The leader epoch of the record at `offset`.
         leader_epoch: LeaderEpoch [4..] = LeaderEpoch::NONE,
     }
 }

@@ -33,7 +33,7 @@ schema! {
     pub struct DescribeLogDirsResult {
         /// 0, or the error of an offline directory.
         error_code: i16 [0..],
-        /// Its absolute path.
+        /// The absolute path of the log directory.
         log_dir: String [0..],
         /// The topics in the directory.
         topics: Vec<DescribeLogDirsTopic> [0..],
@@ -47,7 +47,7 @@ schema! {
 
     /// A topic's replicas in one directory.
     pub struct DescribeLogDirsTopic {
-        /// Its name.
+        /// The topic name.
         name: TopicName [0..],
         /// The topic's partitions in this directory.
         partitions: Vec<DescribeLogDirsPartition> [0..],
@@ -57,7 +57,7 @@ schema! {
     pub struct DescribeLogDirsPartition {
         /// The partition index.
         partition_index: i32 [0..],
-        /// The size of its segments in bytes.
+        /// The size of the replica's segments in bytes.
         partition_size: i64 [0..],
         /// The lag behind the high watermark or, for a future log, behind the current one.
         offset_lag: i64 [0..],

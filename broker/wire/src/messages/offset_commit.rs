@@ -26,9 +26,9 @@ schema! {
 
     /// Offsets in a topic.
     pub struct OffsetCommitRequestTopic {
-        /// Its name.
+        /// The topic name.
         name: TopicName [0..=9],
-        /// Its id.
+        /// The topic id.
         topic_id: TopicId [10..],
         /// The offsets.
         partitions: Vec<OffsetCommitRequestPartition> [0..],

@@ -12,7 +12,7 @@ schema! {
     pub struct OffsetFetchRequest(versions 1..=10, flexible 6..) {
         /// The group id, up to version 7.
         group_id: StrBytes [0..=7],
-        /// Its topics; null for all.
+        /// The topics whose offsets to fetch; null for all.
         topics: Option<Vec<OffsetFetchRequestTopic>> [0..=7] = Some(Vec::new()),
         /// The groups, since version 8.
         groups: Vec<OffsetFetchRequestGroup> [8..],
@@ -22,7 +22,7 @@ schema! {
 
     /// Partitions of a topic.
     pub struct OffsetFetchRequestTopic {
-        /// Its name.
+        /// The topic name.
         name: TopicName [0..=7],
         /// The partition indexes.
         partition_indexes: Vec<i32> [0..=7],
@@ -34,7 +34,7 @@ schema! {
         group_id: StrBytes [8..],
         /// The member id.
         member_id: Option<StrBytes> [9..],
-        /// Its epoch, or -1.
+        /// The member epoch, or -1.
         member_epoch: i32 [9..] = -1,
         /// The topics; null for all.
         topics: Option<Vec<OffsetFetchRequestTopics>> [8..] = Some(Vec::new()),
@@ -42,9 +42,9 @@ schema! {
 
     /// Partitions of a topic.
     pub struct OffsetFetchRequestTopics {
-        /// Its name.
+        /// The topic name.
         name: TopicName [8..=9],
-        /// Its id.
+        /// The topic id.
         topic_id: TopicId [10..],
         /// The partition indexes.
         partition_indexes: Vec<i32> [8..],

@@ -1,4 +1,4 @@
-//! Declares that a message's newer versions have the layout of one that kafka-protocol knows.
+//! A macro for new message versions whose wire format is the same as a version that `kafka-protocol` supports.
 
 /// Wraps kafka-protocol's message of the same name, and reads and writes every version as the given one.
 macro_rules! same_layout {

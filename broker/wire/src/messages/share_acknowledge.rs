@@ -59,7 +59,7 @@ schema! {
 
     /// A partition's leader.
     pub struct LeaderIdAndEpoch {
-        /// Its id.
+        /// The leader's broker id.
         leader_id: BrokerId [0..] = BrokerId(0),
         /// The leader epoch.
         leader_epoch: LeaderEpoch [0..] = LeaderEpoch(0),
@@ -67,7 +67,7 @@ schema! {
 
     /// A broker's address.
     pub struct NodeEndpoint {
-        /// Its id.
+        /// The broker id.
         node_id: BrokerId [0..],
         /// The host.
         host: StrBytes [0..],

@@ -65,7 +65,7 @@ schema! {
         partition_index: i32 [0..],
         /// The start offset; -1 before the first fetch.
         start_offset: Offset [0..] = Offset(-1),
-        /// The epoch of the last leader that wrote.
+        /// The leader epoch of the last write to the share partition's state.
         leader_epoch: LeaderEpoch [0..] = LeaderEpoch(0),
         /// The number of records that are not yet acknowledged or archived; -1 if unknown.
         lag: i64 [1..] = -1,

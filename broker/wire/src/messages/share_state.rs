@@ -9,7 +9,7 @@ use crate::records::schema::schema;
 use crate::records::share_state::StateBatch;
 
 schema! {
-    /// Persists changes of share partitions, for their leader.
+    /// Sent by a partition leader to the share coordinator to persist share partition state.
     pub struct WriteShareGroupStateRequest(versions 0..=1, flexible 0..) {
         /// The group id.
         group_id: StrBytes [0..],
@@ -65,7 +65,7 @@ schema! {
         error_message: Option<StrBytes> [0..],
         /// The state epoch.
         state_epoch: i32 [0..],
-        /// The epoch of the last leader that wrote.
+        /// The leader epoch of the last write to the share partition's state.
         leader_epoch: LeaderEpoch [0..] = LeaderEpoch(0),
         /// The start offset; -1 before the first fetch.
         start_offset: Offset [0..] = Offset(-1),

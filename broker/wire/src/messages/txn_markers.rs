@@ -29,7 +29,7 @@ schema! {
 
     /// Partitions of a topic.
     pub struct WritableTxnMarkerTopic {
-        /// Its name.
+        /// The topic name.
         name: TopicName [0..],
         /// The partition indexes.
         partition_indexes: Vec<i32> [0..],

@@ -48,7 +48,7 @@ macro_rules! coordinator_records {
         }
 
         impl $record {
-            /// The record's key and value; no value where it is a tombstone.
+            /// Encodes the record's key and value. The value is `None` for a tombstone.
             #[must_use]
             pub fn encode(&self) -> (Vec<u8>, Option<Vec<u8>>) {
                 use $crate::records::{coordinator, schema::Field as _};

@@ -124,7 +124,7 @@ schema! {
         leader_epoch: i32 [3..] = -1,
         /// The client's opaque metadata.
         metadata: StrBytes [0..],
-        /// When it was committed, in milliseconds since 1970.
+        /// When the offset was committed, in milliseconds since 1970.
         commit_timestamp: i64 [0..],
         /// The expiry time, if the client set one.
         expire_timestamp: i64 [1..=1] = -1,
@@ -134,7 +134,7 @@ schema! {
 
     /// The key of a classic group's metadata.
     pub struct GroupMetadataKey(versions 0..=0) {
-        /// Its id.
+        /// The group id.
         group: StrBytes [0..],
     }
 
@@ -150,13 +150,13 @@ schema! {
         leader: Option<StrBytes> [0..],
         /// The time of the last state change, in milliseconds since 1970.
         current_state_timestamp: i64 [2..] = -1,
-        /// Its members.
+        /// The group's members.
         members: Vec<MemberMetadata> [0..],
     }
 
     /// A member of a classic group.
     pub struct MemberMetadata {
-        /// Its id.
+        /// The member id.
         member_id: StrBytes [0..],
         /// `group.instance.id`
         group_instance_id: Option<StrBytes> [3..],
@@ -176,7 +176,7 @@ schema! {
 
     /// The key of a consumer group's metadata.
     pub struct ConsumerGroupMetadataKey(versions 0..=0) {
-        /// Its id.
+        /// The group id.
         group_id: StrBytes [0..],
     }
 
@@ -193,9 +193,9 @@ schema! {
 
     /// The key of a member's metadata.
     pub struct ConsumerGroupMemberMetadataKey(versions 0..=0) {
-        /// Its group.
+        /// The group id.
         group_id: StrBytes [0..],
-        /// Its id.
+        /// The member id.
         member_id: StrBytes [0..],
     }
 
@@ -247,7 +247,7 @@ schema! {
     pub struct ConsumerGroupTargetAssignmentMemberKey(versions 0..=0) {
         /// The member's group.
         group_id: StrBytes [0..],
-        /// Its id.
+        /// The member id.
         member_id: StrBytes [0..],
     }
 
@@ -261,7 +261,7 @@ schema! {
     pub struct TargetPartitions {
         /// The topic.
         topic_id: TopicId [0..],
-        /// Its partitions.
+        /// The partition indexes.
         partitions: Vec<i32> [0..],
     }
 
@@ -269,7 +269,7 @@ schema! {
     pub struct ConsumerGroupCurrentMemberAssignmentKey(versions 0..=0) {
         /// The member's group.
         group_id: StrBytes [0..],
-        /// Its id.
+        /// The member id.
         member_id: StrBytes [0..],
     }
 
@@ -279,7 +279,8 @@ schema! {
         member_epoch: i32 [0..],
         /// The previous member epoch.
         previous_member_epoch: i32 [0..],
-        /// 0 when stable, 1 while it revokes partitions, 2 while it waits for other members to revoke.
+        /// The member's state: 0 when stable, 1 while it revokes partitions, 2 while it waits for other members to
+        /// revoke.
         state: i8 [0..],
         /// The assigned partitions.
         assigned_partitions: Vec<CurrentPartitions> [0..],
@@ -291,7 +292,7 @@ schema! {
     pub struct CurrentPartitions {
         /// The topic.
         topic_id: TopicId [0..],
-        /// Its partitions.
+        /// The partition indexes.
         partitions: Vec<i32> [0..],
         /// The epoch in which each partition was assigned.
         assignment_epochs: Option<Vec<i32>> [0.., tag 0],
@@ -309,9 +310,9 @@ schema! {
     pub struct ConsumerGroupRegularExpressionValue(versions 0..=0, flexible 0..) {
         /// The topics.
         topics: Vec<StrBytes> [0..],
-        /// The version of the metadata image that it was resolved against.
+        /// The version of the metadata image that the regular expression was resolved against.
         version: i64 [0..],
-        /// When it was resolved, in milliseconds since 1970.
+        /// When the regular expression was resolved, in milliseconds since 1970.
         timestamp: i64 [0..],
     }
 }

@@ -296,7 +296,7 @@ pub fn put_uvarint(mut value: u32, out: &mut Vec<u8>) {
     out.put_u8(value as u8);
 }
 
-/// Takes what [`put_uvarint`] writes.
+/// Reads an unsigned varint, as written by [`put_uvarint`].
 ///
 /// # Errors
 /// When `input` ends within the number, or the number has more than 32 bits.
@@ -330,7 +330,7 @@ pub(crate) fn get_tagged<'a>(input: &mut &'a [u8]) -> Result<(u32, &'a [u8]), Sc
     Ok((tag, get_bytes(length, input)?))
 }
 
-/// Declares the structs of schemas: see the module.
+/// Declares versioned structs with their encoders and decoders. See the module documentation for the syntax.
 macro_rules! schema {
     ($(
         $(#[$doc:meta])*

@@ -9,9 +9,9 @@ use crate::ids::TopicId;
 schema! {
     /// The key of a member's metadata.
     pub struct ShareGroupMemberMetadataKey(versions 0..=0) {
-        /// Its group.
+        /// The group id.
         group_id: StrBytes [0..],
-        /// Its id.
+        /// The member id.
         member_id: StrBytes [0..],
     }
 
@@ -29,7 +29,7 @@ schema! {
 
     /// The key of a share group's metadata.
     pub struct ShareGroupMetadataKey(versions 0..=0) {
-        /// Its id.
+        /// The group id.
         group_id: StrBytes [0..],
     }
 
@@ -59,7 +59,7 @@ schema! {
     pub struct ShareGroupTargetAssignmentMemberKey(versions 0..=0) {
         /// The member's group.
         group_id: StrBytes [0..],
-        /// Its id.
+        /// The member id.
         member_id: StrBytes [0..],
     }
 
@@ -73,7 +73,7 @@ schema! {
     pub struct ShareGroupCurrentMemberAssignmentKey(versions 0..=0) {
         /// The member's group.
         group_id: StrBytes [0..],
-        /// Its id.
+        /// The member id.
         member_id: StrBytes [0..],
     }
 
@@ -109,9 +109,9 @@ schema! {
     pub struct SharedTopic {
         /// The topic.
         topic_id: TopicId [0..],
-        /// Its name.
+        /// The topic name.
         topic_name: StrBytes [0..],
-        /// Its partitions.
+        /// The partition indexes.
         partitions: Vec<i32> [0..],
     }
 
@@ -119,7 +119,7 @@ schema! {
     pub struct ForgottenTopic {
         /// The topic.
         topic_id: TopicId [0..],
-        /// Its name.
+        /// The topic name.
         topic_name: StrBytes [0..],
     }
 }

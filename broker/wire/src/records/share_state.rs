@@ -22,7 +22,7 @@ schema! {
         group_id: StrBytes [0..],
         /// The topic.
         topic_id: TopicId [0..],
-        /// Its partition.
+        /// The partition index.
         partition: i32 [0..],
     }
 
@@ -38,9 +38,9 @@ schema! {
         start_offset: Offset [0..],
         /// The number of completed deliveries from the start offset on.
         delivery_complete_count: i32 [0.., tag 0] = -1,
-        /// When it was made, in milliseconds since 1970.
+        /// When the state was created, in milliseconds since 1970.
         create_timestamp: i64 [0..],
-        /// When it was written, in milliseconds since 1970.
+        /// When this snapshot was written, in milliseconds since 1970.
         write_timestamp: i64 [0..],
         /// The record states from the start offset on.
         state_batches: Vec<StateBatch> [0..],

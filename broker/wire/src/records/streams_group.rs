@@ -58,9 +58,9 @@ schema! {
         validated_topology_epoch: i32 [0.., tag 0] = -1,
         /// The assignor's configs.
         last_assignment_configs: Option<Vec<KeyValue>> [0.., tag 1] = Some(Vec::new()),
-        /// The topology epoch whose description Kafka's plugin has stored.
+        /// The topology epoch last stored by Kafka's topology description plugin (KIP-1331).
         stored_description_topology_epoch: i32 [0.., tag 2] = -1,
-        /// The topology epoch whose description Kafka's plugin has refused.
+        /// The topology epoch last rejected by Kafka's topology description plugin (KIP-1331).
         failed_description_topology_epoch: i32 [0.., tag 3] = -1,
     }
 
@@ -88,9 +88,9 @@ schema! {
 
     /// The epoch of the target assignment.
     pub struct TargetAssignmentMetadataValue(versions 0..=0, flexible 0..) {
-        /// The group epoch that it was computed for.
+        /// The group epoch for which the assignment was computed.
         assignment_epoch: i32 [0..],
-        /// When it was computed, in milliseconds since 1970.
+        /// When the assignment was computed, in milliseconds since 1970.
         assignment_timestamp: i64 [0.., tag 0],
     }
 
@@ -100,7 +100,8 @@ schema! {
         member_epoch: i32 [0..],
         /// The previous member epoch.
         previous_member_epoch: i32 [0..],
-        /// 1 when stable, 2 while it revokes tasks, 3 while it waits for other members to revoke.
+        /// The member's state: 1 when stable, 2 while it revokes tasks, 3 while it waits for other members to
+        /// revoke.
         state: i8 [0..],
         /// The assigned active tasks.
         active_tasks: Vec<CurrentTasks> [0..],

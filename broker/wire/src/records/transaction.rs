@@ -26,7 +26,7 @@ schema! {
         producer_id: ProducerId [0..],
         /// The previous producer id, whose epochs were exhausted.
         previous_producer_id: ProducerId [1.., tag 0] = ProducerId::NONE,
-        /// The next producer id, if this one's epochs are exhausted.
+        /// The next producer id, if the epochs of `producer_id` are exhausted.
         next_producer_id: ProducerId [1.., tag 1] = ProducerId::NONE,
         /// The producer epoch.
         producer_epoch: ProducerEpoch [0..],
@@ -50,7 +50,7 @@ schema! {
     pub struct TransactionPartitions {
         /// The topic.
         topic: StrBytes [0..],
-        /// Its partitions.
+        /// The partition indexes.
         partition_ids: Vec<i32> [0..],
     }
 }

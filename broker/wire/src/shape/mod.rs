@@ -119,7 +119,7 @@ impl Walk {
         Ok(())
     }
 
-    /// A length, with 0 for null.
+    /// Reads a length prefix and checks it against the remaining input. Null counts as 0.
     fn length(&self, width: Width, input: &mut &[u8]) -> Result<usize, ShapeError> {
         let length = get_length(width, self.layout, input)?.unwrap_or_default();
         if length > input.len() { Err(ShapeError::Length) } else { Ok(length) }

@@ -44,7 +44,7 @@ pub(super) struct Field {
     pub(super) kind: Type,
 }
 
-/// `None` for an API that Kafka does not have.
+/// Looks up the layout of a request or response. Returns `None` for an API that Kafka does not define.
 pub(super) fn find(api_key: i16, is_request: bool) -> Option<&'static Message> {
     MESSAGES.get(&(api_key, is_request))
 }

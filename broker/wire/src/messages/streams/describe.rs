@@ -65,13 +65,13 @@ schema! {
     pub struct DescribedSubtopology {
         /// The subtopology id.
         subtopology_id: StrBytes [0..],
-        /// The user's topics that it reads.
+        /// The source topics that the subtopology reads.
         source_topics: Vec<StrBytes> [0..],
-        /// The internal topics that it writes.
+        /// The repartition topics that the subtopology writes.
         repartition_sink_topics: Vec<StrBytes> [0..],
-        /// The changelogs of its state stores.
+        /// The changelog topics of the subtopology's state stores.
         state_changelog_topics: Vec<TopicInfo> [0..],
-        /// The internal topics that it reads.
+        /// The repartition topics that the subtopology reads.
         repartition_source_topics: Vec<TopicInfo> [0..],
     }
 
@@ -105,7 +105,7 @@ schema! {
         assignment: Assignment [0..],
         /// The target assignment.
         target_assignment: Assignment [0..],
-        /// Whether it uses the classic protocol.
+        /// Whether the member uses the classic protocol.
         is_classic: bool [0..],
     }
 

@@ -27,9 +27,9 @@ schema! {
         topology: Option<Topology> [0..],
         /// The active tasks that the member owns.
         active_tasks: Option<Vec<TaskIds>> [0..],
-        /// The standby tasks that it owns.
+        /// The standby tasks that the member owns.
         standby_tasks: Option<Vec<TaskIds>> [0..],
-        /// The warm-up tasks that it owns.
+        /// The warm-up tasks that the member owns.
         warmup_tasks: Option<Vec<TaskIds>> [0..],
         /// The process id of the Streams instance that runs the member.
         process_id: Option<StrBytes> [0..],
@@ -65,7 +65,7 @@ schema! {
         task_offset_interval_ms: i32 [0..],
         /// The lag up to which a task's state counts as caught up.
         acceptable_recovery_lag: i64 [1..] = -1,
-        /// Conditions that the member must know of.
+        /// Group conditions to report to the member, such as missing source topics.
         status: Option<Vec<Status>> [0..] = Some(Vec::new()),
         /// The assigned active tasks; null if the assignment is unchanged.
         active_tasks: Option<Vec<TaskIds>> [0..],
@@ -77,7 +77,7 @@ schema! {
         topology_description_required: bool [1..],
         /// The version of the endpoint information.
         endpoint_information_epoch: i32 [0..],
-        /// The endpoint information; null if the member has this version.
+        /// The partitions served by each interactive query endpoint; null if the member's copy is current.
         partitions_by_user_endpoint: Option<Vec<EndpointToPartitions>> [0..],
     }
 
@@ -93,9 +93,9 @@ schema! {
     pub struct EndpointToPartitions {
         /// The endpoint.
         user_endpoint: Endpoint [0..],
-        /// The partitions of its active tasks.
+        /// The partitions of the member's active tasks.
         active_partitions: Vec<TopicPartitions> [0..],
-        /// The partitions of its standby and warm-up tasks.
+        /// The partitions of the member's standby and warm-up tasks.
         standby_partitions: Vec<TopicPartitions> [0..],
     }
 

@@ -38,7 +38,7 @@ schema! {
         source_topics: Vec<StrBytes> [0..],
         /// Regular expressions that match additional source topics.
         source_topic_regex: Vec<StrBytes> [0..],
-        /// The changelogs of its state stores.
+        /// The changelog topics of the subtopology's state stores.
         state_changelog_topics: Vec<TopicInfo> [0..],
         /// The repartition topics that the subtopology writes.
         repartition_sink_topics: Vec<StrBytes> [0..],
@@ -66,7 +66,7 @@ schema! {
         partitions: i32 [0..],
         /// The replication factor; 0 for the cluster's default.
         replication_factor: i16 [0..],
-        /// The configs to create it with.
+        /// The configs to create the topic with.
         topic_configs: Vec<KeyValue> [0..],
     }
 

@@ -60,15 +60,15 @@ schema! {
     pub struct DelegationTokenRecord(versions 0..=0, flexible 0..) {
         /// The token's owner.
         owner: String [0..],
-        /// The principal that requested it.
+        /// The principal that requested the token.
         requester: String [0..],
-        /// The principals that may renew it.
+        /// The principals that may renew the token.
         renewers: Vec<String> [0..],
         /// The issue time.
         issue_timestamp: i64 [0..],
-        /// The time beyond which it cannot be renewed.
+        /// The time beyond which the token cannot be renewed.
         max_timestamp: i64 [0..],
-        /// The expiry time, unless it is renewed.
+        /// The token's expiry time, unless it is renewed.
         expiration_timestamp: i64 [0..],
         /// The token id.
         token_id: String [0..],

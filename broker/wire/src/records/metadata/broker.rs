@@ -12,19 +12,19 @@ schema! {
         broker_id: BrokerId [0..],
         /// Left from the migration off ZooKeeper; always false now.
         is_migrating_zk_broker: bool [2..],
-        /// Recreated at each start of the process.
+        /// A random id that changes each time the process starts.
         incarnation_id: Uuid [0..],
         /// The broker epoch.
         broker_epoch: BrokerEpoch [0..],
-        /// Its advertised listeners.
+        /// The node's advertised listeners.
         end_points: Vec<Endpoint> [0..],
-        /// The feature levels that it can run with.
+        /// The feature levels that the node supports.
         features: Vec<SupportedFeature> [0..],
-        /// Its `broker.rack`.
+        /// The broker's `broker.rack`.
         rack: Option<String> [0..],
         /// A fenced broker cannot lead or join an ISR.
         fenced: bool [0..] = true,
-        /// Whether it has started a controlled shutdown.
+        /// Whether the broker has started a controlled shutdown.
         in_controlled_shutdown: bool [1..],
         /// The online log directories (KIP-858).
         log_dirs: Vec<DirectoryId> [3.., tag 0],
@@ -76,13 +76,13 @@ schema! {
     pub struct RegisterControllerRecord(versions 0..=0, flexible 0..) {
         /// The controller id.
         controller_id: BrokerId [0..],
-        /// Recreated at each start of the process.
+        /// A random id that changes each time the process starts.
         incarnation_id: Uuid [0..],
         /// Left from the migration off ZooKeeper.
         zk_migration_ready: bool [0..],
-        /// Its advertised listeners.
+        /// The node's advertised listeners.
         end_points: Vec<Endpoint> [0..],
-        /// The feature levels that it can run with.
+        /// The feature levels that the node supports.
         features: Vec<SupportedFeature> [0..],
     }
 

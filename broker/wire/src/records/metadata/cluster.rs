@@ -12,7 +12,7 @@ schema! {
         resource_name: String [0..],
         /// The config's key.
         name: String [0..],
-        /// Its value, or null when it is removed.
+        /// The config's value, or null to remove the config.
         value: Option<String> [0..],
     }
 
@@ -54,7 +54,7 @@ schema! {
 
     /// Left from the migration off ZooKeeper.
     pub struct ZkMigrationStateRecord(versions 0..=0, flexible 0..) {
-        /// 0 for none.
+        /// The ZooKeeper migration state; 0 if there was no migration.
         zk_migration_state: i8 [0..],
     }
 }

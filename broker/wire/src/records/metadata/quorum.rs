@@ -23,13 +23,13 @@ schema! {
 
     /// One voter.
     pub struct VoterRecord {
-        /// Its `node.id`.
+        /// The voter's `node.id`.
         voter_id: BrokerId [0..],
-        /// The directory of its log.
+        /// The id of the voter's metadata log directory.
         voter_directory_id: DirectoryId [0..],
-        /// Its advertised listeners.
+        /// The voter's advertised listeners.
         endpoints: Vec<VoterEndpoint> [0..],
-        /// The levels of `kraft.version` that it supports.
+        /// The levels of `kraft.version` that the voter supports.
         k_raft_version_feature: KRaftVersions [0..],
     }
 

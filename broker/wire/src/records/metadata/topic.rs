@@ -6,7 +6,7 @@ use crate::records::schema::schema;
 schema! {
     /// A topic has been created; its partitions follow.
     pub struct TopicRecord(versions 0..=0, flexible 0..) {
-        /// Its name.
+        /// The topic name.
         name: TopicName [0..],
         /// The topic id.
         topic_id: TopicId [0..],
@@ -20,9 +20,9 @@ schema! {
 
     /// The whole state of one partition.
     pub struct PartitionRecord(versions 0..=2, flexible 0..) {
-        /// Its index in the topic.
+        /// The partition index.
         partition_id: i32 [0..] = -1,
-        /// Its topic.
+        /// The topic id.
         topic_id: TopicId [0..],
         /// The assigned replicas, the preferred leader first.
         replicas: Vec<BrokerId> [0..],
@@ -36,9 +36,9 @@ schema! {
         leader: BrokerId [0..] = BrokerId(-1),
         /// 1 after an unclean election, until the leader has recovered.
         leader_recovery_state: i8 [0.., tag 0],
-        /// Grows with each new leader.
+        /// The leader epoch, incremented when the leader changes.
         leader_epoch: LeaderEpoch [0..] = LeaderEpoch(-1),
-        /// Grows with each change of the partition.
+        /// The partition epoch, incremented on every change to the partition.
         partition_epoch: i32 [0..] = -1,
         /// The log directory of each replica, in the order of `replicas` (KIP-858).
         directories: Vec<DirectoryId> [1..],
@@ -50,9 +50,9 @@ schema! {
 
     /// Changes part of a partition's state. Null fields are unchanged.
     pub struct PartitionChangeRecord(versions 0..=2, flexible 0..) {
-        /// Its index in the topic.
+        /// The partition index.
         partition_id: i32 [0..] = -1,
-        /// Its topic.
+        /// The topic id.
         topic_id: TopicId [0..],
         /// The replicas in sync.
         isr: Option<Vec<BrokerId>> [0.., tag 0],
