@@ -38,7 +38,7 @@ pub(super) struct DiskOptions {
     model: Option<Model>,
 }
 
-/// Options that have been checked.
+/// The validated form of `DiskOptions`.
 pub(super) struct Disk {
     limits: Limits,
     model: Option<Model>,

@@ -148,7 +148,7 @@ pub(super) fn events(target: &mut Target, follow: bool, json: bool) -> Result<()
         for event in events {
             let missed = event.number - after - 1;
             if missed > 0 {
-                // The reader must know that the list is incomplete.
+                // Warn the user that the printed list of events is incomplete.
                 tracing::warn!("{missed} events were dropped because they were not read fast enough");
             }
             after = event.number;

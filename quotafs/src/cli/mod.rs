@@ -212,7 +212,8 @@ struct Target {
 impl Target {
     fn of(path: &Path, control: Option<&Path>) -> Result<Self, Failure> {
         let found = find_mount(path)?;
-        // Within `quotafs run --over`, the socket is not beside the mount point.
+        // Prefer the control socket from the environment: under `quotafs run --over`, it is not next to the mount
+        // point.
         let is_own =
             std::env::var_os(DIRECTORY_VARIABLE).is_some_and(|directory| directory == found.mountpoint);
         let inherited = std::env::var_os(SOCKET_VARIABLE).filter(|_| is_own).map(PathBuf::from);

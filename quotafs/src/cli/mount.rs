@@ -159,7 +159,7 @@ fn serve(
 
     let quota = limits.bytes.map_or_else(|| "no quota".to_owned(), |bytes| Size(bytes).to_string());
     writeln!(io::stdout(), "{} is mounted on {} with {quota}", backing.display(), mountpoint.display())?;
-    // For a unit of `Type=notify`; does nothing elsewhere.
+    // Tell systemd that the mount is ready. This is a no-op outside a `Type=notify` unit.
     sd_notify::notify(&[NotifyState::Ready]).context("tell systemd")?;
     if detached {
         let null = std::fs::OpenOptions::new().read(true).write(true).open("/dev/null")?;
@@ -170,7 +170,7 @@ fn serve(
     let reply = serve_until_unmounted(&mut mount, &mut signals, &end, &stops);
     server.remove_socket();
     if let Some(reply) = reply {
-        // The client may have disconnected.
+        // Ignore a failed send: the client may have disconnected.
         let _ = reply.send(Ok(()));
     }
     drop(server);

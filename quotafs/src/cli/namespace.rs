@@ -43,8 +43,8 @@ impl IdentityMaps {
     }
 }
 
-/// Without root and without a privileged `fusermount3`, a process can mount in a user namespace of its own.
-/// To be called before any thread is started.
+/// Enters a new user and mount namespace if that is the only way to mount, because the process is not root and
+/// `fusermount3` is not setuid. Must be called before any thread is started.
 pub(super) fn prepare_to_mount() {
     if !geteuid().is_root()
         && !fusermount().is_some_and(|helper| helper.uid() == 0 && helper.mode() & libc::S_ISUID != 0)
@@ -64,7 +64,7 @@ pub(super) fn bind_over(command: &mut Command, mountpoint: &Path, directory: &Pa
     let bind_over = move || {
         // Only an errno reaches the parent, so use one that is distinct from those of `exec`.
         maps.enter().and_then(|()| mount_bind(&*mountpoint, &*directory)).map_err(|_| BIND_FAILED)?;
-        // The working directory may lie below the new mount.
+        // Re-enter the working directory, because the new mount may cover it.
         Ok(chdir(&*origin)?)
     };
     // SAFETY: the closure only makes system calls, and neither allocates nor takes a lock.

@@ -151,10 +151,11 @@ fn wait(child: &mut Child, signals: &mut Signals, faults: &Faults) -> Result<u8,
             return Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(OWN_FAILURE));
         }
         for signal in signals.wait().filter(|signal| *signal != SIGCHLD) {
-            // The terminal sends keyboard signals to the whole foreground process group.
+            // Do not forward keyboard signals: the terminal already sent them to the whole foreground process
+            // group.
             let is_delivered = matches!(signal, SIGINT | SIGQUIT) && is_in_foreground();
             if let Some(signal) = Signal::from_named_raw(signal).filter(|_| !is_delivered) {
-                // The child may already have exited.
+                // Ignore the error: the child may already have exited.
                 let _ = kill_process(Pid::from_child(child), signal);
             }
             // Remove the rules that delay or hang calls: a process blocked in a FUSE call cannot handle the

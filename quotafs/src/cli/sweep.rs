@@ -128,7 +128,7 @@ impl Sweep {
         }
 
         let mut sweep = sweep::Sweep::new(Step::command(self.command), Step::shell(self.check));
-        // A name without a slash was found in PATH.
+        // Use the executable's full path in replay commands, unless it was started by name through PATH.
         let is_path = std::env::args_os().next().is_some_and(|name| name.as_encoded_bytes().contains(&b'/'));
         if let Some(program) = std::env::current_exe().ok().filter(|_| is_path) {
             sweep.program = program.to_string_lossy().into_owned();
@@ -148,7 +148,7 @@ impl Sweep {
     }
 }
 
-/// The bar is drawn only on a terminal.
+/// Creates the sweep's progress bar, which is drawn only on a terminal.
 fn progress_bar() -> ProgressBar {
     let style = ProgressStyle::with_template("{wide_bar} {pos}/{len} points, {msg}, {eta} left");
     let bar = ProgressBar::no_length().with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));

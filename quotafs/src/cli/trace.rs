@@ -106,7 +106,7 @@ impl Printer {
         })
     }
 
-    /// Returns whether the output still has a reader.
+    /// Prints `operations`. Returns whether the output still has a reader.
     fn print(&mut self, operations: &[Traced]) -> io::Result<bool> {
         let mut text = String::new();
         for traced in operations {

@@ -39,8 +39,8 @@ fn table() -> io::Result<Vec<Entry>> {
     Ok(table.split(|byte| *byte == b'\n').filter_map(parse).collect())
 }
 
-/// See proc_pid_mountinfo(5): the mount point is the fifth field, and the type and source follow a single
-/// hyphen. By libfuse's convention, the source may have a `subtype#` prefix.
+/// Parses a line of proc_pid_mountinfo(5): the mount point is the fifth field, and the type and source follow a
+/// single hyphen. By libfuse's convention, the source may have a `subtype#` prefix.
 fn parse(line: &[u8]) -> Option<Entry> {
     let path = |bytes: &[u8]| PathBuf::from(OsStr::from_bytes(bytes));
     let mut fields = line.split(|byte| *byte == b' ');
@@ -59,7 +59,7 @@ fn parse(line: &[u8]) -> Option<Entry> {
     })
 }
 
-/// Spaces, tabs, newlines, backslashes and hashes are written in octal.
+/// Decodes the octal escapes that mountinfo uses for spaces, tabs, newlines, backslashes and hashes.
 fn unescape(field: &[u8]) -> Vec<u8> {
     let mut bytes = field.iter().copied();
     let mut found = Vec::with_capacity(field.len());

@@ -85,7 +85,8 @@ pub enum Request {
 pub(crate) enum InternalRequest {
     /// Make everything durable.
     Sync,
-    /// The operations since this connection's last such request; waits up to `wait_ms` for one.
+    /// Returns the filesystem operations since this connection's previous `Trace`, waiting up to `wait_ms` if
+    /// there are none.
     Trace { wait_ms: u64 },
 }
 

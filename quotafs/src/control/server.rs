@@ -28,7 +28,7 @@ const REQUEST_BYTES_MAX: u64 = 1 << 20;
 /// The time that clients have to read their last responses at unmount.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The backoff when there is no descriptor for another connection.
+/// The backoff after `accept` fails, for example because the process is out of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// A request to unmount.
@@ -99,7 +99,7 @@ impl Server {
     /// Unlinks the socket file. Existing connections stay open.
     pub fn remove_socket(&mut self) {
         if let Some(path) = self.path.take() {
-            // The file may already have been removed.
+            // Ignore the error: the file may already have been removed.
             let _ = std::fs::remove_file(path);
         }
     }
@@ -108,7 +108,7 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         self.remove_socket();
-        // Shutting a listening socket down wakes the thread that accepts.
+        // Shut down the listening socket to wake the thread that is blocked in `accept`.
         let _ = shutdown(&self.shared.listener, Shutdown::Both);
         if self.listening.take().is_some_and(|thread| thread.join().is_err()) {
             tracing::error!("the thread of the control socket panicked");
@@ -228,7 +228,8 @@ impl Shared {
         }
     }
 
-    /// The operation rate covers the time since the previous status request, or since the mount.
+    /// Returns the mount's status. The operation rate covers the time since the previous status request, or since
+    /// the mount.
     fn status(&self) -> rustix::io::Result<Status> {
         let mut status = self.volume.status()?;
         let mut rate = self.rate.lock();

@@ -68,7 +68,7 @@ impl Attributes {
         }
     }
 
-    /// Each inode with its durable attributes.
+    /// Removes and returns all tracked inodes, each with its last synced attributes.
     pub(super) fn take_all(&self) -> Vec<(Pin, SavedAttributes)> {
         self.unsynced.lock().drain().map(|(_, unsynced)| (unsynced.inode, unsynced.durable)).collect()
     }

@@ -1,4 +1,4 @@
-//! The unsynced changes of a snapshot, each of which a power loss keeps or loses.
+//! Lists a filesystem snapshot's unsynced changes. A simulated power loss keeps or loses each change.
 //!
 //! A crash state is a slice that says for each change whether it is lost.
 
@@ -74,7 +74,7 @@ impl FileOutcome {
     }
 }
 
-/// The effect of a crash state.
+/// The directory entries and files to revert for one combination of lost changes.
 #[derive(Debug, Default)]
 pub(super) struct State<'a> {
     /// The entries that revert to their previous inode, by directory.
@@ -243,7 +243,7 @@ impl Changes {
         state
     }
 
-    /// The paths that a crash state affects. The sizes are not measured.
+    /// Lists the paths affected by the changes marked in `lost`, without computing byte counts.
     pub(crate) fn loss(&self, lost: &[bool]) -> Loss {
         let mut loss = Loss::default();
         let state = self.state(lost);

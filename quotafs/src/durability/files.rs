@@ -180,7 +180,8 @@ impl Files {
         let extents = allocated_extents(&file)?;
         let end = fstat(&file)?.st_size.unsigned_abs().div_ceil(BLOCK_BYTES);
         let appended = lost.size.div_ceil(BLOCK_BYTES);
-        // The length and the allocation are durable, and new blocks hold zeros.
+        // Treat the file's length and allocation as durable, so newly allocated blocks read as zeros after a power
+        // loss.
         lost.blocks.retain(|block, _| extents.contains(*block));
         let filled = within(&extents, 0..appended).flat_map(|run| lost.allocated.missing(run));
         for block in filled.chain(within(&extents, appended..end)).flatten() {
@@ -217,7 +218,8 @@ impl Files {
         self.unsynced.lock().len()
     }
 
-    /// Visits every changed file with the [`Undo`] that discards what `fate` does not keep.
+    /// Calls `each` for every changed file, with an [`Undo`] that reverts the unsynced changes that `fate` marks
+    /// as lost.
     pub(super) fn undo(
         &self,
         fate: impl Fn(&OwnedFd) -> Fate<'static>,
@@ -296,7 +298,8 @@ impl Unsynced {
         let needed = self.size.max(bytes.end);
         let has_unsynced_tail = within(&self.written, needed / BLOCK_BYTES..u64::MAX).next().is_some();
         let durable_size = if has_unsynced_tail { needed } else { size };
-        // Preallocated blocks that the length now covers read as zeros if their writes are lost.
+        // Record zeros as the durable content of preallocated blocks that are now within the durable length but
+        // have unsynced writes.
         let covered = self.size.div_ceil(BLOCK_BYTES)..durable_size.div_ceil(BLOCK_BYTES);
         for block in within(&self.written, covered).flatten().filter(|block| self.allocated.contains(*block))
         {

@@ -125,14 +125,15 @@ impl Record {
         self.files.sync_all();
     }
 
-    /// A file was renamed over another. ext4 writes its data before it commits the rename.
+    /// Handles a rename over an existing file. The ext4 model makes the renamed file's data durable, because ext4
+    /// flushes it before committing the rename.
     pub(crate) fn replaced_with(&self, id: InodeId) {
         if self.model == Model::Ext4 {
             self.files.take(id);
         }
     }
 
-    /// A descriptor of a file was closed.
+    /// Handles `close`, at which ext4 flushes a file that was truncated to zero and rewritten.
     pub(crate) fn closed(&self, id: InodeId) {
         if self.model == Model::Ext4 {
             self.files.close(id);

@@ -65,7 +65,7 @@ impl Model {
         }
     }
 
-    /// The outcome for the file at a path.
+    /// Decides which unsynced changes to the file at `path` survive a power loss.
     pub(super) fn fate(self, survivors: Survivors, path: &Path) -> Fate<'static> {
         let data = match survivors.data {
             Survives::SomeBlocks(seed) => {
@@ -82,7 +82,7 @@ impl Model {
     }
 }
 
-/// The outcome for one file's unsynced changes.
+/// Which of a file's unsynced changes survive a power loss.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Fate<'a> {
     pub(super) data: Data<'a>,
