@@ -47,13 +47,13 @@ impl Suite {
 }
 
 pub(crate) mod backend {
-    // A type alias would not keep `Unable(..)` valid as a constructor or a pattern.
+    // Use a re-export, because a type alias cannot be used as a tuple constructor or pattern.
     #[deprecated(note = "renamed to `Skip`")]
     pub use crate::backend::Skip as Unable;
 }
 
 pub(crate) mod report {
-    // A type alias would not keep the variants importable.
+    // Use a re-export, because enum variants cannot be imported through a type alias.
     #[deprecated(note = "renamed to `TestOutcome`")]
     pub use crate::report::TestOutcome as Verdict;
 }

@@ -1,6 +1,7 @@
 //! Runs clusters on full and faulty disks, and checks what their clients saw.
 
-// Unlike the standard macros, these ignore a closed pipe, so a command finishes its work and keeps its exit code.
+// Use anstream's print macros, which ignore a closed pipe, so that a command finishes its work and keeps its exit
+// code.
 #[macro_use(eprintln, print, println)]
 extern crate anstream;
 

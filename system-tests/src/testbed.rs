@@ -81,7 +81,7 @@ impl TestBed {
             report,
             view: View::lines(),
         })?;
-        // Tests that run in parallel can start in the same millisecond.
+        // Add a random suffix, because parallel tests can start in the same millisecond.
         let name = format!("plimsoll-failed-{}-{:08x}", suite.record().started_at_ms, rand::random::<u32>());
         suite.report_failures_in(std::env::temp_dir().join(name));
 
@@ -116,7 +116,8 @@ fn run_session(
 pub struct TestCluster<'a> {
     context: &'a TestContext,
     session: Session<'a>,
-    /// Includes the test's steps so far, to which later steps and the final checks refer.
+    /// The scenario's plan, plus the steps that the test has run so far. Later steps and the final checks depend
+    /// on them.
     plan: Plan,
 }
 
@@ -135,7 +136,8 @@ impl TestCluster<'_> {
         let step = plan::parse_step(keys, &self.plan)?;
         let result = self.session.run_step(&step);
         self.plan.steps.push(step);
-        // The test may handle an error and continue, which the watchdog must not take for a stuck teardown.
+        // Tell the watchdog that the test is still running. After a failed step, it would otherwise expect
+        // teardown and report a hang.
         self.context.recorder().resume();
         result
     }

@@ -55,9 +55,9 @@ pub enum WaitError {
 pub enum Probe<T> {
     /// The condition holds.
     Ready(T),
-    /// It can never hold, for this reason.
+    /// The condition can never hold. The text gives the reason.
     Hopeless(String),
-    /// It does not hold yet. The text describes the current state.
+    /// The condition does not hold yet. The text describes the current state.
     NotYet(String),
 }
 

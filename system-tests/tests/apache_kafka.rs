@@ -9,12 +9,12 @@ use system_tests::scenario::{self, Options, Suite};
 use system_tests::target::{ApacheKafka, ClusterSpec};
 use system_tests::view::View;
 
-/// The broker exits when its last log directory is full.
+/// The expected failure message when Apache Kafka exits because its last log directory is full.
 const EXITS: &str = "exited unexpectedly";
 
 /// Each scenario, with a part of its failure message on Apache Kafka.
 const REASONS: &[(&str, &str)] = &[
-    // The space of a deleted topic stays in use.
+    // Apache Kafka does not free a deleted topic's space in a full log directory.
     ("one-directory-fills", "the space is back: timed out"),
     ("ballast", "the ballast is there"),
     ("every-directory-fills", EXITS),

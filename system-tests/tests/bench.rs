@@ -1,4 +1,4 @@
-//! The benchmark's rows run against Plimsoll and report their figures. No speed is asserted.
+//! Checks that each benchmark runs against Plimsoll and reports its measurements. No speed is asserted.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -18,7 +18,7 @@ fn bench(directory: &Path, arguments: &str) -> anyhow::Result<String> {
     Ok(stdout)
 }
 
-/// Runs `rows` at a tiny size, and returns the target and name of each figure.
+/// Runs the benchmarks named in `rows` with very little data, and returns `target/name` for each measurement.
 fn measure(directory: &Path, nodes: u8, rows: &str) -> anyhow::Result<BTreeSet<String>> {
     let size = "--rounds 1 --round-mib 2 --warm-up-mib 0 --latency-time 100ms";
     let disk = directory.display();

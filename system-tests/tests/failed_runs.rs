@@ -85,7 +85,7 @@ fn sigterm_ends_a_run_and_leaves_only_the_report() -> anyhow::Result<()> {
 #[test]
 fn a_failure_is_saved_without_the_report_option() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
-    // `true` formats successfully, and then exits instead of serving.
+    // Use `true` as the broker binary: formatting succeeds, and the server then exits immediately.
     let output = Command::new(RUNNER)
         .args(["run", "ballast"])
         .env("PLIMSOLL", "true")

@@ -1,5 +1,5 @@
-//! Every scenario as a test: those named `soak_…` in the soak profile, the others always. `ci/test` also runs
-//! the default scenarios, so their tests are in the soak profile.
+//! Runs each built-in scenario as a test. Tests named `soak_…` run only in the soak profile. That includes the
+//! default scenarios, which `ci/test` already runs separately.
 
 use std::path::Path;
 

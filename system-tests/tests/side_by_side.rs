@@ -6,7 +6,7 @@ use std::process::Command;
 
 use system_tests::report;
 
-/// A scenario that passes only while the scenario `other` runs too.
+/// Writes a scenario file that passes only if the scenario `other` runs at the same time.
 fn rendezvous_scenario(directory: &Path, name: &str, other: &str) {
     let directory_name = directory.display();
     let text = format!(
@@ -24,7 +24,7 @@ fn rendezvous_scenario(directory: &Path, name: &str, other: &str) {
     fs::write(directory.join(format!("{name}.toml")), text).unwrap();
 }
 
-/// The exit code, standard output and standard error of a run.
+/// Runs `system-tests` and returns its exit code, standard output and standard error.
 fn run(directory: &Path, arguments: &str) -> (Option<i32>, String, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_system-tests"))
         .args(arguments.split_whitespace())

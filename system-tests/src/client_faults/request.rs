@@ -1,4 +1,4 @@
-//! The parts of a request by which faults select it.
+//! Parses the request fields that client faults match on, such as the API, client ID and topics.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -66,7 +66,7 @@ impl<'a> Request<'a> {
         })
     }
 
-    /// Only a Produce request with `acks=0` has no response.
+    /// Whether the client expects a response. True for every request except Produce with `acks=0`.
     pub(super) fn has_response(&self) -> bool {
         self.api.name != "Produce" || self.body.scalar("Acks") != Some(&[0, 0])
     }
@@ -82,7 +82,7 @@ impl<'a> Request<'a> {
             && epoch.and_then(<[u8]>::first_chunk).is_some_and(|epoch| i32::from_be_bytes(*epoch) > 0)
     }
 
-    /// The names or ids of the topics that it lists.
+    /// The names or IDs of the topics in the request.
     pub(super) fn topics(&self) -> Vec<&'a [u8]> {
         let mut topics = Vec::new();
         collect_topics(&self.body, &mut topics);

@@ -1,4 +1,4 @@
-//! Decides what happens to each request, without I/O.
+//! Decides which faults to inject into each client request. Does no I/O.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -45,7 +45,7 @@ impl Drop for Hit {
 pub(super) struct Decision {
     pub(super) handling: Handling,
     pub(super) latency: Duration,
-    /// Whether a fault has reached its `count` with this request.
+    /// Whether this request ended a fault by reaching the fault's limit of `count` affected requests.
     pub(super) ends_fault: bool,
 }
 
@@ -62,7 +62,7 @@ pub(super) enum Handling {
 /// The state of one client connection.
 pub(super) struct Connection {
     node: i32,
-    /// The names or ids of the topics in its fetch session.
+    /// The names or IDs of the topics in the connection's fetch session.
     session_topics: BTreeSet<Vec<u8>>,
 }
 
@@ -166,7 +166,7 @@ impl Rule {
             Effect::Delay(latency) => decision.latency += latency,
             Effect::Reset => decision.handling = Handling::Reset,
             Effect::LoseResponse => decision.handling = Handling::LoseResponse(Hit(Arc::clone(&self.hits))),
-            // A broker, too, closes the connection when a request with `acks=0` fails.
+            // Close the connection, as a broker does when a request with `acks=0` fails.
             Effect::Fail(_) if !request.has_response() => decision.handling = Handling::Reset,
             // Fetch errors are per partition, but an incremental fetch omits partitions. End the fetch session,
             // and inject the error into the full fetch that follows.

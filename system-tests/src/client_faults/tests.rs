@@ -48,7 +48,7 @@ fn is_reset(rules: &mut Rules, frame: &[u8]) -> bool {
     matches!(decide(rules, frame).handling, Handling::Reset)
 }
 
-/// A value with one item in every list.
+/// Builds a sample JSON value for a protocol field, with one item in every array.
 fn sample(field: &Field) -> Value {
     let item = match field.kind {
         Kind::Struct => field.fields.iter().map(|child| (child.name, sample(child))).collect(),
@@ -180,7 +180,8 @@ fn a_star_matches_any_text() {
     assert_eq!(["shop", "*shop", "shop-1*1-producer", "*2*"].map(matches), [false; 4]);
 }
 
-/// The client's and the broker's end of a connection through a proxy with a fault for `orders`.
+/// Connects through a proxy that applies `effect` to requests for the topic `orders`. Returns the client's socket,
+/// the broker's socket and the fault rules.
 async fn connect(effect: Effect) -> (TcpStream, TcpStream, Arc<Mutex<Rules>>) {
     let rules = Arc::new(Mutex::new(rules([ClientFault {
         topic: Some("orders".into()),

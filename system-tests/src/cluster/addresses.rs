@@ -1,4 +1,5 @@
-//! Changes the address at which other nodes reach a node. Clients keep theirs, as behind a load balancer.
+//! Changes a node's inter-broker and controller address. Its client address stays the same, as behind a load
+//! balancer.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -10,7 +11,7 @@ use super::{Cluster, Node};
 use crate::backend::Skip;
 
 impl Node {
-    /// The node's second address. A cluster on the loopback network has a whole /24 for itself.
+    /// An alternate IP address for the node, within the cluster's own loopback /24. `None` on other networks.
     pub(super) fn spare_ip(&self) -> Option<IpAddr> {
         let IpAddr::V4(ip) = self.address.ip() else { return None };
         let [first, second, third, id] = ip.octets();

@@ -13,7 +13,8 @@ use super::properties::{add_internal_listener, move_behind_proxy};
 use super::{Cluster, Node, proxy_runtime};
 use crate::client_faults::{self, ClientFault, Rules};
 
-/// The port of a secure cluster's TLS forwarders when they are behind these proxies, which need plaintext.
+/// The port of the plaintext-to-TLS forwarders in a secure cluster that has fault proxies. The proxies parse
+/// plaintext requests, so they sit in front of the forwarders.
 pub(super) const FORWARDER_PORT: u16 = 29_292;
 
 /// The proxies of one cluster. They stop when this is dropped.
@@ -31,7 +32,7 @@ impl ClientProxies {
         let rules = Arc::default();
         let events = EventSource::default();
         for node in nodes {
-            // Replication must not go through the proxy.
+            // Give replication its own listener, so that it bypasses the proxy.
             add_internal_listener(&mut node.settings, node.peer_ip);
             let front = node.address;
             if let Some(back) = move_behind_proxy(&mut node.settings, front) {
@@ -55,7 +56,7 @@ impl ClientProxies {
     }
 }
 
-/// Updates the faults in the report.
+/// Records the currently active client faults for the test report.
 fn record(events: &EventSource, rules: &Rules) {
     let names = rules.in_effect().map(|(fault, nodes)| match nodes {
         [node] => format!("{fault} on node {node}"),

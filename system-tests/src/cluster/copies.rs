@@ -1,4 +1,4 @@
-//! Copies of a node's disks, as a snapshot or a cloned machine has them.
+//! Copies a node's disks to simulate a disk snapshot or a cloned machine.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -99,8 +99,8 @@ impl CopiedNode {
 }
 
 impl Cluster {
-    /// Restores a snapshot of every node at a new address, and updates `controller.quorum.voters`. Returns the
-    /// copies and an operator for them.
+    /// Starts a clone of every node at a new address, with `controller.quorum.voters` updated. Returns the clones
+    /// and an admin client for them.
     pub(crate) fn restore_beside(&self) -> anyhow::Result<(Vec<CopiedNode>, Operator)> {
         let hosts = self.nodes.iter().map(Node::host_for_copy).collect::<anyhow::Result<Vec<_>>>()?;
         let placed = || self.nodes.iter().zip(&hosts);
@@ -119,7 +119,7 @@ impl Cluster {
 }
 
 impl Disk {
-    /// Copies all files except the filler file to an empty disk on the same machine, and syncs them.
+    /// Copies and syncs all files to an empty disk on the same machine, except the file that `fill` wrote.
     pub(crate) fn copy_to(&self, target: &Self) -> anyhow::Result<()> {
         ensure!(!target.hangs(), "{} hangs", target.name);
         let _suspension = (!self.hangs()).then(|| self.suspend_blocking_faults()).transpose()?;

@@ -20,7 +20,7 @@ const CHUNKS_IN_FLIGHT: usize = 256;
 pub(crate) struct DelayProxy(TcpListener);
 
 impl DelayProxy {
-    /// Takes over the controller address of a stopped node, and configures the node to listen behind it.
+    /// Starts a proxy on a stopped node's controller address, and moves the node's listener behind the proxy.
     pub(crate) fn before_controller(node: &mut Node, round_trip: Duration) -> anyhow::Result<Self> {
         let client = node.address;
         if !client.ip().is_loopback() {
@@ -33,7 +33,7 @@ impl DelayProxy {
         let proxy = Self(listener.try_clone()?);
         thread::spawn(move || {
             for inbound in listener.incoming().map_while(Result::ok) {
-                // While the node is down, the peer sees its connection close.
+                // Ignore the error: if the node is down, the peer just sees its connection close.
                 let _ = connect(inbound, back, round_trip / 2);
             }
         });
@@ -54,7 +54,8 @@ fn connect(inbound: TcpStream, target: SocketAddr, delay: Duration) -> io::Resul
     forward(outbound, inbound, delay)
 }
 
-/// Copies one direction. Reading continues while earlier chunks wait, so that delays do not add up.
+/// Forwards bytes from `from` to `to` after `delay`. Reading continues while earlier chunks wait, so that delays
+/// do not add up.
 fn forward(mut from: TcpStream, mut to: TcpStream, delay: Duration) -> io::Result<()> {
     to.set_nodelay(true)?;
     let (sender, receiver) = mpsc::sync_channel(CHUNKS_IN_FLIGHT);

@@ -55,7 +55,7 @@ impl Drop for Suspension<'_> {
     }
 }
 
-/// Whether a rule can block a call.
+/// Whether a fault rule can delay or hang a filesystem call.
 pub(crate) const fn is_blocking(rule: &Rule) -> bool {
     use Effect::{
         BytesPerSecond, DelayMs, DelayNormalMs, DelayParetoMs, DelayUniformMs, Hang, OperationsPerSecond,
@@ -159,8 +159,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Like [`Self::set_faults`], but the check for rules that never fired keeps tracking the removed rules. Used
-    /// to suspend rules temporarily.
+    /// Like [`Self::set_faults`], but for suspending rules temporarily: a removed rule is still reported if it
+    /// never fires.
     fn replace_rules(&self, rules: Vec<Rule>) -> anyhow::Result<()> {
         if let Some(log) = self.rule_log.get() {
             // Removing a rule discards its hit count, so read the counts first.
@@ -181,7 +181,7 @@ impl Disk {
         self.volume.faults().unwrap_or_else(|| self.rules.lock().clone())
     }
 
-    /// Whether a rule blocks calls until it is removed.
+    /// Whether a `Hang` fault is active, which blocks filesystem calls until the fault is removed.
     pub(crate) fn hangs(&self) -> bool {
         self.faults().iter().any(|rule| rule.effect == Effect::Hang)
     }
@@ -290,7 +290,7 @@ impl Disk {
     /// When something cannot be removed.
     pub fn clear(&self) -> anyhow::Result<()> {
         const ALL: &str = "* .[!.]*";
-        // A running node creates files meanwhile, so a directory may not be empty when its turn comes.
+        // Retry, because `rm` fails if a running node creates a file in a directory that is being removed.
         const PASSES_MAX: usize = 20;
         let mut removed = self.remove(ALL);
         for _ in 1..PASSES_MAX {

@@ -1,4 +1,4 @@
-//! Tells the recorder when the outages and faults of a node or a disk begin and end.
+//! Records the start and end times of node outages and disk faults for the test report.
 
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
@@ -47,7 +47,7 @@ impl EventSource {
         }
     }
 
-    /// Begins or ends a fault. Repeating a call changes nothing.
+    /// Records the start or end of the fault `name`. Idempotent.
     pub(crate) fn set(&self, name: &str, is_in_effect: bool) {
         self.update(|log, subject, now_s| {
             if is_in_effect {
@@ -66,7 +66,8 @@ impl EventSource {
         });
     }
 
-    /// Replaces the faults whose names start with `prefix` by one for each suffix.
+    /// Records a fault named `prefix` + suffix as active for each suffix, and ends all other faults with that
+    /// prefix.
     pub(crate) fn replace(&self, prefix: &str, suffixes: impl IntoIterator<Item = String>) {
         let names: Vec<_> = suffixes.into_iter().map(|suffix| format!("{prefix}{suffix}")).collect();
         self.update(|log, subject, now_s| {
@@ -172,7 +173,7 @@ impl Process for WatchedProcess {
 
 impl Drop for WatchedProcess {
     fn drop(&mut self) {
-        // The caller relies on the process being gone afterwards, so the polling thread must not keep it.
+        // Take the process away from the polling thread and drop it here, so that it is gone when this returns.
         let state = self.shared.lock().take();
         drop(state);
     }

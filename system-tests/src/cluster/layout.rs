@@ -16,7 +16,7 @@ pub struct Layout {
     pub directories_bytes: Vec<u64>,
     /// The size of the disk that holds a node's metadata.
     pub metadata_bytes: u64,
-    /// Whether the directories are plain directories, without a size, to measure speed.
+    /// Whether to use ordinary directories instead of size-limited filesystems, for benchmarks.
     pub plain: bool,
     /// Whether nodes have small segments and short timeouts in place of their defaults.
     pub quick: bool,
@@ -26,7 +26,7 @@ pub struct Layout {
     pub clocks: bool,
     /// Whether the disks can simulate a power loss.
     pub power_loss: bool,
-    /// The ballast size, for brokers that have one.
+    /// The size of the ballast (a file that reserves space for a full disk), for brokers that support it.
     pub ballast_bytes: u64,
     /// Properties for every node, on top of those that the runner sets.
     pub properties: BTreeMap<String, String>,
@@ -64,7 +64,7 @@ impl Layout {
         self
     }
 
-    /// The backing for a disk of `bytes`.
+    /// The kind of storage to use for a disk of `bytes`: a plain directory or a size-limited filesystem.
     pub(super) const fn medium(&self, bytes: u64) -> Medium {
         if self.plain { Medium::Folder } else { Medium::Quota { bytes, power_loss: self.power_loss } }
     }

@@ -32,7 +32,8 @@ pub(super) struct LinkProxies {
 }
 
 impl LinkProxies {
-    /// Takes over the addresses of nodes that have not started, and configures them to listen behind the proxies.
+    /// Starts proxies on the nodes' addresses, and moves the nodes' listeners behind the proxies. Call this before
+    /// the nodes start.
     pub(super) fn start(nodes: &mut [Node]) -> anyhow::Result<Self> {
         let runtime = proxy_runtime()?;
         let (isolated, receiver) = watch::channel(Vec::new());
@@ -82,7 +83,7 @@ struct Proxy {
 impl Proxy {
     async fn serve(self, listener: TcpListener) {
         while let Ok((inbound, _)) = listener.accept().await {
-            // After an error, the peer sees its connection close.
+            // Errors are ignored: the peer just sees its connection close.
             tokio::spawn(self.clone().connect(inbound));
         }
     }
@@ -117,7 +118,7 @@ impl Link {
         let mut buffer = vec![0; CHUNK_BYTES];
         loop {
             let read = from.read(&mut buffer).await;
-            // A network partition holds back EOF and errors as well as data.
+            // Wait before looking at the read's result: a network partition delays EOF and errors as well as data.
             self.wait_until_up().await?;
             match read? {
                 0 => return Ok(()),
@@ -148,7 +149,7 @@ mod tests {
 
     use super::*;
 
-    /// A proxy in front of node 1. The test answers the proxy's socket owner lookups.
+    /// A proxy in front of node 1. The test tells the proxy, via `lookups`, which node opened each connection.
     struct Fixture {
         front: SocketAddr,
         lookups: mpsc::Receiver<Lookup>,
@@ -165,7 +166,8 @@ mod tests {
             Self { front, lookups, isolated }
         }
 
-        /// Connects and sends one byte. Returns both ends and the unanswered lookup.
+        /// Connects through the proxy and sends one byte. Returns both sockets and the proxy's pending query for
+        /// which node opened the connection.
         async fn send(&mut self, node: &TcpListener, byte: u8) -> (TcpStream, TcpStream, Lookup) {
             let mut peer = TcpStream::connect(self.front).await.unwrap();
             peer.write_u8(byte).await.unwrap();
@@ -176,7 +178,8 @@ mod tests {
 
     #[tokio::test]
     async fn attempts_to_reach_a_down_node_cause_no_lookup() {
-        // A port that is bound but not listening refuses connections, and no other test can take it.
+        // Simulate a stopped node with a bound but not listening port: it refuses connections, and no other test
+        // can take it.
         let down = TcpSocket::new_v4().unwrap();
         down.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let mut proxy = Fixture::new(down.local_addr().unwrap()).await;

@@ -16,7 +16,7 @@ pub(super) fn scrape(broker: IpAddr) -> io::Result<String> {
     get(broker, "/metrics")
 }
 
-/// The whole response to an HTTP request.
+/// Sends an HTTP GET to the broker's metrics port and returns the response, including headers.
 pub(super) fn get(broker: IpAddr, path: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect_timeout(&SocketAddr::new(broker, PORT), TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;

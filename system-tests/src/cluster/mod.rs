@@ -59,7 +59,7 @@ use watch::Watch;
 /// The number of log lines shown for a node that exited.
 const LOG_TAIL_LINES: usize = 12;
 
-/// The highest id of a broker. The next one is that of the separate controller.
+/// The highest broker ID. The next ID is reserved for the controller-only node.
 pub(crate) const NODES_MAX: u8 = CONTROLLER_ID - 1;
 /// The maximum number of log directories per node. Each directory is a mount with its own threads.
 pub(crate) const DIRECTORIES_MAX: u8 = 32;
@@ -82,7 +82,7 @@ pub(crate) struct Features {
     pub(crate) remote_storage: bool,
     /// Brokers replicate through a listener of their own, so that its address can change.
     pub(crate) internal_listener: bool,
-    /// Nodes reach each other by name. It needs `internal_listener` and network namespaces.
+    /// Nodes reach each other by host name. Requires `internal_listener` and network namespaces.
     pub(crate) names: bool,
 }
 
@@ -129,7 +129,8 @@ impl Cluster {
         let mut members: Vec<_> = layout.node_ids().map(|id| (id, role, &spec.brokers)).collect();
         members.extend(spec.controller.as_ref().map(|target| (CONTROLLER_ID, Role::Controller, target)));
         let ids: Vec<_> = members.iter().map(|(id, _, _)| *id).collect();
-        // The TLS forwarders cannot listen in the nodes' namespaces.
+        // A secure cluster uses proxies instead of network namespaces, because the runner's TLS forwarders cannot
+        // listen inside a node's namespace.
         let has_proxies =
             layout.links && !spec.backend.has_links() && (features.link_proxies || features.secure);
         let backend =
@@ -266,7 +267,7 @@ impl Cluster {
         self.store.as_mut()
     }
 
-    /// The nodes that [`Self::close_controller_ports`] has selected.
+    /// The nodes whose controller listener is blocked by [`Self::close_controller_ports`].
     pub(crate) fn firewalled(&self) -> &[i32] {
         &self.firewalled
     }
@@ -493,8 +494,8 @@ fn proxy_runtime() -> anyhow::Result<tokio::runtime::Runtime> {
     builder.worker_threads(2).thread_name("proxy").enable_all().build().context("starting the proxies")
 }
 
-/// An id as Kafka writes them: 16 bytes in URL-safe base64. The last character carries only two bits: `A` has
-/// none set.
+/// Generates a random Kafka UUID: 16 bytes in URL-safe base64. The last character is fixed to `A`, because its
+/// four padding bits must be zero.
 fn random_id() -> String {
     use rand::distr::{Alphanumeric, SampleString as _};
     Alphanumeric.sample_string(&mut rand::rng(), 21) + "A"

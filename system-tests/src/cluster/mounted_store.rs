@@ -22,7 +22,7 @@ const UNMOUNTED: &str = "unmounted";
 const FULL: &str = "full";
 const BROKEN: &str = "broken";
 
-/// The store of one cluster. The nodes are configured with its mount point.
+/// A cluster's remote storage directory. The nodes are configured with its mount point.
 #[derive(Debug)]
 pub(crate) struct MountedStore {
     /// `None` while it is unmounted.
@@ -65,7 +65,7 @@ impl MountedStore {
         let Some(disk) = self.disk.take() else { return Ok(()) };
         disk.repair()?;
         self.events.set(UNMOUNTED, true);
-        // A plain unmount would fail while a node has an object open.
+        // Unmount lazily, because a plain unmount would fail while a node has an object open.
         detach(&self.path).context("unmounting the store")
     }
 

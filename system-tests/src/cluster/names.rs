@@ -22,7 +22,8 @@ pub(super) fn with_hosts_file(hosts: &Path, server: &Command) -> Command {
     command
 }
 
-/// Gives the controller and replication listeners a name and a second address, before the nodes first start.
+/// Gives each node's controller and replication listeners a host name and a separate IP address. Call this before
+/// the nodes first start.
 pub(super) fn assign(nodes: &mut [Node]) -> anyhow::Result<()> {
     let named: Vec<_> = nodes.iter().map(|node| (node.address.ip(), node.name())).collect();
     for node in nodes.iter_mut() {
@@ -44,7 +45,7 @@ pub(super) fn assign(nodes: &mut [Node]) -> anyhow::Result<()> {
     publish(nodes)
 }
 
-/// Makes every name resolve to its node's current address.
+/// Rewrites the nodes' hosts files so that each host name resolves to its node's current address.
 fn publish(nodes: &mut [Node]) -> anyhow::Result<()> {
     let mut text = String::from("127.0.0.1 localhost\n");
     for node in &*nodes {

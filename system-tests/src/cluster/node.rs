@@ -27,17 +27,17 @@ const EXIT_INTERVAL: Duration = Duration::from_millis(20);
 pub struct Node {
     // Declared first, so that the process exits before its disks are dropped.
     pub(super) process: Option<Box<dyn Process>>,
-    /// Its `node.id`.
+    /// The node's `node.id`.
     pub id: i32,
-    /// Where clients reach it.
+    /// The address of the node's client listener.
     pub address: SocketAddr,
-    /// Where other nodes reach its controller and replication listeners.
+    /// The IP address of the node's controller and replication listeners.
     pub(super) peer_ip: IpAddr,
-    /// Its `/etc/hosts`, if it has one of its own.
+    /// The file that is bind-mounted as the node's `/etc/hosts`, if any.
     pub(super) hosts_file: Option<PathBuf>,
-    /// Its log directories, each a filesystem of its own size.
+    /// The node's log directories, each on its own size-limited filesystem.
     pub directories: Vec<Disk>,
-    /// The disk that holds its metadata.
+    /// The disk that holds the node's metadata log.
     pub metadata: Disk,
     pub(super) host: Arc<dyn Host>,
     pub(super) target: Arc<dyn Target>,
@@ -89,7 +89,7 @@ impl Node {
         self.format()
     }
 
-    /// A property as configured for the next start.
+    /// The value of a broker property that the node will use at its next start.
     pub(crate) fn setting(&self, key: &str) -> Option<String> {
         self.settings.get(key).cloned()
     }
@@ -186,7 +186,7 @@ impl Node {
             return Ok(None);
         }
         self.signal(Signal::TERM);
-        // A paused process handles no signal.
+        // Resume the process in case it is paused, so that it can handle SIGTERM.
         self.signal(Signal::CONT);
         let asked = Instant::now();
         while self.is_running() && asked.elapsed() < timeout && !wait::is_interrupted() {
@@ -236,7 +236,8 @@ impl Node {
         Ok(())
     }
 
-    /// Makes the running node restore deleted files. A broker without that command is restarted instead.
+    /// Tells the running broker to restore files that were deleted from under it. A broker that has no restore
+    /// command, such as Apache Kafka, is restarted instead.
     ///
     /// # Errors
     /// When a file could not be restored.
@@ -334,7 +335,7 @@ impl Node {
         &self.log
     }
 
-    /// Its log directories, followed by its metadata disk.
+    /// The node's log directories, followed by its metadata disk.
     pub fn disks(&self) -> impl Iterator<Item = &Disk> {
         self.directories.iter().chain([&self.metadata])
     }

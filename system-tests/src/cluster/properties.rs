@@ -1,4 +1,4 @@
-//! A node's `server.properties`: Kafka's names, the same for every target.
+//! Builds a node's `server.properties`. Both Plimsoll and Apache Kafka get Kafka's property names.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -7,7 +7,7 @@ use std::path::Path;
 
 use super::layout::Layout;
 
-/// Where clients connect. Not Kafka's own port, since a host may have a broker already.
+/// The port of the client listener. Not 9092, which another broker on the host may be using.
 pub(super) const CLIENT_PORT: u16 = 29_092;
 /// The port of the controller listener.
 pub(super) const CONTROLLER_PORT: u16 = 29_093;
@@ -145,7 +145,7 @@ pub(super) fn move_behind_proxy(all: &mut Properties, front: SocketAddr) -> Opti
     Some(back)
 }
 
-/// Adds an item to a comma-separated list that lacks it.
+/// Appends `item` to the comma-separated property `key`, unless already present.
 fn append(all: &mut Properties, key: &str, item: &str) {
     let list = all.entry(key.into()).or_default();
     if list.is_empty() {

@@ -26,7 +26,7 @@ pub(crate) enum StoreKind {
     S3,
 }
 
-/// A store. It must outlive the cluster that uses it.
+/// A remote store for tiered storage. It must outlive the cluster that uses it.
 #[derive(Debug)]
 pub(crate) struct RemoteStore {
     // Declared first, so that the server exits before its disk is dropped.
@@ -87,7 +87,7 @@ impl RemoteStore {
         self.disk.events.attach(recorder, Subject::Disk("remote store".into()));
     }
 
-    /// Includes its fault rules in the cluster's check for rules that never fired.
+    /// Includes the store's fault injection rules in the cluster's check that every rule fired.
     pub(crate) fn check_rules_with(&self, cluster: &Cluster) {
         if let Some(log) = cluster.nodes.first().and_then(|node| node.metadata.rule_log.get()) {
             self.disk.rule_log.get_or_init(|| Arc::clone(log));
@@ -113,7 +113,8 @@ impl RemoteStore {
         if self.server.is_none() { self.disk.lose_power() } else { Ok(()) }
     }
 
-    /// The sorted names of the objects that match a shell pattern. MinIO keeps a directory for each.
+    /// The sorted names of the objects that match a shell pattern. Directories match too, because MinIO stores
+    /// each object as a directory.
     pub(crate) fn objects(&self, pattern: &str) -> anyhow::Result<Vec<String>> {
         let found =
             self.disk.output(&format!("find {BUCKET} -path '{pattern}' -prune -printf '%P\\n' | sort"))?;

@@ -35,7 +35,7 @@ impl Drop for RuleLog {
                 self.recorder.say(&format!("  ! fault rule `{name}` never fired"));
             } else {
                 let check = || bail!("it never fired, so it injected nothing");
-                // `attempt` shows and records the error.
+                // Ignore the result: `attempt` has already printed and recorded the error.
                 let _ = self.recorder.attempt(&format!("{RULE_CHECK}`{name}`"), check);
             }
         }
@@ -56,7 +56,7 @@ struct Injection {
 pub(super) struct Injections(Vec<Injection>);
 
 impl Injections {
-    /// Records that these are now the rules of a filesystem.
+    /// Records that `rules` have replaced the fault rules of `filesystem`.
     pub(super) fn set(&mut self, filesystem: &Path, rules: &[Rule]) {
         for injection in self.0.iter_mut().filter(|injection| !rules.contains(&injection.rule)) {
             injection.filesystems.remove(filesystem);

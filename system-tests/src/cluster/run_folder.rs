@@ -18,7 +18,7 @@ pub struct RunFolder {
 }
 
 impl RunFolder {
-    /// Removes what dead runs left in the temporary directory, then makes a new one there.
+    /// Creates a run directory in the system's temporary directory, after removing any left by killed runs.
     ///
     /// # Errors
     /// When no directory can be made or locked.
@@ -32,7 +32,7 @@ impl RunFolder {
         loop {
             let path = parent.join(format!("{PREFIX}{:08x}", rand::random::<u32>()));
             fs::create_dir(&path)?;
-            // Another run's clean-up may remove the directory before it is locked.
+            // Retry if another run's clean-up removes the directory before it is locked.
             match File::open(&path) {
                 Ok(lock) => {
                     lock.lock()?;
@@ -86,7 +86,7 @@ fn remove(path: &Path) {
 /// Unmounts a filesystem, even one that is in use.
 pub(super) fn detach(mount: &Path) -> io::Result<()> {
     match unmount(mount, UnmountFlags::DETACH) {
-        // Only root may unmount directly.
+        // Fall back to `fusermount3`, because only root may unmount directly.
         Err(Errno::PERM) => Command::new("fusermount3").args(["-uqz", "--"]).arg(mount).status().map(drop),
         result => result.map_err(io::Error::from),
     }

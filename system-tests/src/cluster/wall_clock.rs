@@ -54,7 +54,7 @@ impl WallClock {
             .env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
     }
 
-    /// Registers a process that uses this clock, for the clean-up.
+    /// Records the PID of a process that uses this clock, so that its libfaketime files are removed on drop.
     pub(super) fn register_process(&mut self, process: u32) {
         self.processes.push(process);
     }
@@ -68,7 +68,7 @@ impl Drop for WallClock {
             remove.arg(format!("/dev/shm/faketime_shm_{process}"));
             remove.arg(format!("/dev/shm/sem.faketime_sem_{process}"));
         }
-        // Leftover files are harmless.
+        // Ignore a failure to remove the files, since leftovers are harmless.
         let _ = self.host.run(remove);
     }
 }

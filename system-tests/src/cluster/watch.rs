@@ -18,7 +18,7 @@ const DISK_INTERVAL: Duration = Duration::from_millis(200);
 const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 const LEADER_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Watches until it is dropped.
+/// Background threads that sample disk usage, metrics and partition leaders until this is dropped.
 #[derive(Debug)]
 pub(super) struct Watch {
     stop: Arc<AtomicBool>,

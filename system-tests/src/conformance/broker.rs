@@ -1,4 +1,4 @@
-//! The processes under test, and the node that gets the requests.
+//! Starts the brokers for conformance tests, and prepares the broker that receives the test requests.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::path::PathBuf;
@@ -46,7 +46,7 @@ impl Process {
     }
 }
 
-/// The addresses and names of a node whose coordinators are loaded.
+/// A broker that is ready for test requests: its listener addresses and node-specific strings.
 pub(super) struct Broker {
     address: SocketAddr,
     controller: IpAddr,
@@ -87,13 +87,13 @@ impl Broker {
         })
     }
 
-    /// Sends requests for the controller listener to another node.
+    /// Sets the IP address to which controller requests are sent, for a controller on a separate node.
     pub(super) const fn with_controller(mut self, node: IpAddr) -> Self {
         self.controller = node;
         self
     }
 
-    /// The runner puts the controller listener on the port after the broker's.
+    /// The address of `listener`. The controller's port is the broker's port plus one.
     pub(super) const fn address(&self, listener: Listener) -> SocketAddr {
         match listener {
             Listener::Broker => self.address,

@@ -1,4 +1,4 @@
-//! Comparison of two normalized outcomes.
+//! Compares Kafka's and Plimsoll's normalized responses to a request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -47,12 +47,12 @@ pub(super) fn without_messages(value: &Value) -> Value {
     }
 }
 
-/// One place at which two outcomes differ.
+/// One field in which Kafka's and Plimsoll's responses differ.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Difference {
     /// A path such as `Topics[@t].ErrorCode`; empty for the whole outcome.
     pub(super) path: String,
-    /// The value, or `-` for a default or a missing element.
+    /// Kafka's value, or `-` if the field is missing or has its default value.
     pub(super) kafka: String,
     pub(super) plimsoll: String,
 }
@@ -81,7 +81,7 @@ impl fmt::Display for Difference {
     }
 }
 
-/// The differences, with those of error codes first.
+/// Compares two responses and returns their differences, error code differences first.
 pub(super) fn differences(kafka: &Value, plimsoll: &Value) -> Vec<Difference> {
     let mut found = Vec::new();
     let [mut kafka, mut plimsoll] = [kafka, plimsoll].map(without_messages);
@@ -130,7 +130,7 @@ fn collect(path: &str, kafka: Option<&Value>, plimsoll: Option<&Value>, found: &
     }
 }
 
-/// The fields of a structure, or the structures of a list by their keys or positions.
+/// A value's children by path component: an object's fields by name, or an array's elements by key field or index.
 fn children(value: &Value) -> Option<BTreeMap<String, &Value>> {
     if let Some(fields) = value.as_object() {
         return Some(fields.iter().map(|(name, value)| (format!(".{name}"), value)).collect());

@@ -25,11 +25,11 @@ pub(super) struct Finding {
     differences: Vec<Difference>,
     kafka: Value,
     plimsoll: Value,
-    /// For a generated sequence, the steps that lead here, each with its position.
+    /// For a generated sequence, the steps needed to reproduce the difference, each with its index.
     pub(super) needed: Vec<(usize, Step)>,
 }
 
-/// The differences that do not fail a run.
+/// The allowlists of differences from Kafka that do not fail a test run.
 #[derive(Debug, Default)]
 pub(super) struct Lists {
     pub(super) intended: List,
@@ -92,7 +92,7 @@ impl Lists {
     }
 }
 
-/// Describes the first of the findings that have one cause, and names the others.
+/// Formats a group of differences that share a cause: `first` in full, and `others` by name only.
 pub(super) fn report(first: &Finding, others: &[Finding]) -> String {
     let mut text = format!("DIFFERENT {} ({})\n", first.sequence, first.step.origin);
     let mut line = |label: &str, content: &str| {
@@ -116,7 +116,7 @@ pub(super) fn report(first: &Finding, others: &[Finding]) -> String {
     text
 }
 
-/// The parts of `other`'s name, version and alternatives that set it apart from `first`.
+/// A short label for `other`, showing only how its sequence, source line or request differs from `first`.
 fn variant(first: &Finding, other: &Finding) -> String {
     if other.sequence != first.sequence {
         return other.sequence.clone();

@@ -1,11 +1,12 @@
-//! The lists of intended differences and of known faults.
+//! The allowlists of differences from Kafka: intended differences and known bugs.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context as _;
 
-/// A Markdown list in which each reason is followed by its patterns, as ``  - `pattern` ``.
+/// An allowlist of differences from Kafka, parsed from a Markdown list. Each item gives a reason, followed by
+/// sub-items of the form ``  - `pattern` ``.
 #[derive(Debug, Default)]
 pub(super) struct List {
     entries: Vec<Entry>,
@@ -54,8 +55,8 @@ impl List {
     }
 }
 
-/// Matches the whole text. `*` stands for any text, and `(a|b)` for either. Paths are full of the characters
-/// that globs and regular expressions treat as special.
+/// Whether `pattern` matches all of `text`. `*` matches any text, and `(a|b)` either alternative. Globs and
+/// regular expressions are avoided because field paths would need too much escaping.
 fn matches(pattern: &str, text: &str) -> bool {
     if let Some((before, (group, after))) =
         pattern.split_once('(').and_then(|(a, b)| Some((a, b.split_once(')')?)))

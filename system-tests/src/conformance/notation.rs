@@ -89,7 +89,7 @@ pub(super) fn print_fields(fields: &Map<String, Value>) -> Vec<String> {
     fields.iter().map(|(name, value)| format!("{name}={}", print(value))).collect()
 }
 
-/// A string's own text, or the notation of any other value.
+/// Formats a value: a string verbatim, and anything else in the test cases' notation.
 pub(super) fn text(value: &Value) -> String {
     value.as_str().map_or_else(|| print(value), str::to_owned)
 }

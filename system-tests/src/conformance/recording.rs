@@ -14,7 +14,7 @@ use super::script::{Sequence, Step};
 const HEADER: &str =
     "# Apache Kafka's normalized responses, written by `system-tests conformance --record`.\n";
 
-/// The recorded text of each case, by name.
+/// Kafka's recorded responses for each test case, by case name.
 pub(super) struct Recordings(BTreeMap<String, String>);
 
 impl Recordings {
@@ -60,7 +60,7 @@ impl Recordings {
         self.0.insert(sequence.name.clone(), text);
     }
 
-    /// Writes the recordings of `cases`, which drops those of cases that no longer exist.
+    /// Rewrites the recording files with Kafka's responses for `cases`. Recordings of other cases are dropped.
     pub(super) fn write(&self, directory: &Path, cases: &[Sequence]) -> anyhow::Result<()> {
         let mut files = BTreeMap::new();
         for (case, text) in cases.iter().filter_map(|case| Some((case, self.0.get(&case.name)?))) {
@@ -73,7 +73,7 @@ impl Recordings {
     }
 }
 
-/// The name and a checksum of the steps.
+/// The heading of a case's recording: its name and a checksum of its steps, which detects stale recordings.
 fn title(sequence: &Sequence) -> String {
     let steps: String = sequence.steps.iter().map(Step::to_string).collect();
     format!("{} {:08x}", sequence.name, crc_fast::crc32_iscsi(steps.as_bytes()))

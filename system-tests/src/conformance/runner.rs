@@ -1,4 +1,4 @@
-//! Gets the outcomes of sequences from one implementation, or from its recordings.
+//! Gets the responses to a request sequence, either from a running broker or from Kafka's recorded responses.
 
 use std::path::Path;
 
@@ -16,11 +16,11 @@ use crate::target::ClusterSpec;
 
 /// Apache Kafka or Plimsoll.
 pub(super) struct Implementation<'a> {
-    /// The single node that all runners share, if a sequence needs it.
+    /// A standalone broker shared by all test threads. `None` if no selected test needs it.
     pub(super) node: Option<Broker>,
     /// The spec of the cluster that each runner starts, if any sequence needs a cluster.
     pub(super) spec: Option<ClusterSpec>,
-    /// The directory with the properties.
+    /// The directory that contains `server.properties` and `cluster.properties`.
     pub(super) directory: &'a Path,
 }
 

@@ -1,4 +1,4 @@
-//! Reduction of a failing sequence to the steps that it needs.
+//! Minimizes a failing test sequence to the steps needed to reproduce the failure.
 
 /// Removes ever smaller chunks of `items`, as long as the rest still `fails`. The last item is kept.
 pub(super) fn shrink<T: Clone>(

@@ -25,16 +25,17 @@ const MAX_CLUSTERS: usize = 4;
 
 #[derive(Debug)]
 pub(crate) struct Options {
-    /// The directory with the cases, recordings and lists.
+    /// The directory that contains the test cases, Kafka's recorded responses and the allowed differences.
     pub(crate) directory: PathBuf,
-    /// Areas, cases or `generated/SEED`. Without names, files or seeds, all written cases run.
+    /// The tests to run: area names, case names or `generated/SEED`. If `names`, `files` and `seeds` are all
+    /// empty, all non-generated cases run.
     pub(crate) names: Vec<String>,
-    /// Further case files, whose cases run.
+    /// Additional test case files to run.
     pub(crate) files: Vec<PathBuf>,
     pub(crate) seeds: Range<u64>,
     /// The positions of the steps to keep; all if empty.
     pub(crate) steps: Vec<usize>,
-    /// An Apache Kafka that `serve` started.
+    /// The address of an already running Apache Kafka broker, started by the `serve` subcommand.
     pub(crate) kafka: Option<SocketAddr>,
     pub(crate) jobs: usize,
     pub(crate) shrinks: bool,
@@ -57,7 +58,7 @@ impl Suite {
         Ok(Self { options, cases, selected })
     }
 
-    /// Compares Plimsoll with the recordings. Returns whether they agree.
+    /// Compares Plimsoll's responses with Kafka's recorded responses. Returns whether they agree.
     pub(crate) fn replay(&self) -> anyhow::Result<bool> {
         let recordings = Recordings::read(&self.options.directory.join("recorded"))?;
         self.selected.iter().try_for_each(|sequence| recordings.outcomes(sequence).map(drop))?;
@@ -70,7 +71,8 @@ impl Suite {
         self.compare_with(Source::Live(&kafka))
     }
 
-    /// Records Kafka's outcomes for the cases in which two runs agree. Returns whether all do.
+    /// Runs each case twice on Kafka, and records the responses if both runs agree. Returns whether every case was
+    /// recorded.
     pub(crate) fn record(&self) -> anyhow::Result<bool> {
         let is_lasting = self.options.files.is_empty() && !self.selected.iter().any(Sequence::is_generated);
         ensure!(is_lasting, "only the written cases in {} can be recorded", self.options.directory.display());
@@ -83,7 +85,7 @@ impl Suite {
         let mut is_complete = true;
         let jobs = self.jobs(Source::Live(&kafka));
 
-        // A case that fails does not discard the recordings of the others, which can take many minutes.
+        // Continue after a failed case, so as not to lose the other recordings, which can take many minutes.
         let run_twice = |runner: &mut Runner<'_>, case: &Sequence| match runner.run_twice(case) {
             Err(error) if wait::is_interrupted() => Err(error),
             result => Ok(result),
@@ -121,7 +123,7 @@ impl Suite {
         Process::start(spec, Layout::new(1, 2), &[self.options.directory.join("server.properties")])
     }
 
-    /// Starts the single node if a sequence needs it.
+    /// Starts a standalone broker, unless every selected test runs on its own cluster.
     fn launch(&self, spec: ClusterSpec) -> anyhow::Result<(Implementation<'_>, Option<Process>)> {
         let needs_node = self.selected.iter().any(|sequence| sequence.scope != Scope::Cluster);
         let process = needs_node.then(|| self.start_node(&spec)).transpose()?;
@@ -196,7 +198,8 @@ impl Suite {
             let outcome = match &result {
                 Ok(findings) if findings.is_empty() => "agrees".into(),
                 Ok(_) => "differs".into(),
-                // A broker that cannot be reached would fail all the remaining sequences too.
+                // Abort the run on an I/O error, because an unreachable broker would fail all remaining sequences
+                // too.
                 Err(error) if wait::is_interrupted() || error.is::<io::Error>() => return result.map(Some),
                 Err(error) => format!("FAILED: {error:#}"),
             };

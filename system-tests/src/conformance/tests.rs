@@ -10,7 +10,7 @@ use super::listed::List;
 use super::protocol;
 use super::script::{Library, Listener, Sequence};
 
-/// The APIs that these cases send in one version only, because the nodes have no security settings.
+/// Security APIs, which the test cases cover in only one version because the test brokers have security disabled.
 const SECURITY: [&str; 5] = ["Sasl", "Acls", "DelegationToken", "Scram", "ClientQuotas"];
 
 fn shipped() -> Library {

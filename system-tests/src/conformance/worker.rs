@@ -29,8 +29,8 @@ pub(super) struct Worker<'a> {
 }
 
 impl Worker<'_> {
-    /// Runs a sequence once on Plimsoll. Kafka's results can depend on timing and hash order, so a live Kafka
-    /// gets further runs to produce the same outcomes.
+    /// Runs a sequence on both brokers and returns the differences. On a mismatch, a live Kafka is rerun, because
+    /// its responses can depend on timing and hash order.
     pub(super) fn check(&mut self, sequence: &Sequence, verbose: bool) -> anyhow::Result<Vec<Finding>> {
         let kafka = self.kafka.run(sequence, &[]).context("Apache Kafka")?;
         let plimsoll = self.plimsoll.run(sequence, &kafka).context("Plimsoll")?;
@@ -56,7 +56,7 @@ impl Worker<'_> {
         Ok(findings)
     }
 
-    /// The fewest steps of `sequence` that still end in the finding, each with its position.
+    /// Minimizes `sequence` to the steps needed to reproduce `finding`. Returns them with their original indexes.
     pub(super) fn shrink(
         &mut self,
         sequence: &Sequence,
@@ -88,8 +88,8 @@ fn print_transcript(sequence: &Sequence, kafka: &[Value], plimsoll: &[Value]) {
     println!("case {}\n{}", sequence.name, lines.collect::<String>());
 }
 
-/// Calls `work` for the shared sequences, then for the exclusive ones in turn, and then for those that need a
-/// cluster. The first error ends the run.
+/// Calls `work` for every sequence: first those that share a broker, then one at a time those that need the broker
+/// exclusively, then those that need a cluster. Stops at the first error.
 pub(super) fn for_each<'a, State, T: Send>(
     sequences: &[&'a Sequence],
     jobs: Jobs,

@@ -111,7 +111,7 @@ impl Connection {
     }
 }
 
-/// A request with its header and length.
+/// Encodes a request with its header and length prefix.
 pub(crate) fn encode<R: Request>(request: &R, version: i16) -> anyhow::Result<BytesMut> {
     let mut header = RequestHeader::default();
     header.request_api_key = R::KEY;
@@ -154,7 +154,7 @@ mod tests {
             || call(address, &ApiVersionsRequest::default(), 0, Duration::from_secs(10)).unwrap_err();
         let silent = std::thread::spawn(move || drop(listener.accept()));
         assert!(call_node().may_have_taken_effect());
-        // The listener is gone.
+        // Once the thread has exited, its listener is closed, so the next connection is refused.
         silent.join().unwrap();
         assert!(!call_node().may_have_taken_effect());
     }

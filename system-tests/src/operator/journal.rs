@@ -17,7 +17,7 @@ pub(crate) enum Change {
     ConfigureTopic(String, BTreeMap<String, String>),
     /// Dynamic properties of one broker, or the cluster's defaults.
     ConfigureBrokers(Option<i32>, BTreeMap<String, String>),
-    /// A negative offset stands for the high watermark.
+    /// A DeleteRecords request. A negative offset means the high watermark.
     DeleteRecords {
         topic: String,
         partition: i32,
@@ -25,13 +25,13 @@ pub(crate) enum Change {
     },
     /// The records that were sent to this topic until now may be lost.
     DeclareLoss(String),
-    /// The load on this topic has tombstones.
+    /// The test's producers send tombstones to this topic.
     DeclareTombstones(String),
     /// A broker's clock may make records appear this much older than they are.
     DeclareClockSkew(Duration),
 }
 
-/// What the operator knows of a request's effect.
+/// Whether an admin request took effect, as far as the client can tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
     Confirmed,

@@ -14,7 +14,7 @@ use super::{Operator, OperatorError, check_error_code};
 pub struct QuorumView {
     /// The active controller.
     pub leader: i32,
-    /// Its epoch.
+    /// The active controller's leader epoch.
     pub epoch: i32,
     /// The voters whose logs end below the high watermark.
     pub lagging: Vec<i32>,
@@ -57,8 +57,8 @@ impl Operator {
         Ok(response.node_id.0)
     }
 
-    /// The error that `node` returns to a consumer at `offset`. Client libraries retry most of these without
-    /// reporting them.
+    /// Sends a Fetch for `offset` to `node` and returns the error code, if any. Client libraries retry most fetch
+    /// errors without reporting them.
     ///
     /// # Errors
     /// When that broker does not respond.

@@ -13,11 +13,11 @@ use super::{Operator, OperatorError, check_error_code};
 /// One log directory as its broker describes it.
 #[derive(Clone, Debug)]
 pub struct LogDir {
-    /// Its path, as configured.
+    /// The log directory's path, as configured.
     pub path: PathBuf,
     /// The directory's error, for example if it is offline. The broker then omits the details.
     pub error: Option<ResponseError>,
-    /// The size of its filesystem.
+    /// The size of the directory's filesystem.
     pub total_bytes: Option<u64>,
     /// The free bytes.
     pub usable_bytes: Option<u64>,

@@ -1,8 +1,8 @@
 //! Admin operations over Kafka's protocol: topics, configs and log directories.
 //!
-//! The client library offers no log directories and no reassignments, and hides which broker said what; so
-//! these requests are made directly. Records travel through the real client (see [`crate::workload`]),
-//! except when replicas are compared.
+//! These requests are sent directly, because librdkafka lacks the log directory and reassignment APIs and hides
+//! which broker responded. Records are produced and consumed with librdkafka (see [`crate::workload`]), except
+//! when replicas are compared.
 
 mod brokers;
 mod committed;
@@ -32,13 +32,13 @@ pub use log_dirs::LogDir;
 pub(crate) use replicas::{PartitionOffsets, ReplicaContents, ReplicaReader, StoredRecord};
 pub use topics::{NewTopic, PartitionView};
 
-/// The timeout of one request. The caller waits for its effect.
+/// The timeout of one admin request. Callers wait separately for the change to take effect.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A failed admin operation.
 #[derive(Debug, thiserror::Error)]
 pub enum OperatorError {
-    /// The broker, or the last of several, gave no response.
+    /// No broker responded. Holds the error from the last broker tried.
     #[error(transparent)]
     Unreachable(#[from] CallError),
     /// The cluster has no such node.
@@ -76,8 +76,8 @@ pub struct Operator {
     journal: Arc<Journal>,
 }
 
-// These auto traits are part of the released API. The journal's mutex lacks them, but stays usable after a
-// panic.
+// Implement these auto traits by hand to keep the public API compatible. The `journal` field's mutex lacks them,
+// but stays usable after a panic.
 impl std::panic::UnwindSafe for Operator {}
 impl std::panic::RefUnwindSafe for Operator {}
 

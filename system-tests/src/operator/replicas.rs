@@ -81,8 +81,8 @@ impl Operator {
         let mut all = BTreeMap::new();
         for (leader, partitions) in by_leader {
             let mut reader = self.replica_reader(leader)?;
-            // Query the highest offset first, so that a concurrent write cannot make the others appear to
-            // lag.
+            // Query the log end offset first, so that a concurrent write cannot make the high watermark or last
+            // stable offset appear to lag.
             let ends = reader.offsets(topic, &partitions, Position::End)?;
             let high_watermarks = reader.offsets(topic, &partitions, Position::HighWatermark)?;
             let last_stable = reader.offsets(topic, &partitions, Position::LastStable)?;

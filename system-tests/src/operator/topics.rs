@@ -32,7 +32,7 @@ const OPERATION_SET: i8 = 0;
 /// A topic to create.
 #[derive(Clone, Debug)]
 pub struct NewTopic {
-    /// Its name.
+    /// The topic name.
     pub name: String,
     /// The replicas of each partition, the preferred leader first.
     pub replicas: Vec<Vec<i32>>,
@@ -71,7 +71,7 @@ impl NewTopic {
 /// A partition as one broker's metadata shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionView {
-    /// Its index in the topic.
+    /// The partition index.
     pub partition: i32,
     /// The leader, if there is one.
     pub leader: Option<i32>,
@@ -89,7 +89,7 @@ impl PartitionView {
         self.leader.is_some_and(|leader| self.in_sync.contains(&leader))
     }
 
-    /// Whether it has a leader and every replica is in sync.
+    /// Whether the partition has a leader and every replica is in sync.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         self.is_led() && self.in_sync.len() == self.replicas.len()

@@ -41,7 +41,7 @@ pub(crate) enum Condition {
     Running(Nodes),
     Exited(Nodes),
     Log(Nodes, String),
-    /// The application of this name has printed a text.
+    /// The application named by the first field has printed the text in the second field.
     Output(String, String),
     Finished(String),
     Command(CommandLine),
@@ -54,7 +54,7 @@ pub(crate) enum Condition {
 }
 
 impl Condition {
-    /// Its name in scenario files.
+    /// The condition's name in scenario files.
     pub(crate) const fn name(&self) -> &'static str {
         match self {
             Self::InSync(_) => "in-sync",

@@ -76,7 +76,7 @@ impl Default for ClusterShape {
 #[derive(Clone, Debug)]
 pub(crate) struct Producer {
     pub(crate) load: Load,
-    /// Whether its records are read back and checked.
+    /// Whether the producer's records are read back and checked.
     pub(crate) check: bool,
     /// The longest allowed wait for an acknowledgement.
     pub(crate) max_latency: Option<Duration>,
@@ -107,7 +107,7 @@ pub(crate) struct Application {
     pub(crate) environment: Settings,
     /// Whether the application starts automatically, with the producers and consumers.
     pub(crate) autostart: bool,
-    /// Whether the scenario waits for its exit, instead of sending SIGTERM.
+    /// Whether the scenario waits for the application to exit, instead of sending SIGTERM.
     pub(crate) wait_for_exit: bool,
 }
 
@@ -130,9 +130,9 @@ pub(crate) struct PlanStep {
 /// The time at which a step begins. It never begins before the previous one has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Start {
-    /// Since the workloads started.
+    /// Start this long after the workloads started.
     At(Duration),
-    /// Since the previous step ended.
+    /// Start this long after the previous step ended.
     After(Duration),
 }
 
@@ -164,7 +164,7 @@ impl From<Action> for PlanStep {
 }
 
 impl Plan {
-    /// A cluster without workloads or steps.
+    /// Creates a plan with the given cluster and no workloads or steps.
     pub(crate) fn new(name: &str, cluster: ClusterShape) -> Self {
         Self {
             name: name.into(),
@@ -188,7 +188,7 @@ impl Plan {
         self.steps.iter().any(|step| matches!(&step.task, Task::Do(action) if wanted(action)))
     }
 
-    /// The optional parts of its cluster.
+    /// The optional cluster features that this scenario needs, such as proxies and security.
     pub(crate) fn features(&self) -> Features {
         Features {
             names: false,

@@ -39,7 +39,7 @@ impl Table {
 }
 
 impl Plan {
-    /// The text that [`super::parse`] reads back.
+    /// Serializes the plan as a scenario file that [`super::parse`] can read.
     pub(crate) fn to_toml(&self) -> anyhow::Result<String> {
         let mut file = Table::default();
         file.set("version", VERSION)

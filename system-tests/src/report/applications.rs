@@ -37,7 +37,7 @@ pub(super) struct Traffic {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct TrafficSample {
     pub(crate) at_s: f64,
-    /// The committed records of the input topic so far.
+    /// The number of committed records in the input topic so far.
     pub(crate) inputs: u64,
     pub(crate) outputs: u64,
     /// The number of input records that have no output record yet.
@@ -54,7 +54,7 @@ pub(crate) struct ApplicationLog {
 }
 
 impl ApplicationLog {
-    /// Returns the index of the new series.
+    /// Adds an empty time series for a pair of input and output topics, and returns its index.
     pub(crate) fn add_traffic(&mut self, input: &str, output: &str, group: Option<String>) -> usize {
         self.traffic.push(Traffic { input: input.into(), output: output.into(), group, samples: Vec::new() });
         self.traffic.len() - 1

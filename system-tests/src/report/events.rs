@@ -13,7 +13,7 @@ pub(super) const VERSION: u32 = 1;
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Subject {
     Node(i32),
-    /// A name such as `1/data-0`.
+    /// A disk, named by node ID and directory, such as `1/data-0`.
     Disk(String),
     Topic(String),
     Application(String),
@@ -45,7 +45,7 @@ pub(crate) struct Event {
     pub(crate) kind: EventKind,
     pub(crate) name: String,
     pub(crate) from_s: f64,
-    /// `None` if it lasted to the end of the scenario.
+    /// The event's end time, or `None` if the event lasted to the end of the scenario.
     pub(crate) to_s: Option<f64>,
 }
 

@@ -4,10 +4,10 @@ const TERMINAL_COLUMNS: usize = 100;
 const ROWS_MAX: usize = 8;
 const FIRST_LINE_ROWS: usize = 3;
 const OTHER_LINE_ROWS: usize = 2;
-/// The extra indentation of the rows that continue a line.
+/// The extra indentation of a wrapped line's continuation rows.
 const CONTINUATION: &str = "  ";
 
-/// A failure for the terminal: at most 8 rows of 100 columns, each indented, without a final newline.
+/// Formats a failure message for the terminal: at most 8 indented rows of 100 columns, without a final newline.
 pub(crate) fn terminal_text(reason: &str, indent: usize) -> String {
     let width = TERMINAL_COLUMNS.saturating_sub(indent + CONTINUATION.len());
     let mut rows = Vec::new();

@@ -1,4 +1,4 @@
-//! The directory that `--report` names.
+//! Reads and writes the files in the `--report` directory.
 
 use std::path::Path;
 use std::{fs, io};
@@ -12,8 +12,8 @@ use super::{html, junit};
 const RECORD: &str = "run.json";
 const EVENTS: &str = "events.json";
 
-/// Writes the record, the page and the XML of a run. The page shows the outages and faults that the run has
-/// left in the directory's `events.json`.
+/// Writes a run's JSON, HTML and JUnit reports. The HTML includes the outages and faults in the directory's
+/// existing `events.json`.
 ///
 /// # Errors
 /// When a file cannot be written, or `events.json` is invalid.
@@ -36,7 +36,7 @@ pub(crate) fn write_with_events(directory: &Path, run: &RunRecord, events: &RunE
     Ok(())
 }
 
-/// Reads the record that [`write()`] left.
+/// Reads the `run.json` written by [`write()`].
 ///
 /// # Errors
 /// When there is none, or it is of another version.
@@ -46,7 +46,8 @@ pub fn read(directory: &Path) -> anyhow::Result<RunRecord> {
     serde_json::from_str(&text).with_context(|| format!("{} is not a run record", path.display()))
 }
 
-/// The events of `run`. Earlier releases recorded none.
+/// Reads the events of `run` from `events.json`. Returns no events if the file is missing, as in reports from
+/// earlier releases.
 fn read_events(directory: &Path, run: &RunRecord) -> anyhow::Result<RunEvents> {
     let path = directory.join(EVENTS);
     let text = match fs::read_to_string(&path) {

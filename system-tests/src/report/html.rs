@@ -78,7 +78,7 @@ fn start_time(run: &RunRecord) -> Markup {
     }
 }
 
-/// A row for each failure, with the scenario's results on the other targets beside it.
+/// Renders a table of the failed scenarios, with each scenario's result on every broker implementation.
 fn failure_table(run: &RunRecord, failed: &[(usize, &ScenarioRecord)]) -> Markup {
     let targets = run.targets();
     html! {
@@ -99,7 +99,7 @@ fn failure_table(run: &RunRecord, failed: &[(usize, &ScenarioRecord)]) -> Markup
     }
 }
 
-/// A row for each scenario, a column for each target.
+/// Renders the results table, with a row per scenario and a column per broker implementation.
 fn results(run: &RunRecord) -> Markup {
     let targets = run.targets();
     html! {
@@ -161,7 +161,7 @@ fn section(index: usize, scenario: &ScenarioRecord, events: &RunEvents) -> Marku
     }
 }
 
-/// The first lines of a failure, and the whole text if that is longer.
+/// Renders an excerpt of a failure message, followed by the full text if it was shortened.
 fn failure(scenario: &ScenarioRecord, reason: &str) -> Markup {
     let lines: Vec<_> = shorten(reason, FAILURE_COLUMNS).iter().map(|rows| rows.concat()).collect();
     let excerpt = lines.join("\n");

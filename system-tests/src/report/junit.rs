@@ -4,7 +4,7 @@ use maud::{PreEscaped, html};
 
 use super::record::{RunRecord, TestOutcome};
 
-/// The whole document.
+/// Renders a run as a JUnit XML document.
 #[must_use]
 pub(super) fn document(run: &RunRecord) -> String {
     let failures = run.scenarios.iter().filter(|scenario| scenario.verdict.failure().is_some()).count();

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 /// A whole run, as `run.json` holds it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct RunRecord {
-    /// When it began, in milliseconds since 1970.
+    /// The run's start time, in milliseconds since the Unix epoch.
     pub started_at_ms: u64,
-    /// The seed of its random choices.
+    /// The run's random seed.
     pub seed: u64,
     /// The scenario results, in order.
     pub scenarios: Vec<ScenarioRecord>,
@@ -22,7 +22,7 @@ impl RunRecord {
         distinct(self.scenarios.iter().map(|scenario| scenario.name.as_str()))
     }
 
-    /// The targets, each once, in the order in which they first ran.
+    /// The distinct broker implementations tested, in the order in which they first ran.
     #[must_use]
     pub fn targets(&self) -> Vec<&str> {
         distinct(self.scenarios.iter().map(|scenario| scenario.target.as_str()))
@@ -47,14 +47,14 @@ fn distinct<'a>(all: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     })
 }
 
-/// One scenario on one target.
+/// The result of running one scenario against one broker implementation.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ScenarioRecord {
-    /// Its name.
+    /// The scenario's name.
     pub name: String,
-    /// The description.
+    /// A description of what the scenario demonstrates.
     pub shows: String,
-    /// The brokers that it ran on.
+    /// The broker implementation that the scenario ran against.
     pub target: String,
     /// The duration.
     pub duration_s: f64,
@@ -62,7 +62,7 @@ pub struct ScenarioRecord {
     pub verdict: TestOutcome,
     /// The steps and their results.
     pub steps: Vec<Step>,
-    /// The disks.
+    /// The usage of each disk over time.
     pub disks: Vec<DiskSeries>,
     /// The leader of each partition over time: `[time, node]`, -1 for none.
     pub leaders: BTreeMap<String, Vec<(f64, i32)>>,
@@ -77,8 +77,8 @@ impl ScenarioRecord {
     /// The step whose failure ended the scenario, and its number from 1.
     pub(super) fn failed_step(&self) -> Option<(usize, &Step)> {
         let reason = self.verdict.failure()?;
-        // The last failed step ended the scenario only if `reason` contains its name. A tolerated failure never
-        // matches, because its recorded name includes its error.
+        // Check that `reason` names the last failed step, since that step may have been allowed to fail. Such a
+        // step never matches, because its error is appended to its recorded name.
         let (index, step) = self.steps.iter().enumerate().rfind(|(_, step)| !step.held)?;
         reason.contains(&step.name).then_some((index + 1, step))
     }
@@ -94,40 +94,40 @@ pub(super) fn split_partition(name: &str) -> (&str, u32) {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TestOutcome {
-    /// It passed.
+    /// The scenario passed.
     #[default]
     Held,
-    /// It failed for this reason.
+    /// The scenario failed, with the reason.
     Failed(String),
-    /// It cannot be run on this machine, for this reason.
+    /// The scenario cannot run on this machine, with the reason.
     Skipped(String),
 }
 
 impl TestOutcome {
-    /// The reason, if it failed.
+    /// The failure message, if the scenario failed.
     #[must_use]
     pub fn failure(&self) -> Option<&str> {
         if let Self::Failed(reason) = self { Some(reason) } else { None }
     }
 }
 
-/// Something that was done to the cluster, or waited for.
+/// One step of a scenario: an action on the cluster, or a wait for a condition.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Step {
     /// The step's name.
     pub name: String,
-    /// When it began.
+    /// The step's start, in seconds since the scenario began.
     pub from_s: f64,
-    /// When it ended.
+    /// The step's end, in seconds since the scenario began.
     pub to_s: f64,
-    /// Whether it succeeded.
+    /// Whether the step succeeded.
     pub held: bool,
 }
 
 /// A disk's use over time.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct DiskSeries {
-    /// Node and directory.
+    /// The node ID and directory, such as `1/data-0`.
     pub name: String,
     /// `[time, used bytes, total bytes]`.
     pub samples: Vec<(f64, u64, u64)>,

@@ -16,7 +16,8 @@ use crate::view::View;
 use crate::wait::{WaitError, is_interrupted};
 use crate::workload::{Clock, Load, Outcome, Written};
 
-/// Shared by the scenario and the threads that watch its cluster.
+/// Collects a scenario's steps and measurements for the report. Shared by the scenario and the threads that
+/// monitor its cluster.
 #[derive(Debug)]
 pub struct Recorder {
     clock: Clock,
@@ -48,7 +49,7 @@ pub(crate) enum Activity {
 struct Running {
     /// One counter of acknowledged records per running workload.
     counters: Vec<Arc<AtomicU64>>,
-    /// The acknowledged records of the loads that have ended.
+    /// The number of records acknowledged to producer workloads that have finished.
     finished: u64,
     throughputs: Vec<Throughput>,
     counted: u64,
@@ -57,8 +58,8 @@ struct Running {
 }
 
 impl Running {
-    /// The records acknowledged so far. Releases the counters of producers that are gone, which ends their
-    /// throughput series.
+    /// Returns the total number of acknowledged records. Also drops the counters of finished producers, which
+    /// stops the sampling of their throughput.
     fn count(&mut self) -> u64 {
         for counter in self.counters.extract_if(.., |counter| Arc::strong_count(counter) == 1) {
             self.finished += counter.load(Ordering::Relaxed);
@@ -160,7 +161,7 @@ impl Recorder {
         self.record().steps.iter().filter(|step| !step.held).map(|step| step.name.clone()).collect()
     }
 
-    /// Tells the watchdog that the scenario waits on purpose.
+    /// Resets the watchdog's timer, so that an intentional wait is not reported as a hang.
     pub(crate) fn keep_alive(&self) {
         self.activity.lock().1 = self.clock.now();
     }
@@ -198,7 +199,7 @@ impl Recorder {
         (activity, self.clock.now().saturating_sub(at))
     }
 
-    /// The last step that had begun at a time.
+    /// The name of the last step that started at or before `time`.
     #[must_use]
     pub fn step_at(&self, time: Duration) -> Option<String> {
         let record = self.record();
@@ -285,7 +286,8 @@ impl Recorder {
             }
         }
 
-        // Without this, the page could not tell a deleted topic from one that has no leader.
+        // Record when a topic is missing from the metadata, so that the report can tell a deleted topic from a
+        // leaderless one.
         let listed = topics(leaders);
         let mut events = self.events.lock();
         for topic in topics(&record.leaders) {
@@ -298,7 +300,7 @@ impl Recorder {
         }
     }
 
-    /// Begins or ends outages and faults. `change` is given the current time.
+    /// Calls `change` with the log of outages and faults and the current time, to start or end events.
     pub(crate) fn update_events(&self, change: impl FnOnce(&mut EventLog, f64)) {
         change(&mut self.events.lock(), self.now_s());
     }

@@ -33,7 +33,7 @@ fn event(subject: Subject, kind: EventKind, name: &str) -> Event {
     Event { subject, kind, name: name.into(), from_s: 5.0, to_s: Some(10.0) }
 }
 
-/// The page of a run in which every scenario has these events.
+/// Renders the HTML report for `scenarios`, giving each scenario the same `events`.
 fn page(scenarios: Vec<ScenarioRecord>, events: &[Event]) -> String {
     let mut all = RunEvents::default();
     scenarios.iter().for_each(|scenario| all.add(scenario, events.to_vec(), Default::default()));

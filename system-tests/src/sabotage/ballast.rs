@@ -1,4 +1,4 @@
-//! Imitates a broker that does not release its ballast.
+//! Simulates a broker that fails to free its ballast, the file that reserves space for when the disk is full.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ pub(super) fn keep(directories: Vec<PathBuf>, bytes: u64) {
             while fs::metadata(&ballast).is_ok_and(|file| file.len() == bytes) {
                 std::thread::sleep(INTERVAL);
             }
-            // A rename needs no free space.
+            // Move the prepared file into place with a rename, which works even on a full disk.
             let _ = fs::rename(hidden.join("copy"), directory.join("kept.bin"));
         });
     }

@@ -8,7 +8,7 @@ use clap::ValueEnum;
 use super::{Buggy, Sabotage};
 use crate::target::ClusterSpec;
 
-/// A deliberate broker bug: every [`Sabotage`], and one for each further check.
+/// A simulated broker bug, used to prove that the test runner's checks can fail. A superset of [`Sabotage`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[non_exhaustive]
 pub enum Bug {

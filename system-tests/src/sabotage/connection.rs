@@ -15,9 +15,9 @@ use super::{Bug, fetch, state};
 pub(super) enum Expected {
     /// Forward the response unchanged.
     Unchanged,
-    /// It is the response to a Produce request of this version.
+    /// Treat the response as a Produce response of this version.
     Produced(i16),
-    /// It is the response to a Metadata request of this version.
+    /// Treat the response as a Metadata response of this version.
     Metadata(i16),
     /// Replace the response with this frame.
     Replaced(Vec<u8>),
@@ -38,7 +38,7 @@ pub(super) fn serve(listener: &TcpListener, broker: SocketAddr, bug: Bug) {
     for client in listener.incoming().flatten() {
         let lost = Arc::clone(&lost);
         std::thread::spawn(move || {
-            // While the broker refuses connections during its start, the client's connection is closed.
+            // If the broker is not accepting connections yet, just close the client's connection.
             if let Ok(broker) = TcpStream::connect(broker) {
                 let _ = forward_requests(&client, &broker, bug, &lost);
             }

@@ -52,7 +52,7 @@ fn withhold(record: &Record<'_>) -> Vec<u8> {
 /// Flips a bit in the value of a test record. Other records, such as those of internal topics, are unchanged.
 fn change_value(record: &Record<'_>) -> Vec<u8> {
     let mut bytes = record.bytes.to_vec();
-    // The number of headers follows the value.
+    // The value's last byte is the record's second to last, just before the header count.
     if let [.., last_of_value, _] = bytes.as_mut_slice()
         && record.value.and_then(Stamp::decode).is_some()
     {
@@ -69,7 +69,7 @@ fn rewrite(records: &mut Option<Bytes>, edit: Edit) {
         let mut kept: Vec<_> = batch.records().ok()?.iter().map(edit).collect();
         kept.retain(|record| !record.is_empty());
 
-        // The header ends with the number of records.
+        // Copy the batch header, replacing its last field, the record count.
         let mut bytes = batch.bytes.get(..HEADER_BYTES - 4)?.to_vec();
         bytes.extend(u32::try_from(kept.len()).ok()?.to_be_bytes());
         bytes.extend(kept.concat());

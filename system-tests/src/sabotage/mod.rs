@@ -25,10 +25,10 @@ use crate::cluster::Layout;
 use crate::target::Target;
 pub use bug::Bug;
 
-/// The port that the real broker gets.
+/// The port on which the real broker listens, behind the proxy.
 const HIDDEN_PORT: u16 = 19_092;
 
-/// A deliberate broker bug. [`Bug`] has these and more.
+/// A simulated broker bug, used to prove that the test runner's checks can fail. A subset of [`Bug`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Sabotage {
     /// It acknowledges some records and drops them.
@@ -45,12 +45,12 @@ pub enum Sabotage {
     NeverReturns,
 }
 
-/// A broker with a fault.
+/// A broker behind a proxy that simulates a bug.
 #[derive(Debug)]
 pub struct Sabotaged {
     /// The broker.
     pub target: Arc<dyn Target>,
-    /// The fault.
+    /// The bug to simulate.
     pub sabotage: Sabotage,
     /// The `system-tests` executable, which runs the proxy.
     pub program: PathBuf,

@@ -22,7 +22,7 @@ const NO_OFFSET: i64 = i64::MIN / 2;
 /// The position of a batch's producer id, producer epoch and base sequence.
 const PRODUCER: std::ops::Range<usize> = 43..57;
 
-/// The produce requests of one connection.
+/// Applies a simulated bug to the Produce requests of one connection.
 pub(super) struct ProduceFilter {
     bug: Bug,
     count: u64,
@@ -83,7 +83,8 @@ impl ProduceFilter {
     }
 }
 
-/// A placeholder request, whose response is replaced by an acknowledgement of `request`.
+/// Fakes an acknowledgement of `request`. Returns a dummy request to send to the broker instead, and the Produce
+/// response that replaces the broker's reply.
 fn acknowledged(
     header: &RequestHeader,
     request: &ProduceRequest,

@@ -29,7 +29,7 @@ pub struct TestContext {
 }
 
 impl TestContext {
-    /// A context outside a suite, for a cluster that runs already.
+    /// Creates a standalone test context for a cluster that is already running.
     pub(crate) fn attach(cluster: &mut Cluster) -> anyhow::Result<Self> {
         let brokers = cluster.target().context("the cluster has no nodes")?;
         let cast = ClusterSpec { brokers, controller: None, next: None, backend: Arc::new(Loopback) };
@@ -131,8 +131,8 @@ impl TestContext {
         let operator = cluster.operator();
         self.until(condition, || {
             let partitions = operator.partitions(topic);
-            // Check this after the request, so that an exit is reported instead of the connection error that it
-            // causes.
+            // Check for a dead node before checking the request's result, so that the exit is reported instead of
+            // the connection error that it causes.
             if let Some(death) = cluster.death() {
                 return Ok(Probe::Hopeless(death));
             }
@@ -176,7 +176,7 @@ impl TestContext {
         })
     }
 
-    /// Starts a load on the cluster.
+    /// Starts a producer workload on the cluster.
     ///
     /// # Errors
     /// When the client refuses its settings.
@@ -184,7 +184,7 @@ impl TestContext {
         self.load_with(cluster, load, LoadOptions::default())
     }
 
-    /// Stops a load whose records will not be checked.
+    /// Stops a producer workload whose records will not be checked.
     pub fn give_up(&self, producers: Producers) {
         self.recorder.load(&producers.abandon());
     }

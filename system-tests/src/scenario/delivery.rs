@@ -29,7 +29,7 @@ impl TestContext {
         self.verify_delivery(cluster, written, groups, true)
     }
 
-    /// Like [`Self::verify_with_groups`]. Coordinators need not be available unless `is_healthy`.
+    /// Like [`Self::verify_with_groups`], but tolerates unavailable group coordinators if `is_healthy` is false.
     pub(crate) fn verify_delivery(
         &self,
         cluster: &Cluster,
@@ -57,7 +57,7 @@ impl TestContext {
                     .read
                     .extend(read.into_iter().map(|read| Read { reader: read.reader + first_member, ..read }));
 
-                // The final read has already been checked.
+                // Keep only the anomalies, because `read_back` has already checked the topic's final contents.
                 let anomalies = check::findings(&history, &rules).into_iter();
                 findings.splice(..0, anomalies.filter(|finding| matches!(finding, Finding::Anomaly(_))));
                 findings.extend(rewound);
@@ -74,7 +74,8 @@ impl TestContext {
             group.inspect(|consumption| {
                 expected.retain(|(_, (partition, offset))| !consumption.has_read(*partition, *offset));
             });
-            // Only a share group can still receive a record below its latest offset.
+            // Stop waiting for records that the group has read past, unless it is a share group, which can receive
+            // records out of order.
             let may_arrive = |(_, (partition, offset)): &ExpectedRecord| {
                 group.group_type == GroupType::Share || last_offsets.get(partition) < Some(offset)
             };
@@ -94,7 +95,7 @@ impl TestContext {
         Ok(undelivered.collect())
     }
 
-    /// Returns what the members have read, and the committed offsets that went back.
+    /// Stops a group. Returns what its members read, and any committed offsets that moved backwards.
     fn stop_group(
         &self,
         cluster: &Cluster,
@@ -103,7 +104,8 @@ impl TestContext {
         is_healthy: bool,
     ) -> anyhow::Result<(Vec<Read>, Vec<Finding>)> {
         let id = group.id.clone();
-        // Members commit twice a second, so a short scenario could end before their first commit.
+        // Wait for the first offset commit: members commit only twice a second, so a short scenario may have none
+        // yet.
         if is_healthy && group.group_type != GroupType::Share && group.count() > 0 {
             let has_committed = || group.inspect(|it| it.commits.iter().any(|commit| commit.is_acknowledged));
             wait::until(self.timeout, || {

@@ -14,7 +14,8 @@ pub(crate) const PADDING: &str = "padding";
 impl TestContext {
     /// Waits until no replica of `topic` accepts records from producers.
     pub(crate) fn is_full(&self, condition: &str, cluster: &Cluster, topic: &str) -> anyhow::Result<()> {
-        // Apache Kafka reports no directory states, and leaves a full partition without a leader.
+        // Also count a leaderless partition as full, because that is how a full disk shows on Apache Kafka, which
+        // reports no directory states.
         self.partitions(condition, cluster, topic, |partition| {
             let is_saturated = |node: &i32| is_saturated(cluster, *node, topic, partition);
             !partition.is_led() || partition.replicas.iter().all(is_saturated)
@@ -45,7 +46,8 @@ impl TestContext {
             })
         };
         let producers = self.load(cluster, load)?;
-        // With min.insync.replicas=2 the producers stop before the last node is full.
+        // Expect all nodes but one to fill up, because with `min.insync.replicas=2` writes stop before the last is
+        // full.
         saturated(&format!("{} fills the disks", load.topic), nodes.len().saturating_sub(1).max(1))?;
         let padding = Load::new(PADDING, i32::try_from(nodes.len())?);
         // Use a short delivery timeout, or records for the full nodes could fill the producer's buffer.
@@ -89,7 +91,8 @@ impl TestContext {
     }
 }
 
-/// A node that does not respond counts as not saturated.
+/// Whether the replica of `partition` on `node` is in a saturated (full) log directory. False if the node does not
+/// respond.
 fn is_saturated(cluster: &Cluster, node: i32, topic: &str, partition: &PartitionView) -> bool {
     let state = || {
         let index = cluster.directory_of(node, &format!("{topic}-{}", partition.partition)).ok()??;

@@ -1,4 +1,4 @@
-//! Runs one scenario beside its watchdog, and records the verdict.
+//! Runs one scenario under a watchdog that detects hangs, and records the result.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -19,7 +19,7 @@ use crate::view::View;
 use crate::wait::WaitError;
 use crate::workload::Clock;
 
-/// A scenario on one target.
+/// One scenario to run against one broker implementation.
 pub(crate) struct Job<'a, F> {
     pub(crate) name: &'a str,
     pub(crate) shows: &'a str,
@@ -29,7 +29,7 @@ pub(crate) struct Job<'a, F> {
 
 /// Shows the progress of jobs, which may run at the same time.
 pub(crate) trait Observer: Sync {
-    /// The view for the steps of a job that begins.
+    /// Called when a job starts. Returns the view in which to display the job's steps.
     fn begin(&self, name: &str, spec: &ClusterSpec) -> View;
 
     /// Called when a job ends, after its last output to `view`.
@@ -45,7 +45,7 @@ impl Observer for View {
     fn end(&self, _: &View, _: &ScenarioRecord) {}
 }
 
-/// What the jobs of a run share.
+/// Runs scenarios, and holds the settings and results that they share.
 pub(super) struct JobRunner<'a> {
     pub(super) directory: &'a Path,
     pub(super) seed: u64,
@@ -163,7 +163,7 @@ fn supervise(
                 on_blocked(failure);
             }
         });
-        // A scenario that panics has failed, and the others still run.
+        // Turn a panic into a failure of this scenario, so that the other scenarios still run.
         catch_unwind(AssertUnwindSafe(|| play(context)))
             .unwrap_or_else(|panic| Err(anyhow::anyhow!("panicked: {}", panic_text(panic.as_ref()))))
     })

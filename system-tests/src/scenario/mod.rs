@@ -31,11 +31,11 @@ pub use crate::deprecated::scenario::*;
 /// A scenario. It passes if `play` returns `Ok`.
 #[derive(Clone, Copy, Debug)]
 pub struct Scenario {
-    /// Its name on the command line.
+    /// The scenario's name on the command line.
     pub name: &'static str,
     /// A one-sentence description.
     pub shows: &'static str,
-    /// Whether it is in the default run.
+    /// Whether the scenario runs by default.
     pub tier: Tier,
     /// The steps and checks.
     pub play: fn(&TestContext) -> anyhow::Result<()>,
@@ -44,9 +44,9 @@ pub struct Scenario {
 /// When a scenario runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tier {
-    /// Always.
+    /// The scenario runs by default.
     Default,
-    /// When asked for by name or with `--all`.
+    /// The scenario runs only when selected by name or with `--all`.
     Long,
 }
 
@@ -127,7 +127,7 @@ pub const ALL: &[Scenario] = &[
     scenarios::tiering_object_lost::S3,
 ];
 
-/// The scenarios of saturation, the ballast, deletion and restarts that `--filesystem` runs.
+/// The scenarios that run with `--filesystem`. They cover full disks, reserved space, deletion and restarts.
 pub(crate) const ON_FILESYSTEMS: &[Scenario] = &[
     scenarios::one_directory_fills::SCENARIO,
     scenarios::every_broker_fills::SCENARIO,

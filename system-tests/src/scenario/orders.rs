@@ -53,7 +53,8 @@ impl Orders {
         context.progress("the producers continue", &self.producers, more)
     }
 
-    /// Stops, and checks all that the producers and the group saw.
+    /// Stops the producers and the consumer group, and checks their history for lost, duplicated or reordered
+    /// records.
     ///
     /// # Errors
     /// When the group does not catch up, or the history has an anomaly.

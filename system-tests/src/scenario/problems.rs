@@ -4,7 +4,7 @@ use crate::wait::Probe;
 
 const NAMED: usize = 3;
 
-/// The first few problems, one on each line, and the number of the others. Nothing if there is no problem.
+/// Formats the first few problems, one per line, followed by a count of the rest. `None` if there are no problems.
 pub(super) fn listed(mut problems: impl Iterator<Item = String>) -> Option<String> {
     let mut lines: Vec<_> = problems.by_ref().take(NAMED).collect();
     match problems.count() {
@@ -14,7 +14,7 @@ pub(super) fn listed(mut problems: impl Iterator<Item = String>) -> Option<Strin
     (!lines.is_empty()).then(|| lines.join("\n"))
 }
 
-/// Ready if there is no problem.
+/// Returns `Ready` if `problems` is empty, and otherwise `NotYet` with a summary of the problems.
 pub(super) fn none_of(problems: impl Iterator<Item = String>) -> Probe<()> {
     listed(problems).map_or(Probe::Ready(()), Probe::NotYet)
 }

@@ -25,7 +25,8 @@ struct Partition {
 }
 
 impl TestContext {
-    /// The last step of a built-in scenario, whose disks may still be full.
+    /// Ends a built-in scenario: enlarges every disk, since some may still be full, and checks that the cluster
+    /// recovers.
     pub(crate) fn finish(&self, cluster: &Cluster) -> anyhow::Result<()> {
         self.step("every disk grows", || {
             let mut disks = cluster.nodes().iter().flat_map(Node::disks);
@@ -121,7 +122,7 @@ impl TestContext {
     }
 }
 
-/// One connection to each node, since a cluster can have thousands of replicas.
+/// Caches one connection per node for reading replicas, to avoid reconnecting for each of thousands of replicas.
 struct Readers<'a> {
     operator: &'a Operator,
     open: BTreeMap<i32, ReplicaReader>,
@@ -146,7 +147,8 @@ fn is_internal(topic: &str) -> bool {
     ["__consumer_offsets", "__transaction_state", "__share_group_state"].contains(&topic)
 }
 
-/// Every partition, sorted by topic, once every broker reports the same replicas, all in sync.
+/// Checks whether all brokers report the same replicas, all in sync. If so, returns every partition, sorted by
+/// topic.
 fn rejoined(cluster: &Cluster) -> anyhow::Result<Probe<Vec<(String, PartitionView)>>> {
     if let Some(death) = cluster.death() {
         return Ok(Probe::Hopeless(death));
@@ -171,7 +173,8 @@ fn rejoined(cluster: &Cluster) -> anyhow::Result<Probe<Vec<(String, PartitionVie
     Ok(Probe::Ready(agreed.unwrap_or_default()))
 }
 
-/// The partitions of one topic, once none has an open transaction.
+/// Checks that no partition of a topic has an open transaction. If so, returns the partitions with their high
+/// watermarks.
 fn settled(operator: &Operator, views: &[(String, PartitionView)]) -> anyhow::Result<Probe<Vec<Partition>>> {
     let Some((topic, _)) = views.first() else { return Ok(Probe::Ready(Vec::new())) };
     let all = operator.partition_offsets(topic)?;

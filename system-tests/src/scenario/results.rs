@@ -13,7 +13,8 @@ use crate::report::{self, RunEvents, RunRecord, ScenarioRecord};
 pub(super) struct Results {
     pub(super) record: RunRecord,
     events: RunEvents,
-    /// The position in the run of each scenario of `record`. Scenarios may end in another order.
+    /// For each scenario in `record`, its index in the requested order. Parallel scenarios can finish out of
+    /// order.
     positions: Vec<usize>,
     /// The directory of the report, or `None` while no report is needed.
     pub(super) report: Option<PathBuf>,
@@ -26,7 +27,7 @@ impl Results {
         Self { record, events: RunEvents::default(), positions: Vec::new(), report, failure_report: None }
     }
 
-    /// A position after those of all recorded scenarios.
+    /// The next unused index in the run's scenario order.
     pub(super) fn next_position(&self) -> usize {
         self.positions.last().map_or(0, |last| last + 1)
     }

@@ -7,7 +7,7 @@ use crate::cluster::{Cluster, tail};
 use crate::wait::{Probe, TIMEOUT};
 use crate::workload::{Load, Written};
 
-/// The lines at the end of a node's output that must explain a refused start.
+/// How many lines at the end of a node's log are searched for the reason why it refused to start.
 const REFUSAL_LINES: usize = 8;
 
 impl TestContext {

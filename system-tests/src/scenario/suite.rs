@@ -1,4 +1,4 @@
-//! A run: its options, its directory and its scenarios, one after the other or side by side.
+//! Runs a set of scenarios, sequentially or in parallel.
 
 use std::collections::VecDeque;
 use std::num::NonZeroUsize;
@@ -142,7 +142,7 @@ impl Suite {
         }
     }
 
-    /// The directory that has the report and the logs: the one of the options, or of a failure.
+    /// The directory for the report and logs: the configured one, or else the fallback used after a failure.
     pub(crate) fn report_directory(&self) -> Option<&Path> {
         self.results.report.as_deref()
     }

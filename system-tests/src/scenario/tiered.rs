@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, Layout, RemoteStore, StoreKind};
 use crate::operator::NewTopic;
 use crate::wait::Probe;
 
-/// A cluster and its store, which is dropped last.
+/// A cluster and its remote store. The store is declared last so that it outlives the cluster.
 #[derive(Debug)]
 pub(crate) struct TieredCluster {
     pub(crate) cluster: Cluster,
@@ -20,7 +20,7 @@ pub(crate) struct TieredCluster {
 }
 
 impl NewTopic {
-    /// Keeps only the active segment on the local disks.
+    /// Enables tiered storage for the topic, keeping only the active segment on local disk.
     pub(crate) fn tiered(self) -> Self {
         self.config("remote.storage.enable", true).config("local.retention.bytes", 1)
     }

@@ -1,4 +1,4 @@
-//! The final read of a topic, and the verdict on its history.
+//! Reads a topic back at the end of a scenario, and checks it against what the producers wrote.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,11 +15,12 @@ use crate::workload::{
     FINAL_READER, Fate, History, HistoryFull, Keys, RECORDS_MAX, Read, Written, read_records,
 };
 
-/// The least time for the final read, however short the scenario's timeout is.
+/// The minimum timeout for reading a topic back at the end of a scenario.
 const READ_TIMEOUT_MIN: Duration = Duration::from_secs(60);
-/// The timeout of the final read grows by one second for this many records.
+/// The slowest expected read rate, in records per second. Used to scale the read timeout with the topic's size.
 const READ_RATE_MIN: u64 = 10_000;
-/// An abandoned transaction stays open for its timeout of 60 s, and until its coordinator notices.
+/// How long to wait for an abandoned transaction to be aborted: its 60 s timeout, plus time for the coordinator to
+/// notice.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(90);
 
 impl TestContext {
@@ -113,7 +114,7 @@ impl TestContext {
         Ok(())
     }
 
-    /// Every record that a consumer gets now, and the start offsets afterwards.
+    /// Consumes the whole topic. Returns the records, and each partition's log start offset after the read.
     fn final_read(
         &self,
         cluster: &Cluster,
@@ -123,7 +124,8 @@ impl TestContext {
         let operator = cluster.operator();
         let offsets = self.settled_offsets(cluster, history)?;
         let ranges = offsets.iter().map(|(partition, it)| (*partition, it.start..it.last_stable)).collect();
-        // Deleted, compacted and aborted records at the end of a partition do not move the client's position.
+        // Ask the leader whether any readable records remain, because the consumer's position does not advance
+        // over deleted, compacted or aborted records at the end of a partition.
         let is_exhausted = |partition, position| {
             let leader =
                 operator.partition_offsets(topic).ok().and_then(|all| Some(all.get(&partition)?.leader));
@@ -179,8 +181,8 @@ impl TestContext {
     }
 }
 
-/// Why a partition cannot be read to its end yet. If the leader's log ends before the `acknowledged` offset,
-/// waiting does not help: the tail is lost.
+/// Returns why a partition cannot be read to its end yet, or `None` if it can. A log that ends before the
+/// `acknowledged` offset is not a reason to wait, because those records are lost.
 pub(super) fn unsettled(offsets: &PartitionOffsets, acknowledged: i64) -> Option<String> {
     let PartitionOffsets { last_stable, high_watermark, end, .. } = *offsets;
     if high_watermark < acknowledged.min(end) {

@@ -9,7 +9,7 @@ use crate::wait;
 
 /// Time allowed for teardown after a failed step or a signal.
 const TEARDOWN_TIMEOUT: Duration = Duration::from_secs(30);
-/// Time allowed within a step or between two, in addition to the timeout for conditions.
+/// How long a scenario may go without progress, beyond its configured timeout, before it counts as hung.
 const STALL_MARGIN: Duration = Duration::from_secs(600);
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 

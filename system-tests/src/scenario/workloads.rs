@@ -1,4 +1,4 @@
-//! Starts producers and groups, and tells the checker what it cannot derive from the scenario's requests.
+//! Starts producers and consumer groups, and lets a scenario declare expected data loss to the history checker.
 
 use super::TestContext;
 use crate::cluster::Cluster;

@@ -35,8 +35,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.give_up(flood);
     commit(context, &cluster, 2)?;
 
-    // From here on, the filler also takes the space freed by deleting the ballast file, so offset commits would
-    // fail.
+    // Do not commit offsets until the disks are freed: filling them again also takes the space that the broker
+    // gained by deleting its ballast file, so commits would fail.
     fill(context, &cluster)?;
     delete(context, &cluster, first)?;
     fill(context, &cluster)?;

@@ -19,7 +19,8 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 const BALLAST_BYTES: u64 = 8 * MIB;
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    // Without this property, a directory that holds logs would start saturated.
+    // Make the broker exit if it cannot create its ballast file at startup. By default, a directory that holds
+    // logs would start as saturated (full) instead.
     let layout = Layout::new(1, 1).property("log.dir.ballast.startup.failure", "shutdown");
     let mut cluster = context.cluster(&Layout { ballast_bytes: BALLAST_BYTES, ..layout })?;
     context.step("the ballast is there", || {

@@ -19,7 +19,7 @@ const HOUR_S: i64 = 3600;
 fn run(context: &TestContext) -> anyhow::Result<()> {
     let layout = Layout { clocks: true, ..Layout::new(3, 1) }.directory_bytes(256 * MIB);
     let mut cluster = context.cluster(&layout)?;
-    // With LogAppendTime, the brokers' clocks set the timestamps that retention uses.
+    // Use LogAppendTime, so that the timestamps used by retention come from the brokers' shifted clocks.
     let topic = NewTopic::on_three_nodes(ORDERS)
         .config("message.timestamp.type", "LogAppendTime")
         .config("retention.ms", 24 * HOUR_S * 1000);

@@ -31,14 +31,15 @@ fn one_of_three(context: &TestContext) -> anyhow::Result<()> {
     context.start(&mut cluster, 1)?;
     context.quorum_in_sync(&cluster)?;
     context.stop(&mut cluster, 2)?;
-    // This needs a majority that includes the repaired voter.
+    // Creating a topic proves that the repaired voter works: with node 2 down, the majority must include it.
     context.create(&cluster, &NewTopic::new("after", vec![vec![1]]))?;
     context.verify_from_zero(&cluster, written)?;
     context.start(&mut cluster, 2)?;
     context.finish(&cluster)
 }
 
-/// A cluster whose node 1 is stopped, with damage before the entry that created the written topic.
+/// Starts a cluster, writes to a topic, stops node 1, and corrupts its metadata log before the record that created
+/// that topic.
 fn damaged_cluster(context: &TestContext, nodes: u8) -> anyhow::Result<(Cluster, Written)> {
     let mut cluster = context.cluster(&Layout::new(nodes, 1))?;
     for topic in ["middle", ORDERS] {

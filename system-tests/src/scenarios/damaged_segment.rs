@@ -1,4 +1,4 @@
-//! A block of the leader's closed segment is zeroed while it runs.
+//! A block of a closed segment is zeroed while the partition leader is running.
 
 use anyhow::ensure;
 

@@ -68,7 +68,8 @@ fn restore_beside(context: &TestContext) -> anyhow::Result<()> {
 
     let (copies, restored) =
         context.step("restore every node at a new address", || cluster.restore_beside())?;
-    // A node is paused for its snapshot, which may cost an election.
+    // Read the quorum epoch only now, because pausing the nodes to snapshot their disks may have caused an
+    // election.
     let epoch = context.until("the original has a leader", || Ok(Probe::Ready(original.quorum()?.epoch)))?;
     context.until("the restored cluster has the records of its time", || {
         for (id, copy) in (1..).zip(&copies) {

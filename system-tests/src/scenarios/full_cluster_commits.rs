@@ -1,4 +1,4 @@
-//! The coordinators of a cluster that stays full.
+//! Tests the group and transaction coordinators while every disk stays full.
 
 use std::ops::Range;
 
@@ -20,7 +20,8 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 
 const PARTITIONS: i32 = 12;
 const METADATA_BYTES: usize = 4000;
-/// The commits in each of two phases. Together they write more than twice the ballast's size.
+/// The number of offset commits in each of the test's two phases. In total they write more than twice the space
+/// reserved by the ballast file.
 const COMMITS: i64 = 200;
 
 fn run(context: &TestContext) -> anyhow::Result<()> {

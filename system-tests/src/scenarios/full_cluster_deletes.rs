@@ -34,7 +34,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     let leader = context.replicated_leader(&cluster, "orders")?;
     delete(&cluster)?;
     context.kill_all(&mut cluster)?;
-    // As in Kafka, a log start offset that was not checkpointed before the kill is lost.
+    // Repeat the DeleteRecords request: as in Kafka, the new log start offset is lost if it was not checkpointed
+    // before the kill.
     delete(&cluster)?;
     context.on_disk(
         "the leader is splitting its segment",

@@ -1,4 +1,4 @@
-//! The way out of a full cluster that loses nothing: consume, commit, delete what was consumed.
+//! Recovers a full cluster without data loss: consume, commit offsets, then delete the consumed records.
 
 use anyhow::ensure;
 

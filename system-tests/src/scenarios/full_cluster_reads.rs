@@ -1,4 +1,4 @@
-//! Consumers of a cluster that stays full.
+//! Tests that consumers can read while every disk stays full.
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::NewTopic;
@@ -29,7 +29,7 @@ fn run(context: &TestContext, nodes: u8) -> anyhow::Result<()> {
     let mut cluster = context.cluster(&layout)?;
     let topic = NewTopic::spread("ledger", 3, nodes.into()).config("min.insync.replicas", nodes.min(2));
     context.create(&cluster, &topic)?;
-    // The transaction that meets the full disk stays open until its coordinator aborts it.
+    // Use short timeouts, because the transaction that hits the full disk stays open until it times out.
     let load = Load { transaction_records: Some(30), ..Load::new("ledger", 3) }
         .client("message.timeout.ms", "10000")
         .client("transaction.timeout.ms", "10000");

@@ -40,7 +40,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     };
     copy_more(&cluster)?;
 
-    // A controlled shutdown removes the broker from the metadata before its connections close.
+    // Stop the broker gracefully, so that it leaves the metadata before its connections close.
     context.stop(&mut cluster, dying)?;
     wait::pause(CLIENT_REFRESH);
     copy_more(&cluster)?;

@@ -7,7 +7,7 @@ use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::workload::Load;
 
-/// Each partition has four files.
+/// Enough partitions for 10,000 files, at four files per partition.
 const PARTITIONS: i32 = 2500;
 
 pub(crate) const SCENARIO: Scenario = Scenario {

@@ -17,7 +17,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
     let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(256 * MIB))?;
-    // A request to a paused node blocks until the client's timeout, which is a minute by default.
+    // Shorten the client's socket timeout, or a request to a paused node would block for a minute.
     let load = Orders::load().client("socket.timeout.ms", "5000");
     let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &load)?;
 

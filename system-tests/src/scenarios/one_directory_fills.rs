@@ -30,7 +30,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
 
     context.create(&cluster, &NewTopic::new("meanwhile", vec![vec![1]; 4]))?;
     for partition in 0..4 {
-        // Apache Kafka lists no replicas for a failed directory, so flood-0 cannot be looked up again.
+        // Compare with the saved index `full` instead of looking up flood-0 again, because Apache Kafka lists no
+        // replicas for a failed directory.
         let name = format!("meanwhile-{partition}");
         context.until(&format!("{name} is in the other directory"), || {
             let directory = cluster.directory_of(1, &name)?;
@@ -44,7 +45,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
     context.space_is_back(&cluster, 24 * MIB)?;
 
-    // New partitions go only to healthy directories, so getting one shows that this directory has recovered.
+    // Create topics until a partition lands in the formerly full directory. That proves it has recovered, because
+    // new partitions go only to healthy directories.
     let operator = cluster.operator();
     let mut topics = 0;
     let after = context.until("new topics go to the directory that was full", || {

@@ -13,7 +13,8 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 };
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    // `acks=all` only guarantees the replicas' page caches, so the topic also sets `flush.messages=1`.
+    // The topic sets `flush.messages=1` to survive the power loss: `acks=all` only ensures that records reach the
+    // replicas' page caches.
     let layout = Layout { power_loss: true, ..Layout::new(3, 1) }.directory_bytes(256 * MIB);
     let mut cluster = context.cluster(&layout)?;
     let orders = NewTopic::on_three_nodes("orders").config("flush.messages", 1);

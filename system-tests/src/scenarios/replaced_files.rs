@@ -36,7 +36,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.step(
         "put the old copy in the directory's place, delete a segment elsewhere, and the configuration",
         || {
-            // The broker may roll a segment during the first removal, before it notices.
+            // Try `rm` twice, because the first attempt fails if the broker rolls a new segment meanwhile.
             disk(&cluster)?.shell("rm -rf notes-0 || rm -rf notes-0")?;
             disk(&cluster)?.shell("mv -T backup notes-0 && rm notes-1/00000000000000000000.log")?;
             cluster.node(1)?.delete_configuration()

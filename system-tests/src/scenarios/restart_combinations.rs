@@ -15,7 +15,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 };
 
 const LARGE_DISK_BYTES: u64 = 512 * MIB;
-/// Indices into `Node::disks`.
+/// Every non-empty subset of a node's three disks, as indices into `Node::disks`.
 const COMBINATIONS: [&[usize]; 7] = [&[0], &[1], &[2], &[0, 1], &[0, 2], &[1, 2], &[0, 1, 2]];
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
@@ -38,7 +38,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
                 isr_matches_disk_state,
             )
         };
-        // The quota is smaller than the ballast, so releasing the ballast frees nothing.
+        // Shrink the disks below the ballast file's size, so that they stay full even after the broker deletes
+        // that file.
         context.step(&format!("disks {full:?} of node 1 are full"), || resize(&mut cluster, full, 4096))?;
         serves(&cluster)?;
         context.step("kill it and start it", || {

@@ -45,7 +45,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     context.has_space("every replica is in sync again", &cluster, "flood")?;
     let acknowledged = written.acknowledged();
-    // The checker tolerates the old retention briefly after a change, so also compare the counts.
+    // Also compare record counts, because shortly after a retention change `verify` still allows records to be
+    // missing under the old retention.
     let read = context.verify(&cluster, written, Vec::new())?.read.len() as u64;
     anyhow::ensure!(read == acknowledged, "{read} of {acknowledged} records are there");
     context.finish(&cluster)

@@ -17,7 +17,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.create(&cluster, &NewTopic::on_three_nodes(ORDERS))?;
     let orders = context.load(&cluster, &Load { record_bytes: 256, ..Orders::load() })?;
     context.progress("records are written", &orders, 100)?;
-    // Any node but the active controller.
+    // Pick a node other than the active controller.
     let node = context.quorum_in_sync(&cluster)? % 3 + 1;
     context.step(&format!("node {node}'s disk hangs"), || cluster.disk(node, 0)?.hang())?;
     context.directory_state(&mut cluster, node, "stalled")?;

@@ -24,7 +24,8 @@ pub(crate) const S3: Scenario = Scenario {
 const ENABLE: &str = "remote.log.storage.system.enable";
 
 fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
-    // Three nodes upload their whole logs at once, which a busy machine does not do within the usual timeout.
+    // Raise the remote storage timeout, because three nodes upload their whole logs at once, which is slow on a
+    // busy machine.
     let layout = Layout::new(3, 1).property("remote.log.storage.request.timeout.ms", 30_000);
     let tiered =
         &mut context.tiered_cluster(layout.directory_bytes(40 * MIB).property(ENABLE, false), kind)?;

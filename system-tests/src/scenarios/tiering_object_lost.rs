@@ -37,7 +37,8 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
     let manifests =
         context.until("list the remote segments", || store.objects("*/segments/*").map(Probe::Ready))?;
 
-    // Each fault is earlier in the log than the one before, so each stops the consumer sooner.
+    // Damage the segments from newest to oldest, so that a consumer reading from the start hits the latest damage
+    // first.
     for (index, fault) in
         ["overwrite the records", "delete the records", "overwrite the manifest", "delete the manifest"]
             .iter()
@@ -52,7 +53,7 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
         } else {
             manifest.clone()
         };
-        // A restart empties the caches.
+        // Restart the broker around the damage, so that it cannot serve the segment from its caches.
         context.stop(cluster, 1)?;
         context.step(&format!("{fault} of the segment at {base}"), || {
             if fault.starts_with("delete") { store.delete(&object) } else { store.overwrite(&object) }

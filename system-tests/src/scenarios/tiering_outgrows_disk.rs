@@ -28,7 +28,7 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
     let TieredCluster { cluster, store } = tiered;
     context.create(cluster, &NewTopic::spread("archive", 2, 1).tiered())?;
     let load = Load { record_bytes: 64 << 10, transaction_records: Some(8), ..Load::new("archive", 2) };
-    // A producer that outruns the uploads would fill the disk again and again, and wait for its backoff.
+    // Limit the rate, because a producer that outruns the uploads would keep filling the disk and backing off.
     let load = Load { records_per_second: Some(100), ..load }
         .client("message.timeout.ms", "600000")
         .client("transaction.timeout.ms", "600000");

@@ -25,7 +25,7 @@ const COPY_QUOTA: &str = "remote.log.manager.copy.max.bytes.per.second";
 const UNFINISHED: &str = "*/uploads/*";
 
 fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
-    // The quota keeps the leader in the middle of an upload.
+    // Throttle uploads, so that the leader is in the middle of one when it is killed.
     let layout = Layout { power_loss: true, ..Layout::new(3, 1) }.directory_bytes(256 * MIB);
     let tiered = &mut context.tiered_cluster(layout.property(COPY_QUOTA, MIB), kind)?;
     let TieredCluster { cluster, store } = tiered;

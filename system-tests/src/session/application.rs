@@ -1,4 +1,4 @@
-//! The user's own programs.
+//! Runs the user's applications and commands as child processes of a scenario.
 
 use std::fs::{self, File};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
@@ -117,7 +117,7 @@ impl Program {
         read_from(&self.log, self.output_start)
     }
 
-    /// Fails if the program has failed.
+    /// Returns an error if the program has exited unsuccessfully, other than by a signal that the scenario sent.
     pub(super) fn check(&mut self) -> anyhow::Result<()> {
         let Some(status) = self.status()? else { return Ok(()) };
         if self.is_killed && status.signal() == Some(Signal::KILL.as_raw()) {
@@ -141,7 +141,7 @@ impl Program {
         self.is_stopped = true;
         self.signal(Signal::TERM);
         self.wait(timeout).context("waiting for its exit after SIGTERM")?;
-        // Children that are still there after this are killed.
+        // Give the program's children time to exit, then kill any that remain.
         let _ = wait::until(CHILDREN_TIMEOUT, || {
             self.status().map(|_| Probe::holds(self.group.is_none(), String::new))
         });

@@ -94,7 +94,8 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Waits until the input so far is processed, or no application is left to do it. Returns its end offsets.
+    /// Waits until the applications have processed the input topic's current records, or have all exited. Returns
+    /// the input topic's end offsets.
     fn drain(&mut self, auditor: &Auditor) -> anyhow::Result<Offsets> {
         let timeout = self.timeout();
         let name = Task::Wait(Condition::Processed(auditor.expectation.input.clone())).to_string();

@@ -13,7 +13,7 @@ use crate::operator::{Operator, PartitionView};
 use crate::plan::Condition;
 use crate::wait::{self, Probe};
 
-/// The number of partitions that a failure lists.
+/// The maximum number of partitions listed in a failure message.
 const PARTITIONS_NAMED: usize = 5;
 
 /// The values that a condition refers to, as they were when its step began.
@@ -55,7 +55,7 @@ impl Session<'_> {
         self.sleep(duration, check)
     }
 
-    /// Waits for a probe, and fails at once if a node or an application does.
+    /// Polls `probe` until it is ready. Fails immediately if a node or an application fails.
     pub(super) fn wait(
         &mut self,
         timeout: Duration,
@@ -194,7 +194,8 @@ impl Session<'_> {
         Ok(Probe::holds(is_read, || format!("it has read up to the offsets {read:?} of {goal:?}")))
     }
 
-    /// Whether the leader runs. The metadata names a dead one until its session has expired.
+    /// Whether the partition has a running leader. Metadata alone is not enough, because it lists a dead leader
+    /// until that broker's session expires.
     fn is_led(&self, partition: &PartitionView) -> bool {
         partition.is_led() && partition.leader.is_some_and(|id| self.is_available(id))
     }
@@ -278,7 +279,7 @@ impl Session<'_> {
     }
 }
 
-/// Ready if no node has a problem.
+/// Calls `problem` for each node, and returns `Ready` if it finds no problem on any node.
 fn every(
     ids: &[i32],
     mut problem: impl FnMut(i32) -> anyhow::Result<Option<String>>,

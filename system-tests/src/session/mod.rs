@@ -32,19 +32,19 @@ pub(crate) fn run(context: &TestContext, plan: &Plan) -> anyhow::Result<()> {
     session.finish()
 }
 
-/// A cluster under the workloads of a plan.
+/// A running scenario: its cluster, producers, consumers and applications.
 pub(crate) struct Session<'a> {
     context: &'a TestContext,
     plan: &'a Plan,
     pub(crate) injector: Injector<'a>,
     launcher: Launcher,
-    /// By topic.
+    /// The running producers, by topic.
     producers: BTreeMap<String, Producers>,
-    /// By group id.
+    /// The running consumer groups, by group ID.
     groups: BTreeMap<String, Group>,
     /// The latest process of each application that has been started.
     applications: BTreeMap<String, Program>,
-    /// By topic.
+    /// The producers of input for the applications under test, by topic.
     feeders: BTreeMap<String, Feeder>,
     auditors: Vec<Auditor>,
     /// The nodes whose exit the current step waits for.
@@ -139,7 +139,7 @@ impl<'a> Session<'a> {
         self.plan.timeout.unwrap_or(self.context.timeout())
     }
 
-    /// Like [`Self::finish`], for the session's plan with the steps that were added while it ran.
+    /// Like [`Self::finish`], but uses `plan`, which also contains the steps added while the session ran.
     pub(crate) fn finish_as(self, plan: &'a Plan) -> anyhow::Result<()> {
         Self { plan, ..self }.finish()
     }
@@ -166,7 +166,7 @@ impl<'a> Session<'a> {
         }
         match context.recorder().attempt(&name, || self.perform(&step.task, timeout)) {
             Err(error) if error.is::<ProcessFailed>() => Err(error.context(name)),
-            // `attempt` has shown and recorded any other error.
+            // Ignore any other error, which `attempt` has already printed and recorded.
             _ => Ok(()),
         }
     }
@@ -259,7 +259,7 @@ impl<'a> Session<'a> {
     }
 }
 
-/// A node or an application has failed, which `may_fail` does not excuse.
+/// The error for a node or application that has failed. It ends the scenario even in a step marked `may_fail`.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct ProcessFailed(String);

@@ -54,7 +54,7 @@ impl Session<'_> {
             if hits > 0 {
                 recorder.say(&format!("  {fault} affected {hits} request(s)"));
             } else {
-                // Like an unused disk rule, this is shown and recorded but does not fail the scenario.
+                // Report a client fault that affected no request, without failing the scenario.
                 let _ = recorder.attempt(&format!("check {fault}"), || bail!("it affected no request"));
             }
         }
@@ -122,7 +122,7 @@ impl Session<'_> {
     }
 }
 
-/// The distance between the slowest and the fastest clock.
+/// The largest difference between any two clock offsets in the plan, including the true time.
 fn clock_skew(plan: &Plan) -> Duration {
     let offsets = plan.steps.iter().filter_map(|step| match step.task {
         Task::Do(Action::Node(NodeAction::SetClock(ahead_s), _)) => Some(ahead_s),

@@ -6,12 +6,12 @@ use std::sync::LazyLock;
 
 use super::{Draw, EVENTS, Feature};
 
-/// Enough seeds to draw every possible pair.
+/// The number of seeds sampled to find every feature pair that the generator can produce.
 const SAMPLED_SEEDS: u64 = 4_000;
 const NAME_WIDTH: usize = 20;
 
-/// The number of runs of each pair, with the later feature first. A feature paired with itself counts all its
-/// runs.
+/// The number of runs in which each pair of features occurred, keyed with the greater feature first. The key `(f,
+/// f)` counts all runs with feature `f`.
 #[derive(Debug, Default)]
 pub(crate) struct Coverage(BTreeMap<(Feature, Feature), u64>);
 

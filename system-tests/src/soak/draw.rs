@@ -19,7 +19,7 @@ pub(crate) const EVENTS: usize = 8;
 /// others.
 const FAULT_KINDS: std::ops::RangeInclusive<usize> = 3..=6;
 
-/// Actions that belong together, and that shrinking therefore keeps or drops together.
+/// A group of related actions, which is kept or dropped as a unit when a failing run is minimized.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Event {
     pub(super) feature: Feature,
@@ -74,7 +74,7 @@ impl Draw {
         self.setup.features.iter().copied().chain(faults).collect()
     }
 
-    /// Leaves out the events of the faults that are not `wanted`. The rest stays the same.
+    /// Keeps only the events whose fault kind satisfies `wanted`.
     pub(crate) fn retain(&mut self, wanted: impl Fn(Feature) -> bool) {
         self.events.retain(|event| wanted(event.feature));
     }

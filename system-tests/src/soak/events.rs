@@ -36,7 +36,7 @@ pub(super) struct Choices<'a> {
     /// two such nodes the same record could be corrupt on both.
     damaged_node: i32,
     directory: usize,
-    /// The disks of an I/O fault.
+    /// The disks to inject an I/O fault into.
     faulty_disks: Disks,
     /// One of the topics whose records are verified.
     topic: &'static str,
@@ -133,7 +133,7 @@ impl<'a> Choices<'a> {
         let lose = |action, disks| Action::Disk(action, self.losing_node().into(), disks);
         let damage = |action, disks| Action::Disk(action, self.damaged_node.into(), disks);
         each(match feature {
-            // Safe even with one replica, because the plan then flushes every record.
+            // A power loss loses no records even with one replica, because every record is then flushed.
             Feature::PowerLoss => vec![Action::Node(NodeAction::PowerLoss, self.losing_node().into())],
             Feature::WipedDisk if is_replicated => {
                 let all = if self.setup.keeps_quorum() { Disks::All } else { Disks::Logs };
@@ -201,7 +201,8 @@ impl<'a> Choices<'a> {
             Feature::ConfirmRemoval => {
                 responses(self.dispensable_segments(SegmentAction::Delete), NodeAction::ConfirmRemoval)
             }
-            // Only with one replica: otherwise the broker repairs the corrupt segment from another replica.
+            // Generate this event only with one replica. With more, the broker repairs the corrupt segment from
+            // another replica.
             Feature::DropDamaged if self.setup.replicas == 1 => {
                 responses(self.dispensable_segments(SegmentAction::Corrupt), NodeAction::DropDamaged)
             }
@@ -216,7 +217,7 @@ impl<'a> Choices<'a> {
         let shape = self.setup.shape;
         let on = |topic: &str, action| Action::Topic(action, topic.into());
         let configure = |topic, key, value| on(topic, Configure(setting(key, value)));
-        // A topic that is only compacted refuses DeleteRecords.
+        // Avoid the `ACCOUNTS` topic for DeleteRecords, which `cleanup.policy=compact` rejects.
         let deletable = if self.topic == ACCOUNTS { ORDERS } else { self.topic };
         match feature {
             Feature::Reassignment if shape.nodes > 1 => each(vec![

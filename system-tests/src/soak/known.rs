@@ -8,19 +8,20 @@ use clap::ValueEnum as _;
 use super::{Draw, Feature};
 use crate::plan::read_text;
 
-/// A line `soak SEED:FEATURE+FEATURE DESCRIPTION`, in which either the seed or the features may be missing.
+/// An entry in the known failures file: `soak SEED:FEATURE+FEATURE DESCRIPTION`. Either the seed or the features
+/// may be omitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KnownFailure {
-    /// The second field of the line.
+    /// The entry's `SEED:FEATURE+FEATURE` field.
     pub(crate) name: String,
-    /// A seed that reproduces it.
+    /// A seed that reproduces the failure.
     pub(crate) seed: Option<u64>,
     /// The combination of features that triggers the failure.
     pub(crate) features: Vec<Feature>,
 }
 
 impl KnownFailure {
-    /// Reads the lines of `soak`, and ignores those of other generators.
+    /// Reads the known failures file, ignoring lines that do not start with `soak`.
     pub(crate) fn read(path: &Path) -> anyhow::Result<Vec<Self>> {
         Self::parse_list(&read_text(path)?).with_context(|| path.display().to_string())
     }
@@ -49,7 +50,7 @@ impl KnownFailure {
         Ok(Self { name: name.into(), seed, features })
     }
 
-    /// Selects runs that have nothing but this failure's faults.
+    /// Returns a filter for reproducing this failure: runs must have all its features, and no other faults.
     pub(crate) fn selection(&self) -> Selection {
         let faults = self.features.iter().copied().filter(|feature| feature.is_fault());
         Selection { with: self.features.clone(), only: faults.collect(), ..Selection::default() }

@@ -29,7 +29,7 @@ pub use crate::deprecated::soak::*;
 /// The number of steps of a [`script`].
 const STEPS: usize = 15;
 
-/// The steps of `seed`, from the faults that a `steps.json` can hold.
+/// Generates a random script from `seed`, using only faults that the `steps.json` format supports.
 #[must_use]
 pub fn script(seed: u64) -> Script {
     let links = rustix::process::geteuid().is_root();

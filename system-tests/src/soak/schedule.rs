@@ -84,8 +84,8 @@ impl Scheduler<'_> {
             self.prepare_for_advice();
         }
         for action in &event.actions {
-            // When testing the broker's advice for freeing space, do not shrink an already full disk: following
-            // the advice needs the space released by the ballast file.
+            // When testing the broker's suggestions for freeing space, do not shrink an already full disk: acting
+            // on them needs the space that the broker gained by deleting its ballast file.
             if event.feature != Feature::Advice || !self.state.space.is_full(action, self.setup.shape) {
                 self.add(action);
             }
@@ -113,7 +113,7 @@ impl Scheduler<'_> {
             self.recover();
         }
         match action {
-            // This is the operator's response to a deleted segment.
+            // Confirming the removal of a deleted segment ends the outage that the deletion caused.
             Action::Node(NodeAction::ConfirmRemoval, _) => self.state.outage = None,
             Action::Store(action) => self.state.is_store_faulty = *action != StoreAction::Repair,
             _ if self.needs_every_node(action) => self.end_outage(),
@@ -136,7 +136,7 @@ impl Scheduler<'_> {
 
     fn needs_every_node(&self, action: &Action) -> bool {
         match action {
-            // These actions do I/O on a disk, which may be the disk that currently has a fault.
+            // Filling, freeing and copying do I/O on a disk that may be faulty, so any outage must end first.
             Action::Disk(kind, ..) => matches!(kind, DiskAction::Fill | DiskAction::Free | DiskAction::Copy),
             Action::Node(kind, _) => !matches!(kind, NodeAction::SetClock(_)),
             _ => !self.takes_requests_in_outage(),
@@ -157,7 +157,7 @@ impl Scheduler<'_> {
             self.keep_tombstones();
         }
 
-        // A crash may come on top of another fault of the same node.
+        // A node that already has a fault may also be crashed. One `Heal` then undoes both.
         let is_crash = matches!(action, Action::Node(NodeAction::Kill | NodeAction::PowerLoss, _));
         let is_on_top =
             is_crash && self.state.outage.as_ref().is_some_and(|(it, _)| it.nodes() == action.nodes());

@@ -28,7 +28,7 @@ pub(super) const IDLE: &str = "idle";
 /// The `delete.retention.ms` of [`ACCOUNTS`] while every replica keeps up.
 pub(super) const TOMBSTONE_RETENTION_MS: u32 = 3_000;
 
-/// Segments roll often, so that compaction, offloading and retention have work within seconds.
+/// A short `segment.ms`, so that compaction, offloading and retention have closed segments within seconds.
 const SEGMENT_MS: u32 = 2_500;
 /// The transaction timeout. It exceeds any outage or clock jump, because a timeout would fence the producer
 /// permanently.
@@ -41,7 +41,7 @@ const BROKER: [(&str, &str); 12] = [
     ("controlled.shutdown.wait.ms", "3000"),
     ("log.cleaner.backoff.ms", "1000"),
     ("log.dir.ballast.bytes", "4194304"),
-    // A node may be started after its disk was filled.
+    // Let a node start even if its disk is too full to create the ballast file.
     ("log.dir.ballast.startup.failure", "saturate"),
     ("log.dir.stall.timeout.ms", "6000"),
     ("log.retention.check.interval.ms", "1000"),
@@ -103,7 +103,7 @@ impl Setup {
         self.features.contains(&feature)
     }
 
-    /// Whether the quorum survives the loss of any node that a step can select.
+    /// Whether the controller quorum keeps its majority when any one broker node is down.
     pub(super) const fn keeps_quorum(&self) -> bool {
         self.shape.separate_controller || self.shape.nodes >= 3
     }
@@ -120,7 +120,7 @@ impl Setup {
         [ORDERS].into_iter().chain(optional.map(|(topic, _)| topic)).collect()
     }
 
-    /// The cluster with its workloads, and no steps.
+    /// Builds a plan with this cluster and its workloads, but no steps yet.
     pub(super) fn plan(&self, name: &str) -> Plan {
         let mut plan = Plan::new(name, self.shape);
         plan.broker.extend(BROKER.map(|(key, value)| (key.into(), value.into())));

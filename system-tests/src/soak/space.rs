@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use crate::action::{Action, DiskAction, Disks, Nodes};
 use crate::plan::ClusterShape;
 
-/// The state of the log directories since all of them last had space.
+/// Tracks which log directories have been filled since all of them last had free space.
 #[derive(Debug, Default)]
 pub(super) struct Space {
     /// The filesystems that may be full, by node and index.
     full: BTreeSet<(i32, usize)>,
-    /// Whether a step may have taken the space that a ballast has released.
+    /// Whether a step may have used up the space that a broker freed by deleting its ballast file.
     is_reserve_taken: bool,
     lacks_inodes: bool,
 }
@@ -46,8 +46,8 @@ impl Space {
         !self.is_reserve_taken
     }
 
-    /// Whether every way of freeing space that the broker suggests must work. Compaction and offloading need to
-    /// create files.
+    /// Whether all of the broker's suggestions for freeing space can be expected to work. That takes the ballast
+    /// file's space and free inodes, because compaction and offloading create files.
     pub(super) const fn can_be_reclaimed(&self) -> bool {
         self.has_reserve() && !self.lacks_inodes
     }

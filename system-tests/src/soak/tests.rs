@@ -7,7 +7,8 @@ use crate::action::{Action, NodeAction, Nodes, TopicAction};
 use crate::plan::{Condition, Plan, Task, parse_strictly};
 use crate::step::FLOOD;
 
-/// Checks a plan's steps against a model that is independent of the scheduler.
+/// Asserts that a plan never injects more faults at once than the cluster can survive, without reusing the
+/// scheduler's logic.
 fn assert_tolerable(plan: &Plan) {
     let all = Vec::from_iter(1..=i32::from(plan.cluster.nodes));
     let has_one_replica = plan.topics[0].replicas[0].len() == 1;
@@ -74,7 +75,7 @@ fn seeds_repeat_and_together_use_every_feature_and_action() {
         }));
     }
     assert_eq!(features, Feature::all().collect());
-    // `heal` includes `restore-files`.
+    // `restore-files` is not listed, because it runs as part of `heal`.
     let expected = "add-partitions break break-store change-address close-controller-port configure-brokers \
         configure-topic confirm-removal copy corrupt corrupt-segment delete-files delete-records delete-segment \
         delete-topic drop-damaged elect-leaders evacuate fault fill fill-store follow-advice free hang heal isolate \

@@ -19,7 +19,7 @@ pub(crate) const REFUSAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// topic that fills the disks.
 pub(crate) fn standard_plan(name: &str, cluster: ClusterShape) -> Plan {
     let mut plan = Plan::new(name, cluster);
-    // A node may be started after its disk was filled.
+    // Let a node start even if its disk is too full to create the ballast file.
     plan.broker.insert("log.dir.ballast.startup.failure".into(), "saturate".into());
 
     let topic = |name| {
@@ -55,7 +55,7 @@ impl Script {
 
     pub(crate) fn plan(&self) -> Plan {
         let mut plan = standard_plan("steps", self.shape());
-        // `steps.json` files assume that node 1 leads every partition.
+        // Sort the replicas so that node 1 leads every partition, as `steps.json` files assume.
         plan.topics
             .iter_mut()
             .flat_map(|topic| &mut topic.replicas)
@@ -63,7 +63,7 @@ impl Script {
         let mut has_faults = false;
         for step in &self.steps {
             let start = Start::After(if plan.steps.is_empty() { Duration::ZERO } else { STEP_PAUSE });
-            // A healthy cluster has no reason to refuse anything.
+            // A step is allowed to fail only after a fault has been injected.
             let may_fail =
                 has_faults && (step.can_be_refused() || matches!(step, Step::Pause(_) | Step::Continue(_)));
             let action = Action::from(*step);
@@ -77,7 +77,7 @@ impl Script {
 }
 
 impl Step {
-    /// The equivalent step, if `steps.json` has one.
+    /// Converts an action to a `steps.json` step, or returns `None` if that format cannot express it.
     pub(crate) fn of(action: &Action) -> Option<Self> {
         let node = match action.nodes() {
             Some(Nodes::Ids(ids)) => *ids.first()?,

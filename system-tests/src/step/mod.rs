@@ -60,7 +60,8 @@ impl Script {
             |place| [Step::Mend(place), Step::Unfill(place), Step::Resize(place, 4 * self.directory_bytes)];
         let heal = |node| {
             let places = (0..self.directories).map(move |directory| Place { node, directory });
-            // After an I/O error, a directory stays offline until the broker restarts.
+            // Restart a node whose disk was broken, because a directory stays offline after an I/O error until a
+            // restart.
             let was_broken = |step: &Step| matches!(step, Step::Break(place) if place.node == node);
             let restart = self.steps.iter().any(was_broken).then_some(Step::Kill(node));
             places.flat_map(room).chain([Step::Continue(node)]).chain(restart).chain([Step::Start(node)])
@@ -191,7 +192,7 @@ impl Step {
     /// When the node or the directory does not exist, or the action fails.
     pub fn apply(self, cluster: &mut Cluster) -> anyhow::Result<()> {
         match self {
-            // For a node that is down, these have nothing to do.
+            // Pausing or resuming a node that is down is a no-op.
             Self::Pause(node) | Self::Continue(node) if !cluster.node(node)?.is_running() => Ok(()),
             _ => {
                 let topics = vec![flood(u8::try_from(cluster.nodes().len())?)];

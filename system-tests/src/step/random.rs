@@ -15,9 +15,9 @@ enum NodeState {
     Down,
     /// The node is partitioned from the others.
     Cut,
-    /// This directory hangs.
+    /// I/O hangs on the log directory with this index.
     Hanging(usize),
-    /// Writes to this directory fail.
+    /// Writes fail on the log directory with this index.
     Broken(usize),
     /// The disk is repaired, but its directory stays offline until the node restarts.
     Repaired,
@@ -34,7 +34,7 @@ pub struct Steps {
 }
 
 impl Steps {
-    /// The steps of `seed`.
+    /// Creates the step generator for `seed` and a cluster layout.
     #[must_use]
     pub fn new(seed: u64, layout: &Layout) -> Self {
         Self {
@@ -97,7 +97,7 @@ const fn disrupt(place: Place, choice: u32, links: bool) -> (Step, NodeState) {
     }
 }
 
-/// A step that takes space or gives it back.
+/// Chooses a step that fills a disk or frees disk space.
 const fn fill_or_free(place: Place, choice: u32, directory_bytes: u64) -> Step {
     match choice {
         0..=3 => Step::Fill(place),

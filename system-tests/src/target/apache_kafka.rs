@@ -92,7 +92,7 @@ fn fetch(cache: &Path, libs: &Path) -> anyhow::Result<()> {
         "Maven could not fetch Apache Kafka:\n{}",
         String::from_utf8_lossy(&maven.stdout)
     );
-    // Another run may have been faster: its jars are the same.
+    // If a concurrent run has already installed the same jars, the rename fails, so discard this download.
     if std::fs::rename(&partial, libs).is_err() {
         std::fs::remove_dir_all(&partial).with_context(|| format!("removing {}", partial.display()))?;
     }

@@ -26,14 +26,14 @@ pub struct ClusterSpec {
     pub brokers: Arc<dyn Target>,
     /// The controller, on a node of its own; without it every broker is a controller too.
     pub controller: Option<Arc<dyn Target>>,
-    /// The target to upgrade to; by default the same one.
+    /// The broker implementation to upgrade to. Defaults to `brokers`.
     pub next: Option<Arc<dyn Target>>,
-    /// The machines.
+    /// The backend that provides the hosts on which the nodes run.
     pub backend: Arc<dyn Backend>,
 }
 
 impl ClusterSpec {
-    /// These brokers on this machine, each a controller too.
+    /// Creates a spec for a local cluster whose nodes are combined brokers and controllers.
     #[must_use]
     pub fn new(brokers: impl Target + 'static) -> Self {
         Self { brokers: Arc::new(brokers), controller: None, next: None, backend: Arc::new(Loopback) }
@@ -94,7 +94,8 @@ pub trait Target: fmt::Debug + Send + Sync {
         None
     }
 
-    /// Properties that only this broker knows; it may serve metrics for Prometheus at `metrics`.
+    /// Broker properties specific to this implementation. `metrics` is the address for its Prometheus endpoint, if
+    /// it has one.
     fn properties(&self, _layout: &Layout, _metrics: SocketAddr) -> Vec<(String, String)> {
         Vec::new()
     }

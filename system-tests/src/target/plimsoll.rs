@@ -12,12 +12,12 @@ use crate::directories::is_cargo_target;
 
 const PROGRAM: &str = "plimsoll";
 
-/// What cargo is to build.
+/// Which variant of the `plimsoll` binary to build.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Build {
     Complete,
-    /// For the shortest first run, a debug build leaves out the cloud stores and the state for incremental
-    /// compilation. Other profiles are complete.
+    /// In the debug profile, disables cloud storage support and incremental compilation to speed up the first
+    /// build. In other profiles, the same as `Complete`.
     Quick,
 }
 
@@ -35,8 +35,8 @@ impl Plimsoll {
         Ok(Self { program })
     }
 
-    /// Finds `$PLIMSOLL`, or the binary beside this executable, which cargo first brings up to date, or the
-    /// installed one.
+    /// Locates the `plimsoll` binary. Tries `$PLIMSOLL`, then this executable's directory (rebuilding with cargo
+    /// first), then an installed copy.
     ///
     /// # Errors
     /// When there is none and cargo cannot build it.
@@ -61,7 +61,7 @@ impl Plimsoll {
             return Ok(Self { program: program.into() });
         }
         let executable = std::env::current_exe().context("finding the running executable")?;
-        // Tests run from `deps/`, one below the binaries.
+        // Skip `deps/`: test executables live there, one level below the `plimsoll` binary.
         let directory = executable
             .ancestors()
             .skip(1)
@@ -69,7 +69,7 @@ impl Plimsoll {
             .context("the running executable is in no directory")?;
         let program = directory.join(PROGRAM);
         let manifest = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../broker/Cargo.toml"));
-        // nextest has built the whole workspace before it runs a test, often several at once.
+        // Skip the build under nextest, which has already built the workspace and runs tests in parallel.
         let is_built = std::env::var_os("NEXTEST").is_some() && program.exists();
         if let Some(kind) = kind
             && !is_built

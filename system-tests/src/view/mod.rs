@@ -26,7 +26,7 @@ enum Kind {
 }
 
 impl View {
-    /// Bars where standard error is a terminal, else lines.
+    /// Creates a view that shows progress bars if standard error is a terminal, and plain lines otherwise.
     #[must_use]
     pub fn new() -> Self {
         if !std::io::stderr().is_terminal() {
@@ -39,7 +39,7 @@ impl View {
         Self(Arc::new(Kind::Bars { all, step, disks: Mutex::default() }))
     }
 
-    /// Plain lines, also in a terminal.
+    /// Creates a view that prints plain lines, even in a terminal.
     pub(crate) fn lines() -> Self {
         Self(Arc::new(Kind::Lines))
     }

@@ -34,7 +34,7 @@ impl Overview {
         Self { bars, total, is_verbose }
     }
 
-    /// The view of a scenario that begins.
+    /// Adds a progress row for a scenario that is starting, and returns the row's view.
     pub(crate) fn begin(&self, name: &str) -> View {
         let bar = ProgressBar::new_spinner().with_style(style("{spinner} {prefix:25} {wide_msg}"));
         let bar = self.bars.insert_before(&self.total, bar.with_prefix(name.to_owned()));
@@ -56,13 +56,14 @@ impl Drop for Overview {
     }
 }
 
-/// One scenario's part of an overview.
+/// One running scenario's row in the progress display.
 #[derive(Debug)]
 pub(super) struct Row {
     name: String,
     bars: MultiProgress,
     pub(super) bar: ProgressBar,
-    /// The latest lines, unless they are printed at once.
+    /// The scenario's most recent output lines, to print on failure. `None` in verbose mode, which prints them
+    /// immediately.
     lines: Option<Mutex<VecDeque<String>>>,
 }
 

@@ -26,7 +26,7 @@ pub(crate) struct Commit {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Resumption {
     pub(crate) partition: i32,
-    /// The offset of the first record that it got.
+    /// The offset of the first record that the member received.
     pub(crate) offset: i64,
     pub(crate) assigned_at: Duration,
 }
@@ -37,7 +37,7 @@ pub(crate) struct Consumption {
     pub(crate) resumptions: Vec<Resumption>,
     reads: Packed<8>,
     count: u64,
-    /// The ranges of offsets that were read: the last offset, by partition and first offset.
+    /// The offset ranges that were read, as a map from (partition, first offset) to last offset.
     ranges: BTreeMap<(i32, i64), i64>,
     last_offsets: BTreeMap<i32, i64>,
     /// When each partition was assigned, by member and partition. An entry is removed when its first record
@@ -82,7 +82,7 @@ impl Consumption {
         ]);
     }
 
-    /// Whether the limit is reached, after which reads are counted but not stored.
+    /// Whether `READS_MAX` reads are stored. Further reads are only counted.
     pub(crate) const fn is_full(&self) -> bool {
         self.reads.len() >= READS_MAX
     }

@@ -144,7 +144,7 @@ impl Group {
         self.finish().reads().collect()
     }
 
-    /// Like [`Self::stop`], with the commits.
+    /// Like [`Self::stop`], but also returns the members' offset commits.
     pub(crate) fn finish(mut self) -> Consumption {
         self.leave();
         std::mem::take(&mut *self.shared.consumption.lock())

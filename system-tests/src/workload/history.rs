@@ -22,7 +22,7 @@ impl Clock {
         self.0.elapsed()
     }
 
-    /// An instant as a time of this clock.
+    /// Converts `instant` to the time elapsed since this clock started.
     pub(crate) fn time_of(&self, instant: Instant) -> Duration {
         instant.saturating_duration_since(self.0)
     }
@@ -48,11 +48,11 @@ pub enum Outcome {
 pub struct Sent {
     /// The record's ID and transaction.
     pub stamp: Stamp,
-    /// The partition that it was sent to.
+    /// The partition that the record was sent to.
     pub partition: i32,
     /// The outcome.
     pub outcome: Outcome,
-    /// When it was handed to the client.
+    /// When the record was passed to the producer client.
     pub sent_at: Duration,
     /// When the outcome was known.
     pub done_at: Duration,
@@ -87,15 +87,16 @@ pub type Fates = BTreeMap<(u32, u32), Fate>;
 pub struct Read {
     /// The consumer's number.
     pub reader: u32,
-    /// The consumer's assignment number. Offsets must increase within one assignment.
+    /// A counter that increases whenever the consumer's assignment changes. Offsets must increase within one
+    /// assignment.
     pub assignment: u32,
-    /// The partition that it was read from.
+    /// The partition that the record was read from.
     pub partition: i32,
     /// The record's offset.
     pub offset: i64,
     /// The record's ID and transaction, or `None` if its value is corrupt.
     pub stamp: Option<Stamp>,
-    /// When it was read.
+    /// When the record was read.
     pub read_at: Duration,
 }
 

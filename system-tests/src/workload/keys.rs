@@ -8,7 +8,7 @@ use super::{Load, RecordId};
 /// The number of keys that a producer cycles through.
 const KEYS: u64 = 100;
 
-/// With tombstones, a producer cycles through this many key slots in each partition.
+/// The number of keys in use at a time, per producer and partition, in a workload with tombstones.
 const SLOTS: u64 = 20;
 /// The key lifetimes of the first six key slots: the number of writes before the slot switches to a new key, and
 /// whether the last write is a tombstone. Lifetimes vary so that tombstones land both in the same segment as their
@@ -57,7 +57,7 @@ impl Keys {
         self.place(record.sequence).1
     }
 
-    /// The key's number, and whether the record deletes it.
+    /// Returns the key number for the record with this sequence number, and whether that record is a tombstone.
     fn place(self, sequence: u64) -> (u64, bool) {
         let Self::WithTombstones { partitions } = self else { return (sequence % KEYS, false) };
         let index = sequence / partitions;

@@ -11,7 +11,7 @@ use super::{Clock, Fate, Load, Outcome, RecordId, Sent, Stamp, Written};
 
 const RECORDS: u64 = 20;
 const RECORD_BYTES: usize = 256;
-/// The fate that each producer's transaction will have.
+/// How each of the two producers will end its transaction.
 const FATES: [Fate; 2] = [Fate::Aborted, Fate::Committed];
 
 /// Transactions whose records are written to an empty topic with one partition.

@@ -28,7 +28,8 @@ impl Pace {
 mod tests {
     use super::*;
 
-    /// Counts the records until `until`, if every wait ends a millisecond late.
+    /// Simulates a producer whose every wait overshoots by a millisecond. Returns the number of records sent
+    /// before `until`.
     fn send(pace: &mut Pace, mut now: Duration, until: Duration) -> u32 {
         let mut records = 0;
         while now < until {

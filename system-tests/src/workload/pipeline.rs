@@ -21,7 +21,7 @@ use super::threads::join_or_detach;
 use super::{reader, transaction};
 use crate::wait;
 
-/// The time and size limits of a transaction's input.
+/// The poll timeout and the maximum record count when collecting the input for one transaction.
 const POLL: Duration = Duration::from_millis(50);
 const RECORDS_MAX: usize = 50;
 
@@ -126,8 +126,8 @@ impl Worker {
                 continue;
             }
             producer.begin_transaction()?;
-            // After an error, the next producer's `init_transactions` fences this one and aborts its
-            // transaction.
+            // No abort is needed on error: the replacement producer's `init_transactions` fences this producer and
+            // aborts its transaction.
             self.copy(consumer, &producer, &records)?;
             self.copied.fetch_add(records.len() as u64, Ordering::Relaxed);
         }
@@ -179,13 +179,13 @@ fn poll_batch(consumer: &BaseConsumer<Assignments>) -> Vec<OwnedMessage> {
         let assignment = consumer.context().count();
         let polled = consumer.poll(POLL);
         if consumer.context().count() != assignment {
-            // The partitions were revoked: their next owner reads these records again from the committed
-            // offsets.
+            // Discard the batch after a rebalance. The partitions' next owner rereads these records from the
+            // committed offsets.
             records.clear();
         }
         match polled {
             Some(Ok(message)) => records.push(message.detach()),
-            // The client continues by itself after an error.
+            // Ignore the error, because librdkafka recovers by itself.
             Some(Err(_)) => {}
             None => break,
         }

@@ -21,7 +21,7 @@ pub(crate) fn write_to_each<'a>(
     partitions: impl Iterator<Item = (&'a str, i32)>,
     timeout: Duration,
 ) -> anyhow::Result<Vec<String>> {
-    // librdkafka treats 0 as no timeout.
+    // Use at least 1 ms, because librdkafka treats 0 as no timeout.
     let timeout_ms = timeout.as_millis().clamp(1, i32::MAX as u128);
     let producer: BaseProducer<Failures> = ClientConfig::new()
         .set("bootstrap.servers", bootstrap)

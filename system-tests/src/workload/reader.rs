@@ -1,4 +1,4 @@
-//! Reading a topic from beginning to end, as a check does.
+//! Reads a whole topic, to verify its contents.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -47,7 +47,8 @@ pub fn read_all(
 ) -> anyhow::Result<Contents> {
     let consumer = assigned(bootstrap, topic, ends.keys().map(|partition| (*partition, Offset::Beginning)))?;
     let mut contents = read(&consumer, topic, ends, clock, timeout, |_, _| false)?;
-    // A long-polling fetch would delay each ListOffsets request on the same connection.
+    // Stop fetching first, because a long-polling fetch would delay each ListOffsets request on the same
+    // connection.
     consumer.unassign().context("ending the fetches")?;
     for partition in ends.keys().filter(|partition| !contents.unfinished.contains(partition)) {
         let start =
@@ -58,8 +59,8 @@ pub fn read_all(
     Ok(contents)
 }
 
-/// Like [`read_all`], for a caller who knows the offsets of each partition. Where the client reports an
-/// earlier end, `is_exhausted` says whether that partition has no record from the given offset on.
+/// Like [`read_all`], but reads a known offset range of each partition. On an early EOF, calls
+/// `is_exhausted(partition, offset)` to check that no records remain from that offset on.
 pub(crate) fn read_records(
     bootstrap: &str,
     topic: &str,
@@ -77,7 +78,7 @@ pub(crate) fn read_records(
     contents
 }
 
-/// A consumer of these partitions.
+/// Creates a consumer that is assigned the given partitions at the given start offsets.
 fn assigned(
     bootstrap: &str,
     topic: &str,
@@ -87,7 +88,7 @@ fn assigned(
         .set("group.id", "reader")
         .set("enable.auto.commit", "false")
         .set("enable.partition.eof", "true")
-        // The client reports the end of a partition only after an empty fetch.
+        // Use a short fetch wait, because the client reports EOF only after an empty fetch.
         .set("fetch.wait.max.ms", "10")
         .create()
         .context("making a consumer")?;
@@ -132,7 +133,7 @@ fn read(
                     read_at: clock.now(),
                 });
             }
-            // A new leader's high watermark may lag briefly, so an EOF can come before the expected end.
+            // Accept an EOF only if no records remain, because a new leader's high watermark may lag briefly.
             Some(Err(KafkaError::PartitionEOF(partition))) => {
                 let position = position(consumer, topic, partition).max(next.get(&partition).copied());
                 let position = position.unwrap_or(0);
@@ -143,7 +144,7 @@ fn read(
                     stopped_early.insert(partition, position);
                 }
             }
-            // The client continues by itself after any other error.
+            // Ignore other errors, because librdkafka recovers by itself.
             Some(Err(_)) => {}
             // Recheck the partitions that hit EOF early: librdkafka reports EOF only once, and the `is_exhausted`
             // request may have failed at that time.
@@ -155,7 +156,7 @@ fn read(
     Ok(contents)
 }
 
-/// Fetches the log start offset. librdkafka does not retry this request when leadership moves.
+/// Fetches the log start offset. Retries when leadership moves, because librdkafka does not.
 fn start_offset(consumer: &BaseConsumer, topic: &str, partition: i32, timeout: Duration) -> KafkaResult<i64> {
     let deadline = Instant::now() + timeout;
     loop {
@@ -164,7 +165,7 @@ fn start_offset(consumer: &BaseConsumer, topic: &str, partition: i32, timeout: D
                 RDKafkaErrorCode::KafkaStorageError | RDKafkaErrorCode::NotLeaderForPartition,
             )) if Instant::now() < deadline && !wait::is_interrupted() => {
                 std::thread::sleep(POLL);
-                // Finds the new leader.
+                // Refresh the metadata to find the new leader.
                 consumer.fetch_metadata(Some(topic), timeout)?;
             }
             result => return result.map(|(start, _)| start),
@@ -193,7 +194,7 @@ pub(super) fn client(bootstrap: &str) -> ClientConfig {
         .set("check.crcs", "true")
         .set("fetch.wait.max.ms", "100")
         .set("fetch.error.backoff.ms", "50")
-        // By default, a full queue stops the fetches for a second.
+        // Shorten the fetch backoff for a full prefetch queue, which is one second by default.
         .set("fetch.queue.backoff.ms", "10")
         .set("reconnect.backoff.ms", "50")
         .set("reconnect.backoff.max.ms", "500")

@@ -8,7 +8,7 @@ use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
 /// The record header that carries a tombstone's `Stamp` (its ID and transaction), since a tombstone has no value.
 pub(super) const STAMP_HEADER: &str = "stamp";
 
-/// Producer, sequence, transaction and checksum.
+/// The size of the fixed fields in a record's value: producer, sequence, transaction and checksum.
 const HEADER_BYTES: usize = 4 + 8 + 4 + 4;
 
 /// The maximum size of a record's padding.
@@ -46,7 +46,7 @@ impl std::fmt::Display for RecordId {
 pub struct Stamp {
     /// The record's ID.
     pub id: RecordId,
-    /// The producer's transaction that it belongs to, counted from 0.
+    /// The index of the record's transaction among its producer's transactions, or `None` if not transactional.
     pub transaction: Option<u32>,
 }
 
@@ -67,7 +67,8 @@ impl Stamp {
         value.iter_mut().zip(checksum.to_le_bytes()).for_each(|(byte, sum)| *byte = sum);
     }
 
-    /// The stamp of a record or a tombstone, or `None` if it is corrupt.
+    /// Decodes a message's record ID and transaction from its value, or from a header for a tombstone. `None` if
+    /// corrupt.
     pub(super) fn of(message: &BorrowedMessage<'_>) -> Option<Self> {
         let header = || message.headers()?.iter().find(|header| header.key == STAMP_HEADER)?.value;
         Self::decode(message.payload().or_else(header)?)
@@ -107,7 +108,7 @@ fn checksum(bytes: &[u8]) -> u32 {
     // debug builds.
     let mut digest = crc_fast::Digest::new(Crc32Iscsi);
     digest.update(bytes);
-    // The crate returns every CRC as a `u64`, so this conversion cannot fail.
+    // `crc_fast` returns the 32-bit CRC in a `u64`, so this conversion cannot fail.
     u32::try_from(digest.finalize()).unwrap_or(0)
 }
 

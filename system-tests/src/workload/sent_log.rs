@@ -11,8 +11,8 @@ pub(crate) const RECORDS_MAX: usize = 5_000_000;
 /// The maximum number of records sampled from a workload that is not verified.
 const SAMPLE_MAX: usize = 200_000;
 
-/// In the outcome column, an acknowledgement without an offset. Higher values are offsets, and lower ones
-/// encode an error's index.
+/// A send's outcome is stored as one integer. This value means acknowledged without an offset. Higher values are
+/// offsets, and lower values encode an index into `errors`.
 const NO_OFFSET: i64 = -1;
 
 /// The load on this topic has too many records to be checked.
@@ -75,7 +75,8 @@ impl SentLog {
         }
     }
 
-    /// Whether the producers must stop. In-flight records are still logged.
+    /// Whether the log has reached its size limit, so that the producers must stop. In-flight records are still
+    /// logged.
     pub(super) const fn is_full(&self) -> bool {
         self.rows.len() >= self.limit
     }

@@ -30,7 +30,7 @@ impl ShareConsumer {
         let reason =
             || anyhow!("{}", CStr::from_bytes_until_nul(&error).unwrap_or_default().to_string_lossy());
         let consumer = Self(NonNull::new(handle).ok_or_else(reason)?);
-        // The client owns its configuration now.
+        // Do not free the configuration, because librdkafka has taken ownership of it.
         std::mem::forget(config);
 
         let mut topics = TopicPartitionList::new();
@@ -41,15 +41,15 @@ impl ShareConsumer {
         Ok(consumer)
     }
 
-    /// Hands the partition, offset and stamp of each record to `take`. The client continues by itself after
-    /// an error.
+    /// Polls, and calls `take` with each record's partition, offset and decoded value. Errors are ignored, because
+    /// librdkafka recovers by itself.
     pub(super) fn poll(&mut self, timeout: Duration, mut take: impl FnMut(i32, i64, Option<Stamp>)) {
         let timeout_ms = timeout.as_millis().try_into().unwrap_or(i32::MAX);
         let mut messages = ptr::null_mut();
         // SAFETY: the handle is valid, and `messages` is null as the call requires.
         let error = unsafe { sys::rd_kafka_share_poll(self.0.as_ptr(), timeout_ms, &raw mut messages) };
         if release(error) {
-            // An error that persists must not make the caller spin.
+            // Sleep, so that a persistent error does not make the caller spin.
             std::thread::sleep(timeout);
         }
 
@@ -85,7 +85,7 @@ fn release(error: *mut sys::rd_kafka_error_t) -> bool {
     !error.is_null()
 }
 
-/// Like [`Stamp::of`].
+/// Decodes the record ID and transaction from a raw librdkafka message, like [`Stamp::of`].
 ///
 /// # Safety
 /// `message` must be one that librdkafka returned without an error.

@@ -1,4 +1,5 @@
-//! Each example fails with the verdict for its bug, and passes without the bug.
+//! Each example application must fail with the expected message when its deliberate bug is enabled, and pass
+//! otherwise.
 
 use std::fs;
 use std::process::Command;
@@ -61,7 +62,7 @@ fn retrying_without_idempotence_duplicates_records() {
     assert_fails("retry-without-idempotence", "duplicated");
 }
 
-/// This also covers the proxies in front of the TLS forwarders.
+/// Runs with `--secure`, to also test client fault injection on a SASL_SSL cluster.
 #[test]
 fn retrying_with_idempotence_passes() {
     assert_passes_without("retry-without-idempotence", &["--secure"]);

@@ -36,7 +36,7 @@ impl Terminal {
         wait_for_text(text, || self.tmux(&["capture-pane", "-p", "-J"]))
     }
 
-    /// Presses keys, and waits for a text.
+    /// Sends `keys` to the terminal, and waits until the screen shows `text`.
     fn press(&self, keys: &str, text: &str) -> anyhow::Result<String> {
         self.tmux(&["send-keys"].into_iter().chain(keys.split(' ')).collect::<Vec<_>>())?;
         self.shows(text)

@@ -27,8 +27,8 @@ impl Damage {
         }
     }
 
-    /// The damaged contents, or `None` for a missing file. An empty file, or one without an older version,
-    /// may stay as it is. `older` has the earlier versions of the file, oldest first.
+    /// Returns the file's contents after this damage, or `None` to delete the file. `older` holds the file's
+    /// earlier versions, oldest first. An empty file, or one with no earlier version, may come back unchanged.
     pub(crate) fn apply(self, intact: &[u8], older: &[&[u8]]) -> Option<Vec<u8>> {
         let mut bytes = intact.to_vec();
         match (self, middle(intact, older.last().copied())) {
@@ -44,8 +44,8 @@ impl Damage {
     }
 }
 
-/// The median position of the bytes in use. A preallocated file is mostly padding and obsolete data, so in a
-/// file that is overwritten in place only the bytes that changed since the `previous` version count.
+/// Picks the offset to damage: the middle of the file's live data. For a preallocated file that is overwritten in
+/// place, only blocks that changed since the `previous` version count as live.
 fn middle(bytes: &[u8], previous: Option<&[u8]>) -> usize {
     let zeros = vec![0; bytes.len()];
     let base = previous.filter(|previous| previous.len() == bytes.len()).unwrap_or(&zeros);

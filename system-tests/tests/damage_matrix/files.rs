@@ -17,14 +17,14 @@ impl Files {
     pub(crate) fn read(node: &Node) -> Self {
         let paths = node.disks().flat_map(|disk| walk(disk.path()));
         let read = |path: PathBuf| match fs::read(&path) {
-            // A running broker renames and deletes files.
+            // Skip a file that the running broker has renamed or deleted since it was listed.
             Err(error) if error.kind() == ErrorKind::NotFound => None,
             bytes => Some((path, bytes.unwrap())),
         };
         Self(paths.filter_map(read).collect())
     }
 
-    /// Replaces everything on the disks of a stopped node.
+    /// Replaces the contents of a stopped node's disks with these saved files.
     pub(crate) fn restore(&self, node: &Node) {
         node.disks().for_each(|disk| disk.clear().unwrap());
         for (path, bytes) in &self.0 {
@@ -59,7 +59,8 @@ pub(crate) fn file_name(path: &Path) -> &str {
     path.file_name().unwrap().to_str().unwrap()
 }
 
-/// The files of one partition. A base offset in a name becomes `first`, `middle` or `last`.
+/// Lists a partition's files by kind. The kind is the file name with its base offset replaced by `first`, `middle`
+/// or `last`.
 pub(crate) fn partition_kinds(directory: &Path) -> Kinds {
     let paths = walk(directory);
     let suffix = |path: &Path| file_name(path).trim_start_matches(|c: char| c.is_ascii_digit()).to_owned();

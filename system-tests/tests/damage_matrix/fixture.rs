@@ -95,7 +95,8 @@ impl Fixture {
         let producer = writer::producer(&self.cluster.bootstrap(), true)?;
         producer.init_transactions(TIMEOUT)?;
         for segment in segments {
-            // The first segment has current timestamps, so that it can be compacted.
+            // Advance the timestamps to roll a new segment. The first segment keeps current timestamps, so that it
+            // can be compacted.
             if segment > 0 {
                 self.timestamp += SEGMENT_MS;
             }

@@ -1,6 +1,6 @@
 //! Every kind of file in a log or metadata directory, damaged in every way, on one node and on one of three.
 //!
-//! One node gives full service or an explicit error. Three nodes lose nothing. See
+//! A single node must serve every record or report an explicit error. A three-node cluster must lose nothing. See
 //! docs/testing/system-tests.md.
 
 mod damage;
@@ -33,7 +33,8 @@ enum Outcome {
     Served,
     /// Consumers get an error, and the broker logs a warning.
     Error(String),
-    /// The node names the file and exits, and serves everything once the file is restored.
+    /// The node refuses to start with an error that names the file, and serves every record once the file is
+    /// restored.
     Refused,
     Wrong(String),
 }
@@ -128,7 +129,7 @@ fn node_cells<'a>(nodes: u8, cells: impl Iterator<Item = &'a Cell>) -> anyhow::R
             reusable = Some(fixture);
         } else if !matches!(outcome, Outcome::Wrong(_)) {
             fixture.stop()?;
-            // Each repair leaves a copy of the damaged files for diagnosis.
+            // Before reusing the cluster, delete the copies of damaged files that the broker keeps for diagnosis.
             fixture.node().metadata.remove("__cluster_metadata-0/damaged-*")?;
             reusable = Some(fixture);
         }
@@ -158,7 +159,7 @@ fn node_cell(fixture: &mut Fixture, intact: &Files, cell: &Cell) -> anyhow::Resu
     }
 
     let problems = restart::check(fixture, intact, std::slice::from_ref(&path), logged)?;
-    // A node may run without this file, but later cells need it.
+    // Restore a deleted `meta.properties`: the node may run without it, but later test cases need it.
     if cell.kind.ends_with("meta.properties") && !path.exists() {
         fs::write(&path, &intact.0[&path])?;
     }

@@ -21,7 +21,7 @@ const ERROR_DURATION: Duration = Duration::from_secs(3);
 /// The partitions that are not served completely and correctly, with the outcome of each.
 pub(crate) type Problems = BTreeMap<Partition, Outcome>;
 
-/// Reads the partitions of one topic. librdkafka's end-of-partition events do not name the topic.
+/// Reads and verifies a topic. Limited to one topic, because librdkafka's EOF events do not name the topic.
 pub(crate) struct Reader<'a> {
     fixture: &'a Fixture,
     topic: &'a str,
@@ -32,7 +32,8 @@ pub(crate) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Reads from the beginning, and then from the middle of each segment, which uses both indexes.
+    /// Verifies `topic` by reading from the beginning, and then from the middle of each segment to exercise the
+    /// offset and time indexes.
     pub(crate) fn check(fixture: &'a Fixture, topic: &'a str) -> anyhow::Result<Problems> {
         // `check.crcs` keeps its default, false: the broker must not rely on clients to find damage.
         let consumer = ClientConfig::new()
@@ -64,7 +65,8 @@ impl<'a> Reader<'a> {
                 let records = &records[records.len() * sixths / 6..];
                 self.pending.insert(*index, records);
                 let position = match sixths {
-                    // As in Kafka, the deleted records of LATE may return when its log start offset is lost.
+                    // Read from offset 0, except in the `LATE` topic: as in Kafka, its deleted records may
+                    // reappear if its log start offset is lost.
                     0 if self.topic != LATE => 0,
                     _ if by_time => records[0].timestamp,
                     _ => records[0].offset,
@@ -114,7 +116,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Compares the next record, or the end of the partition, with the model.
+    /// Compares a consumed record, or `None` for the end of the partition, with the next expected record.
     fn compare(&mut self, index: i32, found: Option<&Record>) {
         let Some(wanted) = self.pending.get_mut(&index).map(|left| left.split_off_first()) else { return };
         let reason = match (wanted, found) {
@@ -134,13 +136,14 @@ impl<'a> Reader<'a> {
         self.finish(index, Outcome::Wrong(reason));
     }
 
-    /// Asks node 1 for the errors that the consumer is retrying.
+    /// Fetches directly from node 1 to learn the errors that the consumer is silently retrying.
     fn collect_errors(&mut self) -> anyhow::Result<()> {
         let (operator, positions) = (self.fixture.cluster.operator(), self.consumer.position()?);
         for (index, left) in self.pending.clone() {
             let position =
                 positions.find_partition(self.topic, index).and_then(|found| found.offset().to_raw());
-            // The client may be anywhere among the aborted records before the next committed one.
+            // Try every offset up to the next committed record, because the consumer may be stuck at any aborted
+            // record before it.
             let from = position.unwrap_or(0).max(0);
             for offset in from..=left.first().map_or(from + 1, |next| next.offset) {
                 let error = operator.fetch_error(1, self.topic, index, offset)?;

@@ -26,8 +26,8 @@ pub(crate) fn start(fixture: &mut Fixture) -> anyhow::Result<Option<String>> {
     Ok(Some(output))
 }
 
-/// Checks a started node. `intact` has its files before the damage, and `logged` the length of its output
-/// then.
+/// Checks the damaged node after its restart. `intact` holds its files from before the damage, and `logged` is the
+/// length of its log output at that time.
 pub(crate) fn check(
     fixture: &Fixture,
     intact: &Files,
@@ -66,8 +66,8 @@ fn read(fixture: &Fixture) -> anyhow::Result<Problems> {
     })
 }
 
-/// Reads from node 1. If that makes it find damage and resign, it must repair itself and then serve
-/// everything.
+/// Checks that node 1 serves every record. If a read makes the node detect damage and give up leadership, it must
+/// repair its replica and then serve every record.
 fn check_repair(fixture: &Fixture) -> anyhow::Result<Problems> {
     let (mut problems, mut unrepaired) = (Problems::new(), BTreeSet::new());
     for _ in 0..2 {
@@ -101,8 +101,8 @@ fn check_writes(fixture: &Fixture, problems: &mut Problems) -> anyhow::Result<()
     Ok(())
 }
 
-/// Without replicas, an intact segment is the only copy of its records and must stay on the disk, under any
-/// name.
+/// Checks that the broker kept every undamaged segment on disk, even if renamed. With one replica, a segment is
+/// the only copy of its records.
 fn check_segments(fixture: &Fixture, intact: &Files, damaged: &[PathBuf], problems: &mut Problems) {
     let now = Files::read(fixture.node());
     for partition in fixture.expected.keys().filter(|(topic, _)| topic != COMPACTED) {

@@ -1,4 +1,4 @@
-//! Selects cells and collects their outcomes.
+//! Selects the test cases (combinations of file kind and damage) and collects their outcomes.
 
 use std::fs;
 use std::path::Path;

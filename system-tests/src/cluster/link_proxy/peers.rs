@@ -19,7 +19,7 @@ const ATTEMPTS: usize = 3;
 /// The length of an IPv4 address and port in `/proc/net/tcp`, such as `0100007F:2384`.
 const ADDRESS_LENGTH: usize = 13;
 
-/// The latest process of each node.
+/// Each node's ID with the PID of its most recent process.
 type Processes = Vec<(i32, Arc<AtomicU32>)>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ enum Owner {
     Other,
 }
 
-/// A request for the owner of a socket.
+/// A request to find out which node owns a socket.
 #[derive(Debug)]
 pub(super) struct Lookup {
     local: SocketAddr,
@@ -42,7 +42,7 @@ pub(super) struct Lookup {
 pub(super) struct Peer(watch::Receiver<Owner>);
 
 impl Lookup {
-    /// A request for the socket that is connected from `local` to `remote`.
+    /// Creates a lookup for the socket connected from `local` to `remote`, and a handle to await the result.
     pub(super) fn new(local: SocketAddr, remote: SocketAddr) -> (Self, Peer) {
         let (owner, receiver) = watch::channel(Owner::Pending);
         (Self { local, remote, owner }, Peer(receiver))
@@ -103,12 +103,13 @@ fn answer_all(mut lookups: Vec<Lookup>, processes: &Processes, mut read_table: i
 }
 
 fn read_table() -> String {
-    // Java connects through IPv6 sockets, whose mapped addresses end in the same digits.
+    // Read `tcp6` too, because Java uses IPv6 sockets with IPv4-mapped addresses.
     let files = ["/proc/thread-self/net/tcp", "/proc/thread-self/net/tcp6"];
     files.map(|file| fs::read_to_string(file).unwrap_or_default()).concat()
 }
 
-/// The local and remote address and the inode in a line of the table. A closed socket has inode 0.
+/// Parses the local address, remote address and inode from a line of `/proc/net/tcp`. Returns `None` for a closed
+/// socket (inode 0).
 fn parse_socket(line: &str) -> Option<((&str, &str), u64)> {
     let mut fields = line.split_whitespace().skip(1);
     let local = ipv4_part(fields.next()?)?;
@@ -132,7 +133,7 @@ fn socket_owners(processes: &Processes) -> HashMap<u64, i32> {
     let mut owners = HashMap::new();
     for (node, process) in processes {
         let process = process.load(Ordering::Relaxed).to_string();
-        // A wrapper, such as that of `--sabotage`, runs the broker as its child.
+        // Include child processes, because the broker may run under a wrapper, as with `--sabotage`.
         let children =
             fs::read_to_string(format!("/proc/{process}/task/{process}/children")).unwrap_or_default();
         for process in children.split_whitespace().chain([process.as_str()]) {

@@ -41,7 +41,7 @@ const GRANTS: &[(&str, i8, &[i8])] = &[
     (OPERATOR, CLUSTER, &[ALTER, ALTER_CONFIGS]),
 ];
 
-/// Creates the ACLs, waits until every broker has them, and checks that each denies a user without any.
+/// Creates the ACLs, waits until every broker has them, and checks that each broker denies a user who has no ACLs.
 pub(super) fn create(runtime: &Runtime, connector: &Connector, brokers: &[SocketAddr]) -> anyhow::Result<()> {
     let client = Client { runtime, connector };
     let first = *brokers.first().context("there is no broker")?;

@@ -23,7 +23,7 @@ use crate::operator::{CLIENT_ID, encode};
 const BUFFER_BYTES: usize = 64 << 10;
 /// The default of `socket.request.max.bytes`.
 const FRAME_BYTES_MAX: u32 = 100 << 20;
-/// The API key, version and correlation id come before a request's client id.
+/// The offset of the client ID in a request header, after the API key, version and correlation ID.
 const CLIENT_ID_OFFSET: usize = 8;
 
 /// Opens authenticated connections to the brokers of one cluster.
@@ -66,7 +66,7 @@ impl Connector {
 pub(super) async fn serve(listener: TcpListener, broker: SocketAddr, connector: Arc<Connector>) {
     while let Ok((client, _)) = listener.accept().await {
         let connector = Arc::clone(&connector);
-        // After an error, such as a node that is down, the client sees its connection close.
+        // Errors, such as a node being down, are ignored: the client just sees its connection close.
         tokio::spawn(async move { forward(client, broker, &connector).await });
     }
 }

@@ -28,7 +28,7 @@ const UNPRIVILEGED: &str = "unprivileged";
 
 const LOGIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 
-/// The credentials and forwarders of one cluster. The forwarders stop when this is dropped.
+/// A cluster's credentials and plaintext-to-TLS proxies. The proxies stop when this is dropped.
 pub(super) struct Security {
     connector: Arc<Connector>,
     runtime: Runtime,
@@ -41,7 +41,8 @@ impl fmt::Debug for Security {
 }
 
 impl Security {
-    /// Configures nodes that have not started, and puts a forwarder before each client listener.
+    /// Configures SASL_SSL on nodes that have not started, and starts a plaintext-to-TLS proxy in front of each
+    /// client listener.
     pub(super) fn configure(nodes: &mut [Node], forwarder_port: u16) -> anyhow::Result<Self> {
         let mut params = named("system-tests CA", Vec::new())?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -86,7 +87,7 @@ fn named(name: &str, hosts: Vec<String>) -> Result<CertificateParams, rcgen::Err
     Ok(params)
 }
 
-/// Each user has a password of their own, so that a broker that confuses users refuses the login.
+/// Derives a distinct password for each user, so that a login fails if the broker mixes up users.
 fn password_of(user: &str, secret: &str) -> String {
     format!("{user}-{secret}")
 }

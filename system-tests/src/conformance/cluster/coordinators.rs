@@ -1,4 +1,4 @@
-//! Requests that place the coordinators' partitions, and that wait for their replication.
+//! Controls which broker leads the coordinators' internal topics, and waits for those topics to replicate.
 
 use std::net::SocketAddr;
 
@@ -66,15 +66,15 @@ impl Coordinators {
     }
 }
 
-/// Completes the paused follower's pending fetch. Its response would otherwise carry the coordinator's next
-/// write to the follower's socket, and the write might survive a failover.
+/// Produces a dummy record to complete the paused follower's pending fetch. The fetch response would otherwise
+/// deliver the coordinator's next write, which might then survive a failover.
 pub(super) fn complete_waiting_fetch(client: &mut Client) -> anyhow::Result<()> {
     let topic = json!({"Name": PROBE, "PartitionData": [{"Records": [{"Records": ["probe"]}]}]});
     let produce = json!({"Acks": 1, "TimeoutMs": TIMEOUT_MS, "TopicData": [topic]});
     client.call_until("Produce", 9, &produce, succeeds)?;
 
-    // No request shows when the fetch has completed. Round trips through the controller provide a delay that
-    // scales with the machine's load.
+    // Give the fetch time to complete, which cannot be observed directly. Wait for a metadata round trip instead
+    // of sleeping, so that the delay scales with the machine's load.
     client.await_metadata()
 }
 

@@ -36,7 +36,8 @@ pub(super) struct TestCluster {
 }
 
 impl TestCluster {
-    /// Starts the nodes with the properties in `directory`, and returns them with the leader's description.
+    /// Starts the cluster using the `.properties` files in `directory`. Returns the cluster and the addresses of
+    /// broker 1, which receives the test requests.
     pub(super) fn start(spec: &ClusterSpec, directory: &Path) -> anyhow::Result<(Self, Broker)> {
         let spec = ClusterSpec { controller: Some(spec.brokers.clone()), ..spec.clone() };
         let files = ["server.properties", "cluster.properties"].map(|name| directory.join(name));
@@ -68,7 +69,7 @@ impl TestCluster {
         }
     }
 
-    /// Undoes a `pause` or `stop` with which a sequence ended.
+    /// Resumes or restarts any brokers that a test sequence left paused or stopped.
     pub(super) fn restore(&mut self, client: &mut Client) -> anyhow::Result<()> {
         match self.state {
             State::Running => Ok(()),
@@ -139,7 +140,7 @@ impl TestCluster {
     }
 }
 
-/// Whether SIGSTOP has taken effect. The other threads run on until the one that received it is scheduled.
+/// Whether every thread of the process has stopped. SIGSTOP takes effect asynchronously.
 fn is_stopped(process_id: u32) -> std::io::Result<bool> {
     for thread in std::fs::read_dir(format!("/proc/{process_id}/task"))? {
         if !std::fs::read_to_string(thread?.path().join("status"))?.contains("\nState:\tT") {

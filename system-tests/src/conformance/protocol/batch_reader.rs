@@ -1,4 +1,4 @@
-//! Record batches as values. Fields that have their usual value are left out.
+//! Decodes record batches into JSON values, omitting fields that have their default value.
 
 use anyhow::{Context as _, ensure};
 use serde_json::{Map, Value, json};
@@ -41,7 +41,7 @@ fn read_batch(base_offset: i64, mut reader: Reader<'_>) -> anyhow::Result<Value>
     let count = reader.int(4)?;
     let plain = decompress(codec, reader.0)?;
     let mut reader = Reader(&plain);
-    // Consumers ignore the records' own timestamps in a batch that has the log's append time.
+    // Omit per-record timestamps from a LogAppendTime batch, because consumers ignore them.
     let base_timestamp = (!batch.contains_key("LogAppendTime")).then_some(base_timestamp);
     let records = (0..count).map(|index| read_record(&mut reader, index, base_timestamp));
     batch.insert("Records".into(), records.collect::<anyhow::Result<_>>()?);

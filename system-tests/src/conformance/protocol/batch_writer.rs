@@ -1,4 +1,5 @@
-//! Record batches from their notation. Every header field can be overridden, to make a batch malformed.
+//! Encodes the record batches described in test cases. Every header field can be overridden, to make a batch
+//! malformed.
 
 use anyhow::{Context as _, bail};
 use bytes::BufMut as _;
@@ -8,7 +9,7 @@ use super::compression::{CODECS, compress};
 use super::encode::put_varint;
 use crate::conformance::notation;
 
-/// The timestamp of a record that states none. It is constant, so that responses can be recorded.
+/// The default record timestamp. It is constant, so that responses are the same in every run.
 pub(super) const DEFAULT_TIMESTAMP: i64 = 1_700_000_000_000;
 
 /// The attribute bits of a batch.
@@ -49,7 +50,7 @@ fn write_batch(batch: &Fields<'_>) -> anyhow::Result<Vec<u8>> {
     Ok(out)
 }
 
-/// The part of a batch that its checksum covers.
+/// Encodes the part of a batch that the CRC covers.
 fn write_checked_part(batch: &Fields<'_>, records: &[Fields<'_>]) -> anyhow::Result<Vec<u8>> {
     let timestamps = records.iter().map(|record| record.int("Timestamp", DEFAULT_TIMESTAMP));
     let timestamps = timestamps.collect::<anyhow::Result<Vec<_>>>()?;

@@ -13,7 +13,7 @@ use crate::conformance::notation;
 const CLIENT_ID: &str = "conformance";
 pub(super) const CORRELATION_ID: i32 = 7;
 
-/// The header and body of a request. Fields that `version` lacks are left out.
+/// Encodes a request's header and body, omitting fields that do not exist in `version`.
 pub(crate) fn request(api: &Api, version: i16, fields: &Value) -> anyhow::Result<Vec<u8>> {
     let mut encoder = Encoder::new(api.request, version);
     encoder.out.put_i16(api.key);

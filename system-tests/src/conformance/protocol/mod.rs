@@ -1,5 +1,5 @@
 //! A codec for every version of every API, driven by Kafka's message definitions. It shares no code with the
-//! broker, so that a mistake there cannot cancel out.
+//! broker, so that a bug in the broker's codec is not masked by the same bug in the tests.
 
 mod batch_reader;
 mod batch_writer;

@@ -9,7 +9,7 @@ impl<'a> Reader<'a> {
         self.0.split_off(..length).context("the data ends within a value")
     }
 
-    /// A signed big-endian integer of `width` bytes.
+    /// Reads a signed big-endian integer of `width` bytes.
     pub(crate) fn int(&mut self, width: usize) -> anyhow::Result<i64> {
         let unsigned = self.take(width)?.iter().fold(0, |value, byte| value << 8 | i64::from(*byte));
         let unused_bits = 64 - 8 * width;

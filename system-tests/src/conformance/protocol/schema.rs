@@ -31,7 +31,7 @@ pub(crate) enum Kind {
     Struct,
 }
 
-/// A field, or a whole message.
+/// The schema of a protocol field or of a whole message.
 #[derive(Debug)]
 pub(crate) struct Field {
     pub(crate) name: &'static str,
@@ -82,7 +82,7 @@ impl Field {
     }
 }
 
-/// A request and its response.
+/// The request and response schemas of one Kafka API.
 #[derive(Debug)]
 pub(crate) struct Api {
     pub(crate) name: &'static str,
@@ -118,7 +118,7 @@ pub(super) fn message(name: &str) -> Option<&'static Field> {
     MESSAGES.iter().find(|message| message.name == name)
 }
 
-/// Parses `3`, `3-5` or `3+`. Anything else, such as `none`, contains no version.
+/// Parses a version range: `3`, `3-5` or `3+`. Anything else, such as `none`, gives an empty range.
 fn versions(text: &str) -> RangeInclusive<i16> {
     let (first, last) = match text.strip_suffix('+') {
         Some(first) => (first, "32767"),

@@ -1,4 +1,5 @@
-//! Expansion of a line into steps: `%name`, alternatives, version ranges and definitions.
+//! Expands a test case line into steps, resolving `%name` constants, `(a|b)` alternatives, version ranges and
+//! macros.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +11,12 @@ use super::source::{BlockKind, Line};
 use super::{Library, Step, identifier};
 use crate::conformance::notation;
 
-/// The maximum nesting depth of definitions, which catches cycles.
+/// The maximum nesting depth of macros and constants, which catches recursive definitions.
 const MAX_DEPTH: usize = 16;
-/// The limit for the combinations of one line's alternatives.
+/// The maximum number of variants that the `(a|b)` groups on one line may expand to.
 const MAX_COMBINATIONS: usize = 10_000;
 
-/// The values of a case's or a definition's parameters.
+/// The parameter values of a test case or macro, by parameter name.
 pub(super) type Bindings = BTreeMap<String, String>;
 
 pub(super) struct Expander<'a> {
@@ -134,7 +135,7 @@ fn first_group(text: &str) -> anyhow::Result<Option<(&str, &str, &str)>> {
         .map(|((a, b), c)| (a, b, c)))
 }
 
-/// The alternatives of `a|b|c`, or the integers of `0..9` with both ends.
+/// Splits `a|b|c` into its alternatives, or expands `0..9` to an inclusive range of integers.
 fn alternatives(group: &str) -> Vec<String> {
     let bounds = |(first, last): (&str, &str)| first.parse::<i16>().ok().zip(last.parse().ok());
     match group.split_once("..").and_then(bounds) {

@@ -1,4 +1,4 @@
-//! Seeded sequences from the `generator` blocks.
+//! Generates seeded random request sequences from the `generator` blocks in the test case files.
 
 use anyhow::Context as _;
 use rand::rngs::Xoshiro256PlusPlus;
@@ -11,9 +11,9 @@ use super::{Action, Library, Scope, Sequence, Step, mutate};
 
 pub(super) const AREA: &str = "generated";
 
-/// The number of random picks from each group of consecutive weighted lines.
+/// How many lines to pick at random from each run of `WEIGHT: step` lines in a `generator` block.
 const DRAWS: usize = 20;
-/// The share of drawn requests in which one field gets a boundary value.
+/// The fraction of randomly picked requests in which one field is replaced with a boundary value.
 const MUTATION_RATE: f64 = 0.12;
 
 impl Library {
@@ -46,7 +46,7 @@ impl Library {
         let (_, line) = pool.choose_weighted(random, |(weight, _)| weight.unwrap_or_default())?;
         let mut steps = self.expand_randomly(line, random)?;
         for step in &mut steps {
-            // A mutated request might never meet its `until` condition.
+            // Do not mutate a request that has an `until` condition, which it might then never meet.
             if let Action::Send(request) = &mut step.action
                 && request.until.is_empty()
                 && random.random_bool(MUTATION_RATE)

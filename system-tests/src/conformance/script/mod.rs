@@ -1,4 +1,4 @@
-//! Case files: their blocks, and the sequences of steps that these expand to.
+//! Loads the conformance test case files and expands them into sequences of steps.
 
 mod expand;
 mod generate;
@@ -18,18 +18,18 @@ pub(super) use operation::Operation;
 use source::{Block, BlockKind};
 pub(super) use step::{Action, Listener, Request, Step};
 
-/// What a sequence runs on.
+/// The broker setup that a test sequence needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
-    /// The single node, concurrently with other sequences.
+    /// A standalone broker, shared with concurrently running sequences.
     Shared,
-    /// Exclusive use of the single node, because the sequence changes broker-wide state.
+    /// Exclusive use of the standalone broker, because the sequence changes broker-wide state.
     Exclusive,
     /// Exclusive use of a cluster, whose brokers the sequence may pause and stop.
     Cluster,
 }
 
-/// Steps that run in order, with names and variables of their own.
+/// One conformance test: steps that run in order, with their own variables and topic and group names.
 #[derive(Clone, Debug)]
 pub(crate) struct Sequence {
     /// `area/case`, `area/case/parameter`, or `generated/seed`.
@@ -47,13 +47,13 @@ impl Sequence {
         self.area() == generate::AREA
     }
 
-    /// Whether `prefix` is the name, or its first components.
+    /// Whether the sequence's name equals `prefix`, or starts with `prefix` followed by `/`.
     pub(super) fn is_named(&self, prefix: &str) -> bool {
         self.name.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 }
 
-/// The blocks of all case files.
+/// The test cases, generators, macros and constants parsed from all test case files.
 #[derive(Debug, Default)]
 pub(super) struct Library {
     blocks: Vec<Block>,
@@ -88,7 +88,8 @@ impl Library {
         self.all(kind).find(|block| block.name == name)
     }
 
-    /// The written cases. One with a parameter, as in `case join V=(0..9)`, gives a sequence for each value.
+    /// Expands the `case` blocks into sequences. A parameterized case, such as `case join V=(0..9)`, gives one
+    /// sequence per value.
     pub(super) fn cases(&self) -> anyhow::Result<Vec<Sequence>> {
         let mut sequences = Vec::new();
         for block in self.all(BlockKind::Case) {

@@ -24,7 +24,7 @@ const FIXED: [&str; 9] = [
 
 const UNKNOWN_UUID: &str = "dW5rbm93bi10b3BpYy1pZA";
 
-/// Replaces one field of the request, at any depth.
+/// Replaces one randomly chosen, possibly nested, request field with a boundary value.
 pub(super) fn mutate(request: &mut Request, random: &mut impl Rng) {
     mutate_structure(request.api.request, request.version, &mut request.fields, random);
 }
@@ -44,7 +44,7 @@ fn mutate_structure(parent: &Field, version: i16, value: &mut Value, random: &mu
         Some(nested) => mutate_structure(field, version, nested, random),
         None => {
             let mut candidates = boundaries(field, value);
-            // Kafka never responds to null records.
+            // Do not set records to null, because Kafka never responds to such a request.
             let can_be_null = field.is_nullable(version) && field.kind != Kind::Records;
             candidates.extend(can_be_null.then_some(Value::Null));
             if let Some(boundary) = candidates.choose(random) {
@@ -60,8 +60,8 @@ fn boundaries(field: &Field, current: &Value) -> Vec<Value> {
     }
     let elements = current.as_array().cloned().unwrap_or_default();
     let extended = |extra: Value| elements.iter().cloned().chain([extra]).collect();
-    // Kafka never responds to an AlterConfigs that repeats a resource. It drops a batch of a Produce that
-    // repeats a partition, after which every offset differs.
+    // Do not duplicate elements of these lists. Kafka never responds to an AlterConfigs with a duplicate resource,
+    // and drops a batch from a Produce with a duplicate partition, which shifts all later offsets.
     let may_repeat = !["Resources", "TopicData", "PartitionData"].contains(&field.name);
     let repeated = elements.first().filter(|_| may_repeat).cloned();
     let extras = repeated.into_iter().chain(element_boundaries(field));
@@ -78,7 +78,7 @@ fn element_boundaries(field: &Field) -> Vec<Value> {
             json!([-max - 1, -2, -1, 0, 1, 2, max])
         }
         Kind::Uuid => json!([ZERO_UUID, UNKNOWN_UUID]),
-        // Some APIs accept the empty group id, and all sequences would share that group.
+        // Avoid the empty group ID: some APIs accept it, and concurrent tests would then share that group.
         Kind::String if field.name.starts_with("Group") => json!(["@other", "@ ü/", "@x^300"]),
         Kind::String => json!(["", "@other", "@ ü/", "@x^300"]),
         Kind::Bytes => json!(["", "x"]),

@@ -1,4 +1,4 @@
-//! The blocks and lines of a case file.
+//! Parses a test case file into `case`, `generator`, `define` and `let` blocks.
 
 use anyhow::{Context as _, bail};
 
@@ -16,7 +16,7 @@ pub(super) enum BlockKind {
 pub(super) struct Block {
     pub(super) kind: BlockKind,
     pub(super) name: String,
-    /// The rest of the first line.
+    /// The text after the block's name on its header line.
     pub(super) arguments: String,
     pub(super) origin: String,
     pub(super) lines: Vec<Line>,
@@ -29,8 +29,8 @@ pub(super) struct Line {
     pub(super) text: String,
 }
 
-/// A block starts in the first column, its lines are indented by two spaces, and deeper lines continue the
-/// one before.
+/// Parses a test case file into blocks. A block's header is unindented, its lines are indented by two spaces, and
+/// a further indented line continues the previous line.
 pub(super) fn parse(file: &str, text: &str) -> anyhow::Result<Vec<Block>> {
     let mut blocks: Vec<Block> = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {

@@ -23,7 +23,8 @@ pub(crate) struct Request {
     pub(crate) listener: Listener,
     /// The loopback address to connect from, by which ACLs can tell clients apart.
     pub(crate) source: Option<Ipv4Addr>,
-    /// The connection of a request that may stay unanswered while later steps run.
+    /// The name of a separate connection to send the request on, so that it can stay pending while later steps
+    /// run.
     pub(crate) connection: Option<String>,
     pub(crate) api: &'static Api,
     pub(crate) version: i16,
@@ -32,7 +33,7 @@ pub(crate) struct Request {
     pub(crate) until: Vec<(String, Value)>,
     /// Response fields that are not compared.
     pub(crate) ignored: Vec<String>,
-    /// Variables to set if the response has no error, each from a path or a value.
+    /// Variables to set after a successful response, each with a response field path or a literal value.
     pub(crate) captures: Vec<(String, Value)>,
 }
 
@@ -56,7 +57,7 @@ pub(crate) struct Step {
 }
 
 impl Step {
-    /// Parses a line without alternatives into one step for each version that it names.
+    /// Parses a line, whose `(a|b)` groups are already expanded, into one step per API version.
     pub(super) fn parse(words: &[&str]) -> anyhow::Result<Vec<Self>> {
         let actions = match words {
             ["await", connection] => vec![Action::Await((*connection).into())],
@@ -85,7 +86,7 @@ impl Step {
         }
     }
 
-    /// The step without its version and fields.
+    /// A short label for the step, such as its API name, without the version and fields.
     pub(crate) fn kind(&self) -> String {
         match &self.action {
             Action::Send(Request { listener: Listener::Controller, api, .. }) => {
@@ -137,7 +138,7 @@ fn parse_requests(mut words: &[&str]) -> anyhow::Result<Vec<Request>> {
     let ignored = clause("ignore").iter().map(|name| (*name).to_owned()).collect();
     let request = Request { listener, source, connection, api, version: 0, fields, until, ignored, captures };
 
-    // Encoding finds unknown fields and wrong types before any broker starts.
+    // Encode the request now to catch unknown fields and wrong types before any broker starts.
     let placeholder = Variables::placeholder().resolve(&request.fields);
     let checked = |version| {
         protocol::encode_request(api, version, &placeholder)?;

@@ -25,7 +25,7 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Connects without creating the marker topic, so the client cannot wait for metadata propagation.
+    /// Connects without creating the topic that `await_metadata` needs, so that method cannot be used.
     pub(crate) fn connect(address: SocketAddr) -> anyhow::Result<Self> {
         let marker_topic = format!("{}marker", Variables::new().prefix);
         Ok(Self { address, connection: Connection::open(address)?, marker_topic, marker: 1 })
@@ -107,8 +107,8 @@ impl Client {
         Ok(())
     }
 
-    /// Waits until the broker serves the partitions of `names` that it leads. Plimsoll creates each log on
-    /// its own, so a slow disk can delay one beyond later metadata changes.
+    /// Waits until the broker serves the partitions that it leads in the topics `names`. Waiting for metadata is
+    /// not enough, because Plimsoll creates partition logs asynchronously.
     pub(super) fn await_leadership(&mut self, names: &[Value]) -> anyhow::Result<()> {
         let topics = select(&self.call("Metadata", 4, &json!({"Topics": null}))?, "Topics.*");
         let marker = topics.iter().find(|topic| select(topic, "Name") == [self.marker_topic.as_str()]);

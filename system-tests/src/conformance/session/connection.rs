@@ -33,12 +33,12 @@ impl Connection {
         Ok(Self(stream))
     }
 
-    /// Sends a frame. A broker may close the connection before it has read all, which `receive` reports.
+    /// Sends a frame. Write errors are ignored, because `receive` reports a closed connection.
     pub(super) fn send(&mut self, frame: &[u8]) {
         let _ = self.0.write_all(&[&(frame.len() as u32).to_be_bytes(), frame].concat());
     }
 
-    /// Waits for at most `timeout` for a frame to begin.
+    /// Reads a response frame, waiting up to `timeout` for its first byte.
     pub(super) fn receive(&mut self, timeout: Duration) -> Received {
         let started = self.0.set_read_timeout(Some(timeout)).and_then(|()| self.0.peek(&mut [0]));
         match started {

@@ -1,4 +1,4 @@
-//! The effects of a request on the broker and on the variables.
+//! Waits for a request's asynchronous effects, and stores response values in the test's variables.
 
 use serde_json::Value;
 

@@ -27,14 +27,14 @@ pub(super) use variables::{PREDEFINED, Variables};
 
 /// The outcome recorded for a request that the broker has not responded to yet.
 const PENDING: &str = "pending";
-/// The field that holds the last response to a request whose condition was never met.
+/// The JSON key under which the last response is recorded when a request's `until` condition times out.
 pub(super) const UNMET: &str = "Unmet";
 /// How long to wait before recording an asynchronous request as pending, unless a response is expected.
 const PENDING_AFTER: Duration = Duration::from_millis(150);
 /// Replaces [`PENDING_AFTER`] on a cluster when the expected outcome is unknown, because Kafka's JVM is cold
 /// after a restart.
 const PENDING_ON_CLUSTER_AFTER: Duration = Duration::from_millis(500);
-/// The timeout for retrying a request, and for awaiting a response that the other broker is known to send.
+/// How long to retry a request, and how long to wait for Plimsoll to respond where Kafka did.
 const UNTIL_TIMEOUT: Duration = Duration::from_secs(20);
 const REPEAT_INTERVAL: Duration = Duration::from_millis(25);
 
@@ -156,7 +156,8 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// Sends a request until it meets its condition and has no transient error, and waits for its effects.
+    /// Retries a request until the response meets its `until` condition and has no transient error. Also waits for
+    /// the request to take effect.
     fn call(&mut self, request: &Request) -> anyhow::Result<Value> {
         let started = Instant::now();
         loop {
@@ -189,8 +190,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Sends a request and returns its fields. Like a client that gives up on a request, it replaces a
-    /// connection that has one outstanding.
+    /// Sends a request and returns its fields with variables resolved. If the connection still has a pending
+    /// request, reconnects first, like a client that timed out.
     fn send(&mut self, request: &Request) -> anyhow::Result<Value> {
         let mut fields = self.variables.resolve(&request.fields);
         variables::confine_endpoints(&mut fields, self.broker.held);
@@ -237,7 +238,8 @@ impl<'a> Session<'a> {
         Ok(response)
     }
 
-    /// With `acks=0`, a broker reports an error by closing the connection. A second request detects that.
+    /// Checks the result of an `acks=0` Produce. A broker reports failure by closing the connection, so this sends
+    /// ApiVersions to see whether the connection is still open.
     fn receive_nothing(&mut self, produce: &Request) -> anyhow::Result<Value> {
         let api = protocol::api("ApiVersions").context("there is no API ApiVersions")?;
         let probe = Request { api, version: 0, fields: json!({}), ..produce.clone() };

@@ -10,7 +10,7 @@ use crate::conformance::notation;
 use crate::conformance::protocol::{Field, Kind, ZERO_UUID};
 use crate::conformance::script::Request;
 
-/// Fields of which only the presence is compared.
+/// Fields whose values may differ between brokers, so only their presence is compared.
 const OPAQUE: [&str; 8] = [
     "BrokerEpoch",
     "Documentation",
@@ -33,7 +33,7 @@ pub(super) struct Normalizer<'a> {
     pub(super) broker: &'a Broker,
     pub(super) variables: &'a Variables,
     pub(super) request: &'a Request,
-    /// The text of all steps, which contains every id that the sequence chose itself.
+    /// The source text of the test's steps, used to tell hard-coded IDs from broker-assigned IDs.
     pub(super) literals: &'a str,
 }
 
@@ -49,7 +49,7 @@ impl Normalizer<'_> {
         let in_assignment = in_assignment || name.ends_with("Assignment") || name.ends_with("Tasks");
         match value {
             Value::Object(fields) => self.structure(field, fields, in_assignment),
-            // The number of partitions that a member gets is specified, but not which ones.
+            // Compare only the number of assigned partitions, because which ones a member gets is unspecified.
             Value::Array(all) if in_assignment && name == "Partitions" => format!("<{}>", all.len()).into(),
             Value::Array(all) => {
                 let own = all.iter().filter(|element| !self.is_foreign(element));

@@ -1,4 +1,4 @@
-//! The names and variables of one run of a sequence.
+//! The `$name` variables of one test run, and the unique prefix of its topic and group names.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ use crate::conformance::script::identifier;
 /// The variables that every sequence starts with.
 pub(crate) const PREDEFINED: [&str; 6] = ["now", "cluster", "dir0", "dir1", "host", "port"];
 
-/// The length of the prefix that `@` stands for: `q`, six hexadecimal digits and `-`.
+/// The length of a test run's unique name prefix (`@` in test cases): `q`, six hexadecimal digits and `-`.
 const PREFIX_LENGTH: usize = 8;
 
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub(crate) struct Variables {
 }
 
 impl Variables {
-    /// Variables with a prefix that no other run in this process has.
+    /// Creates the variables for a test run, with a topic and group name prefix that is unique in this process.
     pub(super) fn new() -> Self {
         static NEXT: std::sync::LazyLock<std::sync::atomic::AtomicU32> =
             std::sync::LazyLock::new(|| rand::random::<u32>().into());
@@ -34,7 +34,7 @@ impl Variables {
         variables
     }
 
-    /// No variables, for checking a request without a broker.
+    /// An empty set of variables, for validating a request without a broker.
     pub(crate) fn placeholder() -> Self {
         Self { prefix: "q000000-".into(), values: BTreeMap::new(), names: BTreeMap::new() }
     }
@@ -59,7 +59,8 @@ impl Variables {
         self.names.get(&notation::text(id)).map(|name| format!("${name}"))
     }
 
-    /// Replaces `@`, `$name`, `$name+1` and `x^100`. A field whose variable is not set is left out.
+    /// Expands `@` (the run's name prefix), `$name` and `$name+1` (variables) and `x^100` (repetition) in
+    /// `template`. Omits a field whose variable is not set.
     pub(crate) fn resolve(&self, template: &Value) -> Value {
         self.try_resolve(template).unwrap_or_default()
     }
@@ -101,7 +102,7 @@ impl Variables {
         Some(result.into())
     }
 
-    /// Whether `name` was made by another run.
+    /// Whether a topic or group name has the prefix of another test run.
     pub(super) fn is_foreign(&self, name: &str) -> bool {
         let digits = name.get(..PREFIX_LENGTH).and_then(|prefix| prefix.strip_prefix('q')?.strip_suffix('-'));
         digits.is_some_and(|digits| digits.chars().all(|digit| digit.is_ascii_hexdigit()))
@@ -113,7 +114,7 @@ impl Variables {
 pub(super) fn confine_endpoints(value: &mut Value, address: SocketAddr) {
     match value {
         Value::Array(elements) => elements.iter_mut().for_each(|element| confine_endpoints(element, address)),
-        // The host of an ACL is compared with the addresses of clients, and nothing connects to it.
+        // Leave an ACL's host unchanged: the broker only matches clients against it, and never connects to it.
         Value::Object(fields) if fields.contains_key("Principal") => {}
         Value::Object(fields) if fields.contains_key("Host") || fields.contains_key("Port") => {
             fields.insert("Host".into(), address.ip().to_string().into());

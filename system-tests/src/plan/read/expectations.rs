@@ -1,4 +1,5 @@
-//! Reads the inputs of applications, the expectations of their outputs, and the conditions on both.
+//! Parses the parts of a scenario file that test a user's application: input records, expected output, and related
+//! wait conditions.
 
 use super::fields::{Field, Fields, Result};
 use super::{defined, topic_name};

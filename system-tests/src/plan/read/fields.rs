@@ -27,7 +27,7 @@ pub(super) type Result<T> = std::result::Result<T, Invalid>;
 pub(super) struct Fields<'a> {
     table: &'a DeTable<'a>,
     offset: usize,
-    /// Names the table in messages.
+    /// The table's name in error messages.
     pub(super) title: RefCell<String>,
     known: RefCell<Vec<&'static str>>,
 }
@@ -65,7 +65,7 @@ impl<'a> Fields<'a> {
         Invalid { offset: self.offset, message: format!("{} {problem}", self.title.borrow()) }
     }
 
-    /// Refuses the first key that was never read.
+    /// Returns an error if the table has an unknown key, meaning one that the parser never read.
     pub(super) fn finish(&self) -> Result<()> {
         let known = self.known.borrow();
         let unknown = self.table.keys().filter(|key| !known.contains(&key.get_ref().as_ref()));
@@ -148,7 +148,7 @@ impl<'a> Field<'a> {
         })
     }
 
-    /// Whole seconds with an optional sign.
+    /// Parses an optionally signed duration that is a whole number of seconds.
     pub(super) fn signed_seconds(self) -> Result<i64> {
         let seconds = |text: &str| {
             let (sign, text) =
@@ -167,7 +167,7 @@ impl<'a> Field<'a> {
         Some(self.value.get_ref().as_array()?.iter().map(move |value| Self { key: self.key, value }))
     }
 
-    /// A list that is not empty.
+    /// Parses a non-empty list, applying `read` to each item.
     pub(super) fn list<T>(self, read: impl FnMut(Self) -> Result<T>) -> Result<Vec<T>> {
         let items = self.as_list().into_iter().flatten().map(read).collect::<Result<Vec<_>>>()?;
         if items.is_empty() { Err(self.expected("a list with at least one item")) } else { Ok(items) }
@@ -225,7 +225,7 @@ impl<'a> Field<'a> {
         Ok(settings)
     }
 
-    /// Text, a number or a boolean, as text.
+    /// Converts a TOML string, number or boolean to a string.
     pub(super) fn scalar(self) -> Result<String> {
         match self.value.get_ref() {
             DeValue::String(_) => self.text().map(String::from),

@@ -24,7 +24,7 @@ const NAME_LENGTH_MAX: usize = 200;
 /// The maximum length of the line that an error quotes.
 const QUOTED_CHARACTERS: usize = 160;
 
-/// Properties through which the runner finds its nodes and disks.
+/// Broker properties that a scenario may not set, because the runner relies on them to find nodes and disks.
 const RESERVED_PROPERTIES: &[&str] = &[
     "advertised.listeners",
     "broker.id",
@@ -65,21 +65,22 @@ pub(crate) fn read_text(path: &Path) -> anyhow::Result<String> {
             })?
         }
     };
-    // A carriage return would otherwise reach the shell in a command of several lines.
+    // Normalize line endings, so that multi-line shell commands contain no carriage returns.
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
-/// Parses the text of the file at `path`, which gives the default name and the directory of commands.
+/// Parses a scenario file's `text`. `path` determines the default scenario name and the working directory of
+/// commands.
 pub(crate) fn parse(text: &str, path: &Path) -> anyhow::Result<Plan> {
     parse_with(text, path, steps::step)
 }
 
-/// Like [`parse`], but also validates the property values in steps, which a run leaves to the cluster.
+/// Like [`parse`], but also validates the config values in steps, which otherwise only the brokers validate.
 pub(crate) fn parse_strictly(text: &str, path: &Path) -> anyhow::Result<Plan> {
     parse_with(text, path, steps::step_with_valid_properties)
 }
 
-/// Parses the content of an inline table as the step that follows those of `plan`.
+/// Parses `keys`, the body of a TOML inline table, as the next step of `plan`.
 pub(crate) fn parse_step(keys: &str, plan: &Plan) -> anyhow::Result<PlanStep> {
     let invalid = |cause: &str| anyhow!("invalid step `{keys}`: {cause}");
     let text = format!("step = {{ {keys} }}");
@@ -216,7 +217,7 @@ const fn is_in_name(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || matches!(letter, '.' | '_' | '-')
 }
 
-/// A name that is valid for a topic and for a file.
+/// Reads a name, and checks that it is valid as both a topic name and a file name.
 fn name(field: Field<'_>) -> Result<&str> {
     let name = field.text()?;
     let is_valid =

@@ -7,12 +7,13 @@ use std::ops::RangeInclusive;
 
 const REFERENCE: &str = include_str!("../../../../docs/reference/configuration.md");
 
-/// The problem with the value of a broker property. Unknown keys pass, since Apache Kafka may know them.
+/// Returns an error message if a broker property's value is invalid. Unknown keys pass, since Apache Kafka may
+/// know them.
 pub(super) fn broker_problem(key: &str, value: &str) -> Option<String> {
     problem("Broker and controller", key, value).or_else(|| problem("TLS and SASL", key, value))
 }
 
-/// The problem with the value of a topic property.
+/// Returns an error message if a topic property's value is invalid.
 pub(super) fn topic_problem(key: &str, value: &str) -> Option<String> {
     problem("Topic", key, value)
 }
@@ -20,7 +21,7 @@ pub(super) fn topic_problem(key: &str, value: &str) -> Option<String> {
 fn problem(section: &str, key: &str, value: &str) -> Option<String> {
     let (_, values) = rows(section).find(|(name, _)| *name == key)?;
     let values = Values::parse(values)?;
-    // A config provider supplies such a value when the broker starts.
+    // Accept `${...}` references, which a config provider resolves when the broker starts.
     let is_valid = value.contains("${") || values.allow(value.trim());
     (!is_valid).then(|| format!("expected {}, found {value:?}", values.describe()))
 }

@@ -1,4 +1,4 @@
-//! Reads steps.
+//! Parses the steps of a scenario file.
 
 use std::time::Duration;
 

@@ -8,7 +8,7 @@ use super::loads::chart;
 use super::shapes::{Point, area, curve, group, plot};
 use crate::report::applications::{Applications, Traffic, TrafficSample};
 
-/// A rate is averaged over at least this time, since the last sample may follow another at once.
+/// The minimum interval over which a rate is averaged. Avoids a spike when two samples are very close together.
 const RATE_INTERVAL_MIN_S: f64 = 0.5;
 
 impl Timeline<'_> {

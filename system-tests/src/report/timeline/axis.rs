@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 /// The maximum number of tick intervals, chosen so that the labels fit on a phone screen.
 const INTERVALS_MAX: u32 = 8;
-/// A tick beyond this percentage of the axis has no room for its label.
+/// Ticks beyond this percentage of the axis get no label, because it would not fit.
 const LABEL_PERCENT_MAX: f64 = 92.0;
 
 #[derive(Clone, Copy, Debug)]
@@ -19,7 +19,7 @@ impl Axis {
         Self { duration_s, tick_s: round_up(duration_s / f64::from(INTERVALS_MAX)) }
     }
 
-    /// The position of a time, from 0 to 100.
+    /// The position of `at_s` on the time axis, in percent.
     pub(super) fn percent(self, at_s: f64) -> f64 {
         (at_s / self.duration_s * 100.0).clamp(0.0, 100.0)
     }

@@ -9,7 +9,7 @@ use crate::report::events::Event;
 use crate::report::record::DiskSeries;
 
 const ONLINE: &str = "online";
-/// The states that have a colour of their own.
+/// The log directory states that have their own colour in the timeline.
 const STATES: [&str; 5] = [ONLINE, "saturated", "stalled", "detached", "offline"];
 
 impl Timeline<'_> {
@@ -66,7 +66,8 @@ impl Timeline<'_> {
         }
     }
 
-    /// The outages to draw over a disk's states.
+    /// The outages of the disk's node, to be drawn over the disk's state bar. Empty if the disk has no reported
+    /// states.
     fn outages_of(&self, disk: &DiskSeries) -> Vec<&Event> {
         let node = disk.name.split_once('/').and_then(|(node, _)| node.parse().ok());
         node.filter(|_| !disk.states.is_empty()).into_iter().flat_map(|node| self.outages(node)).collect()
@@ -77,7 +78,7 @@ fn state_class(state: &str) -> &'static str {
     STATES.into_iter().find(|known| *known == state).unwrap_or("unknown")
 }
 
-/// Whether a disk stayed online and less than half full, so that a low plot is enough.
+/// Whether a disk stayed online and less than half full. Such a disk gets a smaller plot.
 fn is_uneventful(disk: &DiskSeries) -> bool {
     disk.states.iter().all(|(_, state)| state == ONLINE)
         && disk.samples.iter().all(|(_, used, size)| *used < size / 2)

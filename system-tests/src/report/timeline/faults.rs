@@ -57,7 +57,7 @@ impl Timeline<'_> {
         group("Outages and faults", keys, &rows)
     }
 
-    /// The quota changes of a disk. Each bar lasts as long as the disk has another size than at first.
+    /// Builds a timeline row with a bar for each period in which the disk's size differed from its initial size.
     fn resizes(&self, disk: &DiskSeries) -> Option<Row> {
         let mut sizes: Vec<_> = disk.samples.iter().map(|(at_s, _, size)| (*at_s, *size)).collect();
         sizes.dedup_by_key(|(_, size)| *size);

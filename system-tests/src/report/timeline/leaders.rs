@@ -32,7 +32,7 @@ impl Row<'_> {
 }
 
 impl Timeline<'_> {
-    /// The rows of the selected topics and their legend, unless they have no partitions.
+    /// Renders the leader history of the selected topics, with a legend. `None` if they have no partitions.
     pub(super) fn leaders(&self, is_selected: impl Fn(&str) -> bool) -> Option<(Vec<Key>, Markup)> {
         let rows = self.leader_rows(is_selected);
         if rows.is_empty() {

@@ -23,14 +23,15 @@ struct Sample {
 }
 
 impl Sample {
-    /// A sample has no latency if nothing was acknowledged, or if it was taken from a counter.
+    /// Whether the sample has latency data. It has none if no record was acknowledged, or if only throughput was
+    /// measured.
     fn has_latency(&self) -> bool {
         self.highest_ms > 0.0
     }
 }
 
 impl Timeline<'_> {
-    /// The plots of a topic and their legend, unless nothing was produced to it.
+    /// Renders a topic's throughput and latency plots, with a legend. `None` if nothing was produced to the topic.
     pub(super) fn load(&self, topic: &str) -> Option<(Vec<Key>, Markup)> {
         let loads = self.record.loads.iter().filter(|load| load.name == topic && !load.samples.is_empty());
         let series: Vec<_> = loads.map(samples).collect();
@@ -72,7 +73,7 @@ impl Timeline<'_> {
         let decades = (peak_ms / LATENCY_MIN_MS).log10().ceil().clamp(1.0, 9.0) as u8;
         let height = |latency_ms: f64| (latency_ms / LATENCY_MIN_MS).max(1.0).log10() / f64::from(decades);
 
-        // The lines break where nothing was acknowledged.
+        // Leave gaps in the latency curves where no record was acknowledged.
         let stretches = series.iter().flat_map(|samples| samples.split(|sample| !sample.has_latency()));
         let shapes = html! {
             @for decade in 1..=decades {

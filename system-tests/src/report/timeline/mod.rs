@@ -25,7 +25,7 @@ struct Timeline<'a> {
     axis: Axis,
 }
 
-/// The rows of a scenario. The topics that failed come directly after the steps and faults.
+/// Renders a scenario's timeline. Topics involved in a failure come directly after the steps and faults.
 pub(super) fn timeline(record: &ScenarioRecord, recorded: Option<&ScenarioEvents>) -> Markup {
     let events = recorded.map(|recorded| recorded.events.as_slice()).unwrap_or_default();
     let axis = Axis::new(record.duration_s);

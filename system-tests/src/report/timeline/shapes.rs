@@ -1,4 +1,5 @@
-//! The parts that rows are made of. Text is HTML, because the SVG is stretched to the width of the page.
+//! The bars, plots and legends of the timeline. Labels are HTML, because SVG text would be distorted when the SVG
+//! is stretched to the page width.
 
 use std::fmt::Write as _;
 
@@ -12,10 +13,10 @@ const COLUMNS: f64 = 500.0;
 /// A time, and a height from 0 to 1.
 pub(super) type Point = (f64, f64);
 
-/// A legend's entry: the class of a bar, and its meaning.
+/// A legend entry: a bar's CSS class and its label.
 pub(super) type Key = (&'static str, String);
 
-/// Rows under a heading and their legend. Repeated keys are shown once.
+/// Renders timeline rows under a heading and a legend. Duplicate legend entries are shown once.
 pub(super) fn group(title: &str, keys: impl IntoIterator<Item = Key>, rows: &Markup) -> Markup {
     let mut distinct = Vec::new();
     for key in keys {

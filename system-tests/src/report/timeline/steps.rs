@@ -15,7 +15,7 @@ impl Timeline<'_> {
         lane(&html! { b { "Steps" } }, &bars)
     }
 
-    /// A row for each step, so that the short ones can be read too.
+    /// Renders one timeline row per step, so that the names of brief steps are readable too.
     pub(super) fn step_rows(&self) -> Markup {
         let steps = &self.record.steps;
         html! {

@@ -8,9 +8,10 @@ use crate::report::record::{ScenarioRecord, split_partition};
 /// The maximum number of failed topics shown at the top of the timeline.
 const FAILED_TOPICS_MAX: usize = 3;
 
-/// The topics that the failure names, or else the scenario's only topic.
+/// The topics mentioned in the failure message, or else the scenario's only topic.
 ///
-/// Only the first line that names any counts, since a node's log below it may name them all.
+/// Only the first line that mentions a topic is used, because later lines may quote a broker log that mentions
+/// every topic.
 pub(super) fn failed(record: &ScenarioRecord) -> Vec<&str> {
     let Some(reason) = record.verdict.failure() else { return Vec::new() };
     let mut topics: BTreeSet<_> = record.leaders.keys().map(|name| split_partition(name).0).collect();

@@ -34,9 +34,9 @@ pub(super) struct StreamsMember {
     /// The connection to the coordinator, while the member is in the group.
     coordinator: Option<TcpStream>,
     epoch: i64,
-    /// The partitions of its active tasks.
+    /// The partitions of the member's active tasks.
     tasks: Vec<i32>,
-    /// The next offset of each partition that it has read since its last commit.
+    /// The offset to commit for each partition that the member has read since its last commit.
     positions: BTreeMap<i32, i64>,
 }
 

@@ -53,9 +53,9 @@ impl Load {
                 .set("transactional.id", format!("{}-{number}", self.topic))
                 .set("transaction.timeout.ms", TRANSACTION_TIMEOUT.as_millis().to_string());
         } else {
-            // When a pipelined batch gets OUT_OF_ORDER_SEQUENCE_NUMBER because the batch before it was
-            // refused, librdkafka bumps its epoch and resends the unacknowledged batches of all partitions.
-            // That duplicates those that were written.
+            // Disable pipelining to avoid duplicates. If a batch is rejected, the next gets
+            // OUT_OF_ORDER_SEQUENCE_NUMBER, and librdkafka then bumps its epoch and resends the unacknowledged
+            // batches of all partitions, including those already written.
             config.set("max.in.flight.requests.per.connection", "1");
             // Without a longer linger, a rate-limited producer sends one request per record.
             config.set("linger.ms", "50");

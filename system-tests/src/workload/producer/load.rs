@@ -29,14 +29,14 @@ pub struct LoadOptions {
 }
 
 impl LoadOptions {
-    /// Whether new keys keep coming, and some are deleted permanently. This is meant for compacted topics.
+    /// Sets whether the producers keep adding new keys and delete some with tombstones. For compacted topics.
     #[must_use]
     pub const fn tombstones(self, has_tombstones: bool) -> Self {
         Self { has_tombstones, ..self }
     }
 
-    /// Whether the records will not be read back. Such a load keeps only a sample of its history, so it can
-    /// run for any time.
+    /// Sets whether to skip verifying the records. An unchecked workload remembers only a sample of what it sent,
+    /// so it can run indefinitely.
     #[must_use]
     pub const fn unchecked(self, is_unchecked: bool) -> Self {
         Self { is_unchecked, ..self }

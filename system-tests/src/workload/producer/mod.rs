@@ -165,7 +165,8 @@ impl Producers {
         let transactions =
             self.workers.drain(..).flat_map(|worker| worker.join().unwrap_or_default()).collect();
         let log = self.shared.sent.lock();
-        // Scale the record size, so that a sampled history still adds up to the bytes written.
+        // If only every n-th record was logged, multiply the record size by n so that the total bytes stay
+        // correct.
         let load = Load { record_bytes: self.load.record_bytes * log.stride(), ..self.load.clone() };
         Written { load, sent: log.to_vec(), transactions }
     }

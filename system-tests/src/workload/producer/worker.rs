@@ -107,9 +107,9 @@ impl Worker {
         }
     }
 
-    /// librdkafka may abort a transaction whose AddPartitionsToTxn never reached the coordinator. Kafka also
-    /// rejects that abort, which is fatal to the client. After an acknowledged record, the same error would
-    /// be a broker bug.
+    /// Whether the client failed fatally by aborting a transaction whose AddPartitionsToTxn never reached the
+    /// coordinator, which Kafka rejects too. False if a record of the transaction was acknowledged, because the
+    /// error is then a broker bug.
     fn has_aborted_too_early(&self, transaction: u32) -> bool {
         let is_acknowledged = |sent: Sent| {
             (sent.stamp.id.producer, sent.stamp.transaction) == (self.number, Some(transaction))
@@ -123,7 +123,7 @@ impl Worker {
     fn end_transaction(&self, abort: bool) -> Fate {
         let mut aborting = abort;
         loop {
-            // Ending a transaction waits for all delivery reports, but only `flush` polls for them.
+            // Flush first: commit and abort wait for all delivery reports, but do not poll for them.
             if self.retry_step(|_| flush(&self.client)).is_err() && aborting {
                 self.client.purge(PurgeConfig::default().queue().inflight());
                 let _ = self.client.flush(Timeout::After(POLL));
@@ -169,7 +169,7 @@ impl Worker {
         while let Err((error, refused)) = self.client.send(record) {
             if error.rdkafka_error_code() != Some(RDKafkaErrorCode::QueueFull) || self.shared.stopped() {
                 self.shared.record_error(&error);
-                // A client that refuses every record must not make this thread spin.
+                // Wait briefly, to avoid a busy loop if the client rejects every record.
                 self.client.poll(if self.shared.stopped() { Duration::ZERO } else { POLL });
                 return;
             }
