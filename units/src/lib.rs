@@ -21,7 +21,7 @@ pub enum Error {
 
 /// Parses a number of bytes: `4096`, `64M`, `64Mi`, `64 MiB`, `1.5gb`. Units ignore case.
 pub fn size(text: &str) -> Result<u64, Error> {
-    // The parser would round bits up to bytes.
+    // Reject bit units such as `Mbit`, which the parser would round up to bytes.
     let is_bits = text.to_ascii_lowercase().contains("bit");
     let bytes = Byte::parse_str(text, true).ok().filter(|_| !is_bits);
     bytes.and_then(Byte::as_u64_checked).ok_or_else(|| Error::Size(text.to_owned()))
