@@ -14,7 +14,7 @@ use crate::target::ClusterSpec;
 pub enum Bug {
     /// It acknowledges some records and drops them.
     Loses,
-    /// It writes some records behind later ones.
+    /// It appends some records out of order.
     Reorders,
     /// It writes some records twice.
     Repeats,

@@ -33,7 +33,7 @@ const HIDDEN_PORT: u16 = 19_092;
 pub enum Sabotage {
     /// It acknowledges some records and drops them.
     Loses,
-    /// It writes some records behind later ones.
+    /// It appends some records out of order.
     Reorders,
     /// It writes some records twice.
     Repeats,

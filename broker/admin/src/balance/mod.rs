@@ -25,7 +25,8 @@ use crate::client::{Admin, Error, Peer};
 use crate::terminal::{Consent, Output};
 use plan::Goal;
 
-/// Reads the free space that a broker's log directories have below their low watermark. Kafka's APIs do not have it.
+/// Reads how many more bytes each of a broker's log directories can take before it reaches its low disk watermark.
+/// Kafka's APIs do not report this.
 pub trait Watermarks: Sync {
     /// The bytes that each directory can take, by path. It is empty if the broker reports none.
     fn room<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, Result<BTreeMap<String, u64>, Error>>;

@@ -79,7 +79,8 @@ impl Tls {
         Ok(tls)
     }
 
-    /// Checks that other nodes with the same trust store, before and after a change, can connect.
+    /// For a listener used between nodes, checks that a peer with this TLS config can connect. On reconfiguration,
+    /// also checks a peer that still has the `previous` config.
     fn check_reachable(&self, usage: &Usage, previous: Option<&Self>) -> Result<(), TlsError> {
         // Only warn if the certificate does not match the host, because clients may not verify host names.
         if let Some(Err(error)) = usage.host.as_ref().map(|host| self.context.check_host(host)) {

@@ -113,8 +113,8 @@ impl Holders {
         let large = internal.into_iter().filter(|(_, bytes)| *bytes > notable_bytes);
         advice.notes.extend(large.map(|(topic, bytes)| Note::Internal(topic.to_owned(), bytes)));
 
-        // Directories of the same size may share a filesystem, so their logs are not counted as other
-        // programs' files.
+        // Log directories that report the same capacity may be on one filesystem. Subtract the logs of all of
+        // them, so that none is reported as another program's files.
         let is_alike = |log: &&StoredLog| {
             self.filesystems
                 .iter()

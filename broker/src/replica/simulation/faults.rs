@@ -62,7 +62,8 @@ impl World {
         }
     }
 
-    /// Whether the controller may be relying on records that are lost. Removing any replica is unsafe then.
+    /// Whether a replica may have lost records while the controller still considers its log complete. Removing a
+    /// replica could then delete the last copy of those records.
     pub(super) fn has_hidden_loss(&self) -> bool {
         self.lost_power.is_some() || self.brokers.values().any(|broker| broker.has_unreported_loss)
     }

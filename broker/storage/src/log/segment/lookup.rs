@@ -101,8 +101,8 @@ impl Segment {
         })
     }
 
-    /// Reads the latest timestamp from the batches. Retention depends on it, so the time index only says
-    /// where to start.
+    /// Finds the segment's largest timestamp by scanning the batches from the last time index entry onward. The
+    /// entry's own timestamp is not trusted, because retention deletes segments based on the result.
     pub(crate) fn read_latest_time(&self) -> Result<Option<TimeEntry>, FileError> {
         let indexed = self.times.last()?;
         let bounds = self.bounds();
