@@ -4,7 +4,7 @@ use storage::log::defaults;
 
 use super::acls::{ACLS, AclsConfig};
 use super::groups::{GROUPS, GroupsConfig};
-use super::key::Kind;
+use super::key::{Key, Kind, Update};
 use super::pressure::{PRESSURE, PressureConfig};
 use super::table::keys;
 use super::tiering::{TIERING, TieringConfig};
@@ -13,11 +13,19 @@ use Kind::{Between, Boolean, Int, List, Long, OneOf, Ratio, SomeOf, Text};
 
 const PROTOCOL_MAP: &str = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL";
 
+pub(crate) const DEDUPE_BUFFER_SIZE: Key = Key {
+    name: "log.cleaner.dedupe.buffer.size",
+    kind: Long(i64::MIN),
+    default: Some("134217728"),
+    update: Update::ClusterWide,
+    documentation: "Memory for the keys of all compactions together; at least 1 MiB, and at most an eighth of the memory budget.",
+};
+
 keys! {
     /// A broker's configuration, typed; each field is documented as the key that it is read from.
     BrokerConfig,
     /// Every key that has an effect on a broker or controller.
-    BROKER,
+    BROKER + DEDUPE_BUFFER_SIZE,
     [
         /// Authorization.
         acls: AclsConfig = ACLS,
@@ -165,8 +173,6 @@ keys! {
     log_cleaner_enable: bool = "log.cleaner.enable", Boolean, Some("true"), ReadOnly;
     /// Time that the cleaner sleeps when no log needs compaction.
     log_cleaner_backoff_ms: i64 = "log.cleaner.backoff.ms", Long(0), Some("15000"), ClusterWide;
-    /// Memory for the keys of all compactions together; at least 1 MiB, and at most an eighth of the memory budget.
-    log_cleaner_dedupe_buffer_size: i64 = "log.cleaner.dedupe.buffer.size", Long(i64::MIN), Some("134217728"), ClusterWide;
     /// Time for which compaction retains tombstones.
     log_cleaner_delete_retention_ms: i64 = "log.cleaner.delete.retention.ms", Long(0), Some(defaults::DELETE_RETENTION_MS.text), ClusterWide;
     /// Minimum uncompacted fraction of a log before it is compacted.

@@ -34,6 +34,7 @@ mod topic;
 mod topic_tiering;
 mod unimplemented;
 
+pub(crate) use broker::DEDUPE_BUFFER_SIZE;
 pub use broker::{BROKER, BrokerConfig};
 pub use client_metrics::CLIENT_METRICS;
 pub(crate) use client_metrics::{CLIENT_PROPERTIES, client_conditions, client_metrics_key};

@@ -5,10 +5,12 @@ use super::key::{ConfigError, Key, Kind, Properties, Update, Value};
 /// Declares a table of config keys and a struct of their parsed values. Takes the struct's name, the table's name,
 /// the tables that it includes, and its own rows. A row has the documentation, field, type, key name, kind,
 /// default, and when a change takes effect.
+///
+/// `TABLE + KEY` adds a key that is validated but has no field, because a released struct cannot get new fields.
 macro_rules! keys {
     (
         $(#[doc = $config_doc:literal])+ $config:ident,
-        $(#[doc = $table_doc:literal])+ $table:ident,
+        $(#[doc = $table_doc:literal])+ $table:ident $(+ $added:ident)*,
         [$($(#[doc = $part_doc:literal])+ $part:ident: $part_type:ty = $part_table:ident,)*]
         $($(#[doc = $doc:literal])+ $field:ident: $type:ty = $name:literal, $kind:expr, $default:expr, $update:ident;)*
     ) => {
@@ -29,7 +31,8 @@ macro_rules! keys {
                 update: $crate::config::Update::$update,
                 documentation: concat!($($doc),+),
             }),*];
-            &$crate::config::table::concat::<{ OWN.len() $(+ $part_table.len())* }>(&[OWN $(, $part_table)*])
+            const ADDED: &[$crate::config::Key] = &[$($added),*];
+            &$crate::config::table::concat::<{ OWN.len() + ADDED.len() $(+ $part_table.len())* }>(&[OWN, ADDED $(, $part_table)*])
         };
 
         impl $config {
@@ -38,6 +41,7 @@ macro_rules! keys {
             /// # Errors
             /// When a value is invalid for its key.
             pub fn read(properties: &$crate::config::Properties) -> Result<Self, $crate::config::ConfigError> {
+                $(properties.get($added.name).map(|value| $added.check(value)).transpose()?;)*
                 let mut keys = $table.iter();
                 Ok(Self {
                     $($field: $crate::config::table::read::<$type>(keys.next(), $name, properties)?,)*

@@ -428,7 +428,7 @@ async fn open_logs(
 
     logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));
     logs.set_io_threads(settings::io_threads(config, levels));
-    logs.set_compaction_memory(settings::compaction_memory_bytes(config));
+    logs.set_compaction_memory(settings::compaction_memory_bytes(levels));
     storage::log::limit_tail_caches(BUDGET.cache_bytes());
     logs.scale_ballast(settings::ballast_bytes_per_log(&levels.file));
     Ok(logs)

@@ -5,7 +5,9 @@ use std::time::Duration;
 use storage::{BallastFailure, LogConfig, StorageConfig};
 use wire::ids::BrokerId;
 
-use crate::config::{BrokerConfig, ConfigError, Levels, NodeConfig, Properties, log_dirs};
+use crate::config::{
+    BrokerConfig, ConfigError, DEDUPE_BUFFER_SIZE, Levels, NodeConfig, Properties, log_dirs,
+};
 use crate::network::{Limits, SocketOptions};
 use crate::replica::{FetcherConfig, ReplicaConfig};
 
@@ -86,9 +88,10 @@ pub(super) fn replica(config: &BrokerConfig, node: &NodeConfig, log_defaults: Lo
     }
 }
 
-pub(super) fn compaction_memory_bytes(config: &BrokerConfig) -> usize {
+pub(super) fn compaction_memory_bytes(levels: &Levels) -> usize {
     const BYTES_MIN: usize = 1 << 20;
-    let configured = usize::try_from(config.log_cleaner_dedupe_buffer_size).unwrap_or(0);
+    let value = levels.broker_entry(&DEDUPE_BUFFER_SIZE).value;
+    let configured = value.and_then(|value| value.trim().parse().ok()).unwrap_or(0);
     crate::memory::BUDGET.limit(configured).max(BYTES_MIN)
 }
 
@@ -128,5 +131,17 @@ mod tests {
         let config =
             BrokerConfig::read(&required.map(|(key, value)| (key.into(), value.into())).into()).unwrap();
         assert_eq!(log_defaults(&config, &Levels::default()), Ok(LogConfig::default()));
+    }
+
+    #[test]
+    fn the_dedupe_buffer_size_is_validated_and_can_change_at_run_time() {
+        let sized = |value: &str| Properties::from([(DEDUPE_BUFFER_SIZE.name.to_owned(), value.to_owned())]);
+        let mut levels = Levels { file: sized("2000000"), ..Levels::default() };
+        assert_eq!(compaction_memory_bytes(&levels), 2_000_000);
+        levels.cluster = sized("3000000");
+        assert_eq!(compaction_memory_bytes(&levels), 3_000_000);
+
+        let error = BrokerConfig::read(&sized("large")).unwrap_err();
+        assert!(error.to_string().contains(DEDUPE_BUFFER_SIZE.name), "{error}");
     }
 }

@@ -30,7 +30,7 @@ pub(super) async fn follow(broker: Arc<Broker>) {
                 broker.replicas.set_fetcher_count(super::settings::replica_fetchers(&config));
                 broker.logs.cordon(|path| is_cordoned(&config, path));
                 broker.logs.set_compaction_backoff(super::settings::duration(config.log_cleaner_backoff_ms));
-                broker.logs.set_compaction_memory(super::settings::compaction_memory_bytes(&config));
+                broker.logs.set_compaction_memory(super::settings::compaction_memory_bytes(&levels));
                 let rate = u64::try_from(config.log_scrub_bytes_per_second).unwrap_or_default();
                 broker.logs.configure_scrubber(rate, super::settings::duration(config.log_scrub_interval_ms));
                 // Check the order of the disk watermarks again: broker and cluster configs that were each valid
