@@ -55,6 +55,18 @@ fn copy_of(node: &Process, is_running: bool) -> Process {
     copy
 }
 
+/// Copies the nodes while all are paused, so that no controller election falls between two copies.
+async fn back_up(nodes: &[Process; 3]) -> [Process; 3] {
+    nodes.iter().for_each(|node| node.signal(Signal::STOP));
+    let copies = nodes.each_ref().map(|node| copy_of(node, false));
+    nodes.iter().for_each(|node| node.signal(Signal::CONT));
+
+    // The pause may cause an election, so wait until the quorum commits again.
+    create_topic(&nodes[0], "only-original", 3).await;
+    until_healthy(nodes).await;
+    copies
+}
+
 fn start_together(nodes: &mut [Process]) {
     let servers = servers(nodes);
     start_together_with(nodes, &servers);
@@ -121,7 +133,7 @@ async fn a_copy_of_a_running_node_is_reported_and_takes_no_place() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_starts_beside_its_cluster() {
     let nodes = started().await;
-    let mut restored = nodes.each_ref().map(|node| copy_of(node, true));
+    let mut restored = back_up(&nodes).await;
     let before = nodes[0].until_status("the replicas are in sync", |status| status["healthy"] == true).await;
     start_together(&mut restored);
     until_healthy(&restored).await;
@@ -130,7 +142,7 @@ async fn a_backup_starts_beside_its_cluster() {
 
     let after =
         nodes[0].until_status("the original responds", |status| status["quorum"]["error"].is_null()).await;
-    assert_eq!(after["partitions"]["topics"], 1);
+    assert_eq!(after["partitions"]["topics"], 2);
     assert_eq!(after["quorum"]["epoch"], before["quorum"]["epoch"]);
     for (broker, node) in after["brokers"].as_array().unwrap().iter().zip(&nodes) {
         assert_eq!((&broker["address"], &broker["fenced"]), (&node.address().into(), &false.into()));
@@ -140,7 +152,7 @@ async fn a_backup_starts_beside_its_cluster() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_node_does_not_join_the_original_cluster_in_place_of_one_that_is_down() {
     let mut nodes = started().await;
-    let mut restored = nodes.each_ref().map(|node| copy_of(node, true));
+    let mut restored = back_up(&nodes).await;
     nodes[2].stop(Signal::KILL).await;
     let servers = servers(&restored);
     restored[2].set(&[("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", &servers)]);

@@ -68,6 +68,8 @@ fn restore_beside(context: &TestContext) -> anyhow::Result<()> {
 
     let (copies, restored) =
         context.step("restore every node at a new address", || cluster.restore_beside())?;
+    orders.go_on(context, 300)?;
+    context.quorum_in_sync(&cluster)?;
     // Read the quorum epoch only now, because pausing the nodes to snapshot their disks may have caused an
     // election.
     let epoch = context.until("the original has a leader", || Ok(Probe::Ready(original.quorum()?.epoch)))?;
