@@ -95,6 +95,8 @@ fn drained_socket() -> std::net::TcpStream {
 /// Measures sending all records as a fetch does, 1 MiB at a time, against a plain `sendfile` of the same bytes.
 fn read(folder: &Path) {
     let mut log = log(folder, "read");
+    // Opening the segment after the appends would make the log verify them again.
+    let file = std::fs::File::open(log.folder().join(format!("{:020}.log", 0))).unwrap();
     let batch = batch(64 << 10);
     let records = i64::from(BatchHeader::parse(&batch).unwrap().record_count);
     for _ in 0..ROUND_BYTES / batch.len() {
@@ -104,7 +106,6 @@ fn read(folder: &Path) {
     let fetched_batches = (1 << 20) / batch.len();
     let fetch_bytes = fetched_batches * batch.len();
     let reader = log.reader();
-    let file = std::fs::File::open(log.folder().join(format!("{:020}.log", 0))).unwrap();
     let socket = drained_socket();
 
     let (mut ours, mut plain) = (Vec::new(), Vec::new());
