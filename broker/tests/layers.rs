@@ -68,6 +68,7 @@ const QUORUM_LAYERS: &[&str] = &[
     "publish",
     "member",
     "instance",
+    "divergence",
     "network",
     "log_store",
     "state_machine",

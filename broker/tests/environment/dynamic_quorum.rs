@@ -55,11 +55,9 @@ fn copy_of(node: &Process, is_running: bool) -> Process {
     copy
 }
 
-/// Copies the nodes while all are paused, so that no controller election falls between two copies.
+/// Copies the nodes one after the other.
 async fn back_up(nodes: &[Process; 3]) -> [Process; 3] {
-    nodes.iter().for_each(|node| node.signal(Signal::STOP));
-    let copies = nodes.each_ref().map(|node| copy_of(node, false));
-    nodes.iter().for_each(|node| node.signal(Signal::CONT));
+    let copies = nodes.each_ref().map(|node| copy_of(node, true));
 
     // The pause may cause an election, so wait until the quorum commits again.
     create_topic(&nodes[0], "only-original", 3).await;
@@ -147,6 +145,37 @@ async fn a_backup_starts_beside_its_cluster() {
     for (broker, node) in after["brokers"].as_array().unwrap().iter().zip(&nodes) {
         assert_eq!((&broker["address"], &broker["fenced"]), (&node.address().into(), &false.into()));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_starts_although_an_election_fell_between_its_snapshots() {
+    let mut nodes = started().await;
+    let [first, second] = [0, 1].map(|index| copy_of(&nodes[index], true));
+    // One of the three is the leader, so this causes an election.
+    for index in 0..3 {
+        nodes[index].stop(Signal::TERM).await;
+        create_topic(&nodes[(index + 1) % 3], &format!("only-original-{index}"), 1).await;
+        nodes[index].start();
+        until_healthy(&nodes).await;
+    }
+    let mut restored = [first, second, copy_of(&nodes[2], true)];
+    drop(nodes);
+
+    let servers = servers(&restored);
+    start_together_with(&mut restored[..2], &servers);
+    restored[0].until_response("/health/ready", 200, "").await;
+    create_topic(&restored[0], "only-restored", 1).await;
+    start_together_with(&mut restored[2..], &servers);
+    restored[2].until_response("/health/ready", 200, "").await;
+
+    // Without the first node, a commit needs the controller that had the newest snapshot.
+    restored[0].stop(Signal::TERM).await;
+    create_topic(&restored[2], "without-first", 1).await;
+    restored[2]
+        .until_status("it has the restored topics", |status| status["partitions"]["topics"] == 3)
+        .await;
+    let files = std::fs::read_dir(restored[2].data().join("__cluster_metadata-0")).unwrap();
+    assert!(files.flatten().any(|file| file.file_name().to_string_lossy().starts_with("damaged-")));
 }
 
 #[tokio::test(flavor = "multi_thread")]

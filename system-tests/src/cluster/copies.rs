@@ -108,18 +108,13 @@ impl Cluster {
             .map(|(node, host)| format!("{}@{}:{}", node.id, host.address(), properties::CONTROLLER_PORT));
         let voters = voters.collect::<Vec<_>>().join(",");
 
-        // Pause all nodes together, so that no controller election falls between two copies.
-        self.nodes.iter().for_each(|node| node.signal(Signal::STOP));
         let copies = placed().map(|(node, host)| {
             let mut settings = node.settings.clone();
             settings.insert("controller.quorum.voters".into(), voters.clone());
             node.start_copy_on(host, settings)
         });
-        let copies = copies.collect::<anyhow::Result<_>>();
-        self.nodes.iter().for_each(|node| node.signal(Signal::CONT));
-
         let addresses = placed().map(|(node, host)| (node.id, (host.address(), node.address.port()).into()));
-        Ok((copies?, Operator::new(addresses.collect())))
+        Ok((copies.collect::<anyhow::Result<_>>()?, Operator::new(addresses.collect())))
     }
 }
 

@@ -6,9 +6,12 @@
 //! healthy leader.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::ServerState;
+use openraft::raft::VoteRequest;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use tokio::time::sleep;
@@ -22,6 +25,12 @@ use super::{Transport, Vote};
 
 /// The longest random delay that keeps followers from becoming candidates at the same moment.
 const JITTER_HEARTBEATS: u32 = 3;
+
+/// The number of terms that the first election after a restart of the whole quorum skips.
+///
+/// The voters may have been restored from backups of different times. If those with older backups reused a term
+/// that a newer backup contains, different entries would share a log id, and Raft would take them as equal.
+const SKIPPED_TERMS: RangeInclusive<u64> = 100..=1000;
 
 /// Sends heartbeats whenever the member leads. Runs until openraft stops.
 pub(super) async fn send_heartbeats(instance: &Instance, heartbeat: Duration) {
@@ -38,10 +47,16 @@ impl<T: Transport> Supervisor<T> {
     pub(super) async fn campaign(&self, instance: &Instance, random: &mut StdRng) {
         let heartbeat = self.member.config.heartbeat;
         let timeout = heartbeat * ELECTION_TIMEOUT_HEARTBEATS;
+        if self.must_skip_terms(instance).await {
+            // Let voters that kept running campaign first, so that restarting one voter skips no terms.
+            sleep(timeout + heartbeat * (JITTER_HEARTBEATS + 1)).await;
+        }
+
         loop {
             if let Some((vote, membership)) = self.due_election(instance, timeout).await
                 && self.wins_pre_vote(instance, &membership).await
                 && self.due_election(instance, timeout).await.is_some_and(|(now, _)| now == vote)
+                && self.skip_terms_if_needed(instance, vote, random).await
             {
                 // Wait until the vote is on disk before starting the election timeout, so that a slow write does
                 // not count against the timeout.
@@ -55,6 +70,35 @@ impl<T: Transport> Supervisor<T> {
                 sleep(random.random_range(heartbeat / 2..=heartbeat * JITTER_HEARTBEATS)).await;
             }
         }
+    }
+
+    /// Whether the member's next election must skip terms; see [`SKIPPED_TERMS`].
+    async fn must_skip_terms(&self, instance: &Instance) -> bool {
+        let has_history = instance.initial_last.is_some_and(|last| last.leader_id.term > 0);
+        if !has_history || !self.member.may_be_restored.load(Ordering::Relaxed) {
+            return false;
+        }
+        let has_voted_with_others = instance.raft.with_raft_state(|state| {
+            state.vote_ref().leader_id.voted_for.is_some()
+                && state.membership_state.effective().membership().voter_ids().count() > 1
+        });
+        has_voted_with_others.await.unwrap_or(false)
+    }
+
+    /// Returns whether the election may start.
+    async fn skip_terms_if_needed(&self, instance: &Instance, current: Vote, random: &mut StdRng) -> bool {
+        if !self.must_skip_terms(instance).await {
+            return true;
+        }
+
+        // openraft has no call that sets the term, so the member requests its own vote in the later term.
+        let term = current.leader_id.term.saturating_add(random.random_range(SKIPPED_TERMS));
+        let request = VoteRequest::new(Vote::new(term, self.id()), instance.store.last());
+        let has_skipped = instance.raft.vote(request).await.is_ok_and(|response| response.vote_granted);
+        if has_skipped {
+            self.member.may_be_restored.store(false, Ordering::Relaxed);
+        }
+        has_skipped
     }
 
     /// The vote and the membership, if this member is a voter and an election is due.

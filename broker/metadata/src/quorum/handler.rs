@@ -1,5 +1,7 @@
 //! Handles the requests of other controllers.
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use openraft::raft::VoteRequest;
 
@@ -30,12 +32,12 @@ async fn handle(member: &Member, request: &[u8]) -> Option<Bytes> {
         return (is_joining && matches!(request, Request::Status))
             .then(|| rpc::encode(version, &Response::Ok(status)));
     };
-    if request.vote().is_some_and(|vote| instance.refuses(vote)) {
+    if request.vote().is_some_and(|vote| instance.refuses(vote)) || instance.detect_divergence(&request) {
         return None;
     }
     let response = async {
         Some(match request {
-            Request::Append(request) => rpc::encode(version, &append(&instance, request).await?),
+            Request::Append(request) => rpc::encode(version, &append(member, &instance, request).await?),
             Request::Vote { vote, last } => rpc::encode(version, &cast_vote(&instance, vote, last).await?),
             Request::Snapshot(chunk) => rpc::encode(version, &install(&instance, chunk).await?),
             Request::Status => rpc::encode(version, &status(member, &instance).await?),
@@ -44,9 +46,10 @@ async fn handle(member: &Member, request: &[u8]) -> Option<Bytes> {
     instance.closed.run_until_cancelled(response).await?
 }
 
-async fn append(instance: &Instance, request: Append) -> Option<Response<AppendResult>> {
+async fn append(member: &Member, instance: &Instance, request: Append) -> Option<Response<AppendResult>> {
     let result = instance.raft.append_entries(request.into()).await.ok()?.into();
     if !matches!(result, AppendResult::HigherVote(_)) {
+        member.may_be_restored.store(false, Ordering::Relaxed);
         instance.record_contact();
     }
     Some(Response::Ok(result))

@@ -6,12 +6,15 @@ use std::time::Duration;
 
 use openraft::{LogId, Raft, RaftMetrics, ServerState, SnapshotPolicy};
 use parking_lot::Mutex;
+use tokio::sync::SetOnce;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::config::RPC_TIMEOUT_HEARTBEATS;
 use super::disk::unblock;
+use super::divergence::{Divergence, History};
 use super::format::records::{self, StoredVote};
+use super::format::rpc::Request;
 use super::ids::raft_id;
 use super::network::{Network, Reversions};
 use super::{LogStore, QuorumConfig, StartError, StateMachine, Transport, Types, Voter};
@@ -33,6 +36,9 @@ pub(super) struct Instance {
     /// The voters that this member does not accept as its leader, because it cannot connect to them.
     refused: Mutex<BTreeSet<u64>>,
     pub(super) reversions: Arc<Reversions>,
+    history: History,
+    /// Set when a leader contradicts `history`. The member must then discard its files and copy the leader's log.
+    pub(super) divergence: SetOnce<Divergence>,
     /// Cancelled to abort the requests that wait for this instance, because a stalled disk could block them
     /// forever.
     pub(super) closed: CancellationToken,
@@ -43,6 +49,7 @@ impl Instance {
         config: &QuorumConfig,
         (store, machine): (LogStore, StateMachine),
         vote: Option<StoredVote>,
+        history: History,
         transport: Arc<impl Transport>,
     ) -> Result<Self, StartError> {
         let store = store.purging_after(machine.durable()).ok_or(StartError::Gap)?;
@@ -66,6 +73,8 @@ impl Instance {
             contact,
             refused: Mutex::default(),
             reversions,
+            history,
+            divergence: SetOnce::new(),
             closed: CancellationToken::new(),
         })
     }
@@ -99,6 +108,18 @@ impl Instance {
     pub(super) fn refuses(&self, vote: records::Vote) -> bool {
         vote.voted_for.is_some_and(|sender| self.refused.lock().contains(&sender))
             && vote.term >= self.raft.metrics().borrow().current_term
+    }
+
+    /// Checks a request against the member's history. Returns whether this or an earlier request contradicts it.
+    pub(super) fn detect_divergence(&self, request: &Request) -> bool {
+        let history = self.history.with_applied(self.raft.metrics().borrow().last_applied.map(Into::into));
+        if let Some(sender) = request.vote()
+            && let Err(divergence) = history.check(sender, request.leader_log_ids())
+        {
+            // Only the first divergence is kept.
+            let _ = self.divergence.set(divergence);
+        }
+        self.divergence.initialized()
     }
 
     /// Takes a snapshot whenever the log is long. Runs until openraft stops.

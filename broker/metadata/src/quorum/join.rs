@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::time::{Instant, sleep};
 
+use super::divergence::Divergence;
 use super::format::encode;
 use super::format::records::{LogId, StoredVote};
 use super::inspect::Inspection;
@@ -70,6 +71,18 @@ impl<T: Transport> Supervisor<T> {
         self.load(found).await?;
         self.member.storage.send_replace(StorageState::Bootstrapping);
         Ok(Opened::Stateless { loss: None, members })
+    }
+
+    /// Treats the state of a stopped instance as lost, because the leader's log contradicts it.
+    pub(super) fn abandon(&self, instance: &Instance, divergence: Divergence) -> Opened {
+        let loss =
+            format!("{divergence}, which means that other controllers were restored from older backups");
+        tracing::error!("{loss}; replacing this controller's metadata with theirs");
+        self.member.storage.send_replace(StorageState::Repairing);
+
+        let membership = Arc::clone(&instance.raft.metrics().borrow().membership_config);
+        let members = membership.nodes().map(|(id, voter)| (*id, voter.clone())).collect();
+        Opened::Stateless { loss: Some(loss), members }
     }
 
     fn loss(&self, found: &Inspection) -> Option<String> {
@@ -150,13 +163,13 @@ impl<T: Transport> Supervisor<T> {
 /// Clears the log and snapshot files in place and stores `vote`. The caller must have confirmed that the other
 /// voters hold all committed entries.
 fn reset(disk: &dyn Disk, file_bytes: u64, found: &Inspection, vote: StoredVote) -> Result<(), SlotError> {
-    if !found.damage.is_empty() {
+    if !found.damage.is_empty() || (!found.is_blank() && found.unconfirmed_import().is_none()) {
         match disk.back_up() {
             Ok(Some(copy)) => {
-                tracing::warn!(copy = %copy.display(), "kept a copy of the damaged metadata files")
+                tracing::warn!(copy = %copy.display(), "kept a copy of the replaced metadata files")
             }
             Ok(None) => {}
-            Err(error) => tracing::warn!(%error, "cannot keep a copy of the damaged metadata files"),
+            Err(error) => tracing::warn!(%error, "cannot keep a copy of the replaced metadata files"),
         }
     }
     // Reset the vote files first. After a crash, either the damage is detected again, or the vote's `floor` stops

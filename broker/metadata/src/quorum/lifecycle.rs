@@ -9,6 +9,7 @@ use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep};
 use wire::ids::BrokerId;
 
+use super::divergence::Divergence;
 use super::elections::send_heartbeats;
 use super::ids::raft_id;
 use super::instance::Instance;
@@ -34,6 +35,7 @@ enum Exit {
     Stalled,
     Resigned,
     FollowerReverted,
+    Diverged(Divergence),
     Stopped,
 }
 
@@ -107,8 +109,11 @@ impl<T: Transport> Supervisor<T> {
                 self.member.storage.send_replace(StorageState::Failed);
             }
             self.close().await;
+            if let Exit::Diverged(divergence) = exit {
+                opened = Some(self.abandon(&instance, divergence));
+            }
             backoff = match exit {
-                Exit::Resigned | Exit::FollowerReverted | Exit::Stopped => Duration::ZERO,
+                Exit::Resigned | Exit::FollowerReverted | Exit::Diverged(_) | Exit::Stopped => Duration::ZERO,
                 Exit::Failed | Exit::Stalled if since.elapsed() > STABLE_AFTER => BACKOFF_MIN,
                 Exit::Failed | Exit::Stalled => doubled(backoff),
             };
@@ -161,6 +166,7 @@ impl<T: Transport> Supervisor<T> {
             () = member.finish_changes(&instance.raft) => Exit::Failed,
             () = member.disk.until_stalled() => Exit::Stalled,
             () = instance.reversions.detected.notified() => Exit::FollowerReverted,
+            divergence = instance.divergence.wait() => Exit::Diverged(*divergence),
             () = member.resign.notified() => Exit::Resigned,
             () = member.stop.cancelled() => Exit::Stopped,
         }

@@ -1,7 +1,7 @@
 //! A controller's handle to the quorum: its state, and the proposals that it makes.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use openraft::Raft;
 use openraft::error::{ClientWriteError, RaftError};
@@ -70,6 +70,9 @@ pub struct Member {
     /// The last entry of the imported snapshot. Set only until a majority confirms that it imported the same
     /// snapshot.
     pub(super) import: Mutex<Option<LogId>>,
+    /// Whether the member's term may come from a backup. True from process start until the member follows a leader,
+    /// becomes the leader or skips terms.
+    pub(super) may_be_restored: AtomicBool,
     /// The running Raft instance; `None` while the member is out of the quorum.
     instance: Mutex<Option<Arc<Instance>>>,
     /// Held while the voters are changed, which takes several entries of the log.
@@ -91,6 +94,7 @@ impl Member {
             applied_index: watch::Sender::new(options.applied_index),
             first_producer_id: AtomicI64::new(options.first_producer_id.map_or(0, |id| id.0)),
             import: Mutex::default(),
+            may_be_restored: AtomicBool::new(true),
             instance: Mutex::default(),
             changing: tokio::sync::Mutex::default(),
             resign: Notify::new(),

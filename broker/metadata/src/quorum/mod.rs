@@ -7,6 +7,7 @@ mod applied;
 mod checkpoint;
 mod config;
 mod disk;
+mod divergence;
 mod elections;
 mod error;
 mod forced;

@@ -1,5 +1,6 @@
 //! Publishes an instance's leadership and progress to its member's watchers.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::RaftMetrics;
@@ -27,6 +28,9 @@ impl Instance {
                 return;
             }
             let leadership = self.leadership(&seen, check_quorum_timeout);
+            if leadership.active {
+                member.may_be_restored.store(false, Ordering::Relaxed);
+            }
             let can_be_replaced = leadership.active && seen.membership_config.voter_ids().count() > 1;
             member.leadership.send_if_modified(|last| std::mem::replace(last, leadership) != *last);
             self.publish_progress(member, seen.last_applied.map(|applied| applied.index));

@@ -12,6 +12,7 @@ use wire::ids::BrokerId;
 
 use super::config::RPC_TIMEOUT_HEARTBEATS;
 use super::disk::unblock;
+use super::divergence::History;
 use super::format::rpc::Status;
 use super::ids::{broker_id, raft_id};
 use super::inspect::Inspection;
@@ -73,8 +74,10 @@ impl<T: Transport> Supervisor<T> {
 
     pub(super) async fn start_instance(&self, found: Inspection) -> Result<Arc<Instance>, StartError> {
         let vote = found.vote;
+        let history = History::of(&found, *self.member.applied_index.borrow());
         let storage = self.load(found).await?;
-        let instance = Instance::start(&self.member.config, storage, vote, Arc::clone(&self.transport));
+        let instance =
+            Instance::start(&self.member.config, storage, vote, history, Arc::clone(&self.transport));
         let instance = Arc::new(instance.await?);
         self.member.storage.send_replace(instance.storage_state());
         self.member.set_instance(Some(Arc::clone(&instance)));

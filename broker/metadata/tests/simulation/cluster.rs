@@ -71,6 +71,8 @@ pub(crate) struct Cluster {
     nodes: BTreeMap<i32, Node>,
     /// Controllers whose files were damaged at some time.
     damaged: BTreeSet<i32>,
+    /// The applied index in each controller's backup, for its next start.
+    restored_checkpoints: BTreeMap<i32, u64>,
     /// The config keys whose writes the quorum has acknowledged.
     written: Vec<String>,
     /// The leader of each epoch, and its last observed log end.
@@ -96,10 +98,23 @@ impl Cluster {
             initial_voters,
             nodes: BTreeMap::new(),
             damaged: BTreeSet::new(),
+            restored_checkpoints: BTreeMap::new(),
             written: Vec::new(),
             leaders_by_epoch: BTreeMap::new(),
             images: BTreeMap::new(),
         }
+    }
+
+    /// A stopped cluster to restore backups into. It must keep every write that was acknowledged so far.
+    pub(crate) fn successor(&mut self) -> Self {
+        Self { written: self.written.clone(), ..Self::stopped(self.random.random(), self.initial_voters) }
+    }
+
+    /// Copies the files of a running controller. The checkpoint file is never synced, so a backup may lack it.
+    pub(crate) fn restore_from(&mut self, original: &Self, id: i32, has_checkpoint: bool) {
+        self.disks[&id].restore(original.disks[&id].files());
+        let applied = *original.nodes[&id].member.applied_index().borrow();
+        self.restored_checkpoints.extend(applied.filter(|_| has_checkpoint).map(|index| (id, index)));
     }
 
     /// Repairs a controller's disk, and starts it unless it runs.
@@ -122,6 +137,7 @@ impl Cluster {
         };
         let voters = (1..=self.initial_voters).map(|id| (BrokerId(id), Voter::default())).collect();
         let mut options = StartOptions::default();
+        options.applied_index = self.restored_checkpoints.remove(&id);
         if self.damaged.contains(&id) {
             options.prior_state = Some("it has partition data".to_owned());
             options.bootstrap_servers = IDS.map(|id| Voter { port: id as u16, ..Voter::default() }).collect();

@@ -10,6 +10,7 @@ mod cluster;
 mod damage;
 mod disk;
 mod network;
+mod restore;
 mod scenarios;
 mod seeds;
 

@@ -58,6 +58,16 @@ impl Request {
             Self::Status => None,
         }
     }
+
+    /// The ids of the leader's log entries that this request names or carries.
+    pub(crate) fn leader_log_ids(&self) -> impl Iterator<Item = LogId> {
+        let (first, entries) = match self {
+            Self::Append(append) => (append.previous, append.entries.as_slice()),
+            Self::Snapshot(chunk) => (chunk.meta.last, [].as_slice()),
+            Self::Vote { .. } | Self::Status => (None, [].as_slice()),
+        };
+        first.into_iter().chain(entries.iter().map(|entry| entry.id))
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -1,0 +1,88 @@
+//! Detects, without I/O, a leader whose log contradicts the entries that this member has applied.
+//!
+//! Raft rules that out as long as voters keep their files. It happens when a quorum is restored from backups of
+//! different times, and the voters with the older backups elect a leader.
+
+use super::format::records::{LogId, Vote};
+use super::inspect::Inspection;
+
+/// The facts in a member's files with which every later leader must agree.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct History {
+    /// The member's vote. `elected` is also set if the log shows that the candidate won.
+    vote: Vote,
+    /// The last entry that the member is known to have applied.
+    applied: Option<LogId>,
+}
+
+/// How a leader contradicts a member's [`History`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Divergence {
+    #[error("this controller's files name another leader for epoch {term}")]
+    TwoLeaders { term: u64 },
+    #[error("the quorum leader lacks entry {index}, which this controller has applied")]
+    MissingEntry { index: u64 },
+}
+
+impl History {
+    pub(super) fn of(found: &Inspection, applied_index: Option<u64>) -> Self {
+        let mut vote = found.vote.map(|stored| stored.vote).unwrap_or_default();
+        vote.elected |= vote.voted_for.is_some() && found.last().is_some_and(|last| last.term == vote.term);
+
+        let logged = found.entries.iter().map(|entry| entry.id).rfind(|id| Some(id.index) == applied_index);
+        Self { vote, applied: logged.max(found.snapshot_last()) }
+    }
+
+    /// Adds an entry that was applied after the files were read.
+    pub(super) fn with_applied(self, applied: Option<LogId>) -> Self {
+        Self { applied: self.applied.max(applied), ..self }
+    }
+
+    /// Checks a request's vote, and the ids of some entries in its sender's log.
+    pub(super) fn check(&self, sender: Vote, mut ids: impl Iterator<Item = LogId>) -> Result<(), Divergence> {
+        // Raft itself deals with candidates and with leaders of earlier terms.
+        if !sender.elected || sender.term < self.vote.term {
+            return Ok(());
+        }
+        if self.vote.elected && sender.term == self.vote.term && sender.voted_for != self.vote.voted_for {
+            return Err(Divergence::TwoLeaders { term: sender.term });
+        }
+
+        // Terms never decrease along a log, so a log with a later term at or before the applied entry's index
+        // cannot contain that entry.
+        match self.applied {
+            Some(applied) if ids.any(|id| id.index <= applied.index && id.term > applied.term) => {
+                Err(Divergence::MissingEntry { index: applied.index })
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_current_leader_can_contradict_the_history() {
+        let leader = |term, id| Vote { term, voted_for: Some(id), elected: true };
+        let history = History { vote: leader(7, 1), applied: Some(LogId { term: 5, index: 20 }) };
+        let missing = Err(Divergence::MissingEntry { index: 20 });
+        for (sender, (term, index), expected) in [
+            (leader(7, 1), (5, 20), Ok(())),
+            (leader(7, 2), (5, 20), Err(Divergence::TwoLeaders { term: 7 })),
+            (Vote { elected: false, ..leader(7, 2) }, (6, 20), Ok(())),
+            (leader(6, 2), (6, 20), Ok(())),
+            (leader(8, 2), (4, 10), Ok(())),
+            (leader(8, 2), (8, 21), Ok(())),
+            (leader(8, 2), (8, 20), missing),
+            (leader(8, 2), (6, 10), missing),
+        ] {
+            assert_eq!(
+                history.check(sender, [LogId { term, index }].into_iter()),
+                expected,
+                "{sender:?} {index}"
+            );
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Restores all voters from backups that were taken at different times.
+
+use std::time::Duration;
+
+use metadata::quorum::StorageState;
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use tokio::time::sleep;
+
+use crate::cluster::Cluster;
+
+const ELECTION: Duration = Duration::from_secs(5);
+
+async fn write_some(cluster: &mut Cluster, random: &mut StdRng) {
+    // The largest count is enough for a snapshot to replace the log.
+    for _ in 0..[0, 1, 3, 14][random.random_range(0..4)] {
+        assert!(cluster.write(random.random::<u64>().to_string()).await, "{cluster}");
+    }
+}
+
+/// Causes an election by disconnecting the leader or by restarting it.
+async fn depose_leader(cluster: &mut Cluster, random: &mut StdRng) {
+    let leader = cluster.leader().unwrap().0;
+    if random.random() {
+        cluster.network.split([leader].into());
+        sleep(ELECTION).await;
+    } else {
+        cluster.crash(leader).await;
+    }
+    cluster.heal().await;
+    cluster.agree().await;
+}
+
+async fn restore(seed: u64) {
+    let mut random = StdRng::seed_from_u64(seed);
+    let voters = [3, 3, 5][random.random_range(0..3)];
+    let mut original = Cluster::start(seed, voters).await;
+    original.agree().await;
+    write_some(&mut original, &mut random).await;
+    original.agree().await;
+
+    let mut restored = original.successor();
+    for id in 1..=voters {
+        restored.restore_from(&original, id, random.random());
+        for _ in 0..random.random_range(0..3) {
+            depose_leader(&mut original, &mut random).await;
+        }
+        write_some(&mut original, &mut random).await;
+    }
+    original.stop().await;
+
+    // The voters with the oldest backups start first, and commit entries of their own.
+    for id in 1..=voters / 2 + 1 {
+        restored.revive(id).await;
+    }
+    sleep(2 * ELECTION).await;
+    write_some(&mut restored, &mut random).await;
+    for _ in 0..2 {
+        restored.heal().await;
+        sleep(2 * ELECTION).await;
+        restored.agree().await;
+        assert!((1..=voters).all(|id| restored.storage_state(id) == Some(StorageState::Online)));
+        restored.stop().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn voters_agree_although_elections_and_snapshots_fell_between_their_backups() {
+    for seed in 0..40 {
+        eprintln!("seed {seed}");
+        restore(seed).await;
+    }
+}
+
+/// Skipping terms assumes that the whole quorum did not restart between two backups. Here it did, so the newest
+/// backup can have a higher term than the first leader of the restored quorum.
+#[tokio::test(start_paused = true)]
+async fn voters_that_start_together_agree_although_all_restarted_between_their_backups() {
+    for seed in 0..10 {
+        eprintln!("seed {seed}");
+        let mut original = Cluster::start(seed, 3).await;
+        original.agree().await;
+        let mut restored = original.successor();
+        restored.restore_from(&original, 1, true);
+        restored.restore_from(&original, 2, true);
+        original.stop().await;
+        original.heal().await;
+        original.agree().await;
+        restored.restore_from(&original, 3, true);
+        original.stop().await;
+
+        restored.heal().await;
+        sleep(2 * ELECTION).await;
+        restored.agree().await;
+        restored.stop().await;
+    }
+}
