@@ -42,25 +42,22 @@ async fn a_replica_without_files_leaves_the_isr_until_they_are_restored() {
 
 /// A log reports missing records until it has copied them from another replica, or no replica has them.
 #[tokio::test(flavor = "multi_thread")]
-async fn lost_records_are_copied_from_another_replica_if_there_is_one() {
+async fn the_marker_for_missing_records_is_cleared_with_or_without_another_replica() {
     for replicas in [2, 1] {
-        let mut cluster = Cluster::start(2).await;
+        let mut cluster = Cluster::start(i32::from(replicas)).await;
         cluster.create_topic("t", replicas).await;
         for value in ["a", "b", "c"] {
             cluster.produce_until_accepted("t", value, 100).await;
         }
         in_sync(&cluster, replicas as usize).await;
-        let lacking = |cluster: &mut Cluster| {
-            let folders = [2, 1].map(|id| cluster.member(id).disk.path().join("t-0"));
-            folders.into_iter().find(|folder| folder.exists()).unwrap().join("plimsoll.lacking")
-        };
-        let (marker, member) = (lacking(&mut cluster), 2);
-        if marker.starts_with(cluster.member(member).disk.path()) {
-            cluster.stop_member(member).await;
-            std::fs::write(&marker, "1").unwrap();
-            cluster.start_member(member).await;
-            until("nothing is lacking any more", async || !marker.exists()).await;
-        }
+
+        let id = i32::from(replicas);
+        let marker = cluster.member(id).disk.path().join("t-0/plimsoll.lacking");
+        cluster.stop_member(id).await;
+        std::fs::write(&marker, "1").unwrap();
+        cluster.start_member(id).await;
+        until("the marker is removed", async || !marker.exists()).await;
+
         in_sync(&cluster, replicas as usize).await;
         assert_eq!(cluster.read_all("t").await, ["a", "b", "c"]);
         cluster.stop().await;
