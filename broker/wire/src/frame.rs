@@ -82,15 +82,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// # Errors
     /// See [`FrameError`].
     pub async fn length(&mut self) -> Result<Option<usize>, FrameError> {
-        while self.buffer.len() < 4 {
-            self.buffer.reserve(HEAD_BYTES);
-            if self.stream.read_buf(&mut self.buffer).await? == 0 {
-                if self.buffer.is_empty() {
-                    return Ok(None);
-                }
-                return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
-            }
+        if self.buffer.is_empty() && self.fill().await? == 0 {
+            return Ok(None);
         }
+        self.peek(size_of::<i32>()).await?;
+
         let claimed_bytes = self.buffer.get_i32();
         match usize::try_from(claimed_bytes) {
             Ok(length) if length <= self.max_bytes => Ok(Some(length)),
@@ -117,12 +113,17 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// When the connection breaks or ends first.
     pub async fn peek(&mut self, bytes: usize) -> Result<&[u8], FrameError> {
         while self.buffer.len() < bytes {
-            self.buffer.reserve(HEAD_BYTES);
-            if self.stream.read_buf(&mut self.buffer).await? == 0 {
+            if self.fill().await? == 0 {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
             }
         }
         Ok(self.buffer.split_at(bytes).0)
+    }
+
+    /// Reads once into the buffer, and returns the number of bytes read.
+    async fn fill(&mut self) -> io::Result<usize> {
+        self.buffer.reserve(HEAD_BYTES);
+        self.stream.read_buf(&mut self.buffer).await
     }
 
     /// Returns the buffered start of the frame whose [`length`](Self::length) was just read.

@@ -10,7 +10,7 @@ use clap_complete::Shell;
 /// Writes NAME/man/*.1 and NAME/completions/SHELL for each command.
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// Where to
+    /// The output directory
     directory: PathBuf,
 }
 

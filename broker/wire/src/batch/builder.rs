@@ -4,8 +4,8 @@ use bytes::{Bytes, BytesMut};
 
 use super::record::{self, Record};
 use super::{
-    Attributes, BatchHeader, Compression, ControlType, HEADER_BYTES, Headers, Marker, NO_SEQUENCE,
-    NO_TIMESTAMP, TimestampType,
+    BatchHeader, Compression, ControlType, HEADER_BYTES, Headers, Marker, NO_SEQUENCE, NO_TIMESTAMP,
+    TimestampType,
 };
 use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
@@ -29,21 +29,7 @@ impl BatchBuilder {
     /// A batch whose first record has `base_offset`.
     #[must_use]
     pub fn new(base_offset: Offset) -> Self {
-        let header = BatchHeader {
-            base_offset,
-            length_bytes: 0,
-            leader_epoch: LeaderEpoch::NONE,
-            crc: 0,
-            attributes: Attributes::default(),
-            last_offset_delta: -1,
-            base_timestamp_ms: NO_TIMESTAMP,
-            max_timestamp_ms: NO_TIMESTAMP,
-            producer_id: ProducerId::NONE,
-            producer_epoch: ProducerEpoch(-1),
-            base_sequence: NO_SEQUENCE,
-            record_count: 0,
-        };
-        Self { header, records: BytesMut::new() }
+        Self::like(&BatchHeader { base_offset, ..BatchHeader::EMPTY })
     }
 
     /// An empty batch that keeps the other fields of `header`, including its last offset.

@@ -136,6 +136,22 @@ pub struct BatchHeader {
 }
 
 impl BatchHeader {
+    /// The header of a batch that has no records, timestamps or producer. Its length and checksum are not set.
+    pub const EMPTY: Self = Self {
+        base_offset: Offset(0),
+        length_bytes: 0,
+        leader_epoch: LeaderEpoch::NONE,
+        crc: 0,
+        attributes: Attributes(0),
+        last_offset_delta: -1,
+        base_timestamp_ms: NO_TIMESTAMP,
+        max_timestamp_ms: NO_TIMESTAMP,
+        producer_id: ProducerId::NONE,
+        producer_epoch: ProducerEpoch(-1),
+        base_sequence: NO_SEQUENCE,
+        record_count: 0,
+    };
+
     /// Reads the header at the front of `bytes`. Only what is needed to find the next batch is checked.
     ///
     /// # Errors

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
-use wire::batch::{Attributes, BatchBuilder, BatchHeader, Batches, Marker, NO_SEQUENCE, NO_TIMESTAMP};
-use wire::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+use wire::batch::{BatchBuilder, BatchHeader, Batches, Marker, NO_TIMESTAMP};
+use wire::ids::Offset;
 
 use crate::log::read::outcome::{Interrupted, Outcome};
 
@@ -47,21 +47,8 @@ pub(crate) fn is_compacted(header: &BatchHeader) -> bool {
     header.record_count <= header.last_offset_delta && !is_dropped(header)
 }
 
-fn header(offsets: i32, timestamp_ms: i64) -> BatchHeader {
-    BatchHeader {
-        base_offset: Offset(0),
-        length_bytes: 0,
-        leader_epoch: LeaderEpoch::NONE,
-        crc: 0,
-        attributes: Attributes::default(),
-        last_offset_delta: offsets - 1,
-        base_timestamp_ms: NO_TIMESTAMP,
-        max_timestamp_ms: timestamp_ms,
-        producer_id: ProducerId::NONE,
-        producer_epoch: ProducerEpoch(-1),
-        base_sequence: NO_SEQUENCE,
-        record_count: 0,
-    }
+const fn header(offsets: i32, timestamp_ms: i64) -> BatchHeader {
+    BatchHeader { last_offset_delta: offsets - 1, max_timestamp_ms: timestamp_ms, ..BatchHeader::EMPTY }
 }
 
 impl Interrupted {
