@@ -9,6 +9,7 @@ use tokio::time::sleep;
 
 use crate::cluster::Cluster;
 
+const CI_SEEDS: u64 = 12;
 const ELECTION: Duration = Duration::from_secs(5);
 
 async fn write_some(cluster: &mut Cluster, random: &mut StdRng) {
@@ -32,6 +33,7 @@ async fn depose_leader(cluster: &mut Cluster, random: &mut StdRng) {
 }
 
 async fn restore(seed: u64) {
+    eprintln!("seed {seed}");
     let mut random = StdRng::seed_from_u64(seed);
     let voters = [3, 3, 5][random.random_range(0..3)];
     let mut original = Cluster::start(seed, voters).await;
@@ -66,8 +68,14 @@ async fn restore(seed: u64) {
 
 #[tokio::test(start_paused = true)]
 async fn voters_agree_although_elections_and_snapshots_fell_between_their_backups() {
-    for seed in 0..40 {
-        eprintln!("seed {seed}");
+    for seed in 0..CI_SEEDS {
+        restore(seed).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn soak_restored_voters_agree() {
+    for seed in CI_SEEDS..100 {
         restore(seed).await;
     }
 }
