@@ -1,7 +1,8 @@
-//! Released names that have been replaced. Each submodule is re-exported by the module of the same name.
+//! Deprecated aliases for public items that were renamed after a release. Each submodule here is re-exported by the
+//! crate's module of the same name.
 //!
-//! Enums stay re-exports, although rustc gives no deprecation warning for those: a type alias
-//! would break `use Verdict::*`.
+//! Renamed enums are re-exported under their old names, because a type alias would break `use Verdict::*`. The
+//! drawback is that rustc gives no deprecation warning for a re-export.
 
 use std::io;
 use std::path::PathBuf;

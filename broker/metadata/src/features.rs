@@ -16,8 +16,8 @@ pub(crate) const ELR_LEVEL: i16 = 23;
 /// The `metadata.version` that introduced the records for cordoned directories (KIP-1066).
 pub(crate) const CORDON_LEVEL: i16 = 30;
 
-/// Each feature with its lowest and highest level: what a broker registers with, and what a controller
-/// accepts.
+/// The supported range of levels for each feature. Brokers send these ranges when they register, and the controller
+/// accepts only levels within them.
 pub const SUPPORTED_FEATURES: &[(&str, RangeInclusive<i16>)] = &[
     (METADATA_VERSION, 21..=33),
     (KRAFT_VERSION, 0..=1),

@@ -23,7 +23,7 @@ pub enum Movement {
 }
 
 impl Movement {
-    /// Every kind of movement.
+    /// Every kind of operation that can be paused.
     pub const ALL: [Self; 4] = [Self::Placement, Self::Balancing, Self::Reassignment, Self::Return];
 
     /// The operation's name in the `movements.held` config.
@@ -95,7 +95,7 @@ impl Holds {
         Self::parse(value).unwrap_or_default()
     }
 
-    /// Whether all movements of this kind are paused.
+    /// Whether this kind of operation is paused for the whole cluster, rather than for a single broker.
     #[must_use]
     pub fn has(&self, movement: Movement, now: SystemTime) -> bool {
         self.in_force(movement, now).any(|hold| hold.broker.is_none())

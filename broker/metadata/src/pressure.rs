@@ -1,5 +1,5 @@
-//! The disk pressure that brokers publish. Each sets two of its own dynamic configs, so that controllers and
-//! other brokers know of it without a new kind of metadata record.
+//! Shares disk pressure (how full each log directory is) across the cluster. Each broker publishes its pressure
+//! levels and its planned replica move as two dynamic broker configs, so no new kind of metadata record is needed.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -32,11 +32,12 @@ pub enum Level {
     /// Below every disk watermark.
     #[default]
     Normal,
-    /// New replicas go elsewhere if they can.
+    /// Above the low disk watermark. New replicas are placed in other directories if possible.
     Low,
-    /// Replicas move away and old segments are deleted, where that is enabled.
+    /// Above the high disk watermark. Replicas are moved away and old segments are deleted, if those actions are
+    /// enabled.
     High,
-    /// Producers are throttled, where that is enabled.
+    /// Above the critical disk watermark. Producers are throttled, if throttling is enabled.
     Critical,
 }
 
@@ -56,7 +57,7 @@ impl Level {
     }
 }
 
-/// The online directories of one broker that have passed a watermark.
+/// The pressure level of each of a broker's online log directories whose disk usage is above a watermark.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DirectoryLevels(pub BTreeMap<DirectoryId, Level>);
 
@@ -110,7 +111,7 @@ impl PlannedMove {
     /// The name of the config.
     pub const KEY: &str = "log.dir.pressure.move";
 
-    /// The move that `source` has published.
+    /// Reads the planned replica move from the dynamic config of the broker `source`.
     #[must_use]
     pub fn of(image: &MetadataImage, source: BrokerId) -> Option<Self> {
         let mut fields = image.config(&ConfigResource::Broker(Some(source)), Self::KEY)?.split(':');

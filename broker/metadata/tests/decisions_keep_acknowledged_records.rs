@@ -90,7 +90,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The controller's state, and for each partition who has every acknowledged record.
+/// The test model: the controller's state and, for each partition, the brokers that have every acknowledged record.
 struct World {
     image: MetadataImage,
     end: Offset,
@@ -266,12 +266,14 @@ impl World {
             let holders =
                 self.holders.entry((topic, index)).or_insert_with(|| partition.isr.iter().copied().collect());
             let had_holder = !holders.is_empty();
-            // Replicas outside the ISR and the ELR may have missed records acknowledged since the last step.
+            // Stop counting replicas outside the ISR and the ELR as having every record, because they may have missed
+            // records acknowledged since the last step.
             holders.retain(|broker| partition.isr.contains(broker) || partition.eligible.contains(broker));
             if holders.is_empty() {
                 assert!(!had_holder, "nobody who has every record can be elected: {what}");
-                // Every replica that had all records has shut down uncleanly. The simulated brokers do not report
-                // their log end offsets, so the controller cannot elect the longest log.
+                // Every replica that had all records has shut down uncleanly, so expect the controller to fall back
+                // to the last known leader. It cannot pick the longest log, because the simulated brokers do not
+                // report their log end offsets.
                 let before = before.partition(topic, index).unwrap();
                 let last_leader = before.leader.or(before.last_eligible.first().copied());
                 let next_leader = partition.leader.or(partition.last_eligible.first().copied());
@@ -294,7 +296,8 @@ impl World {
                 "the leader lacks records, only {holders:?} have them: {what}"
             );
 
-            // In-sync replicas have the leader's records, and get everything that is acknowledged now.
+            // Count all ISR members as having every acknowledged record. If the ISR is large enough to accept writes,
+            // they are the only replicas that do.
             holders.extend(partition.isr.iter().copied());
             if partition.isr.len() >= MIN_ISR.min(partition.replicas.len()) {
                 *holders = partition.isr.iter().copied().collect();

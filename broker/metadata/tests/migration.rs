@@ -107,8 +107,8 @@ fn only_an_unfinished_last_write_is_dropped() {
     for at in log[0].len()..whole.len() {
         let mut damaged = whole.clone();
         damaged[at] ^= 0x40;
-        // The read may succeed: the CRC does not cover the leader epoch, and a higher epoch in the last batch is
-        // valid.
+        // Accept a successful read as long as no topic is lost. A damaged leader epoch can go undetected, because the
+        // CRC does not cover it and a higher epoch in the last batch is valid.
         if let Ok(read) = KafkaLog::new().segment(0, &[damaged]).read(1) {
             assert_eq!(read.image().topics().count(), 2, "byte {at}");
         }

@@ -1,7 +1,8 @@
 //! Quorum files of every format version load without data loss, and `verify` detects corruption in them.
 //!
-//! Each fixture is a sole voter that was killed. It has the topic `before` in its snapshot, and `after` and
-//! `last` in its log. The preallocated zeros and the outdated entries were cut off.
+//! Each fixture holds the files of a single-voter quorum whose process was killed. The snapshot contains the topic
+//! `before`, and the log contains the topics `after` and `last`. Preallocated zeros and outdated entries were trimmed
+//! from the files.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -27,7 +28,7 @@ impl Transport for NoPeers {
     }
 }
 
-/// A disk or file that cannot grow, and whose process is killed after a number of writes.
+/// Wraps a disk or file so that it cannot grow, and simulates a process kill after a set number of writes.
 struct Full<T>(T, Arc<AtomicI64>);
 
 impl Disk for Full<Folder> {

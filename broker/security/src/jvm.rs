@@ -1,7 +1,7 @@
-//! The JVM options that Kafka would be started with. Some of them are security settings, so each of those is either
-//! honoured or refused.
+//! Reads Kafka's JVM options from environment variables such as `KAFKA_OPTS`. An option that affects security is
+//! either applied or rejected with an error, and is never silently ignored.
 //!
-//! A system property `NAME` becomes the setting `-DNAME`, which no key of Kafka's can be taken for.
+//! A system property `NAME` is stored as the setting `-DNAME`, so that it cannot collide with a Kafka config key.
 
 use std::collections::BTreeMap;
 
@@ -92,9 +92,10 @@ pub fn settings(variable: impl Fn(&str) -> Option<String>) -> Result<Settings, O
     Ok(settings)
 }
 
-/// Splits a variable into options. The JVM removes quotes, but Kafka's start scripts keep them, so a quote can be
-/// part of a password. In the scripts' variables, quotes are removed only where Kafka could not start with them:
-/// around an option or the JAAS file's path.
+/// Splits an environment variable into JVM options. Quotes are stripped from the variables that the JVM reads itself.
+/// Kafka's start scripts do not strip quotes, so in their variables a quote is kept, as it may be part of a password.
+/// The exception is a variable that quotes a whole option or the JAAS file's path: Kafka could not start with it, so
+/// its quotes are stripped.
 fn split(variable: &str, text: &str) -> Option<Vec<String>> {
     const QUOTES: [char; 2] = ['"', '\''];
     let is_quoted =
@@ -150,8 +151,8 @@ pub(crate) fn lists(settings: &Settings, name: &str, item: &str) -> Option<bool>
     property(settings, name).map(|list| list.split(',').any(|listed| listed.trim() == item))
 }
 
-/// Replaces each `${name}` with a system property, as Java's `PropertyExpander` does. The error is the name of one
-/// that is not set.
+/// Replaces each `${name}` with the value of that system property, as Java's `PropertyExpander` does. If a property
+/// is not set, returns its name as the error.
 pub(crate) fn expand<'a>(settings: &Settings, text: &'a str) -> Result<String, &'a str> {
     let mut expanded = String::new();
     let mut rest = text;

@@ -95,7 +95,7 @@ pub trait Rules: Send + Sync + 'static {
         true
     }
 
-    /// All configs of a topic, for the response to its creation.
+    /// Returns all configs of a topic, to be listed in the `CreateTopics` response.
     fn effective_topic_configs(&self, image: &MetadataImage, topic: &str) -> Vec<EffectiveConfig> {
         let own = |(name, value): (&str, &str)| EffectiveConfig {
             name: name.to_owned(),
@@ -148,7 +148,7 @@ impl<'a> Draft<'a> {
         Self { image, base, records: Vec::new(), mutations: None, sessions, rules, now }
     }
 
-    /// The metadata with all records so far.
+    /// The metadata image with every record of this batch applied.
     #[must_use]
     pub fn image(&self) -> &MetadataImage {
         &self.image
@@ -160,7 +160,7 @@ impl<'a> Draft<'a> {
         self.base.plus(i64::try_from(self.records.len()).unwrap_or(i64::MAX))
     }
 
-    /// Whether `movements.held` currently pauses this kind of movement.
+    /// Whether the `movements.held` config currently pauses this kind of automatic operation.
     pub(super) fn is_held(&self, movement: Movement) -> bool {
         Holds::of(&self.image).has(movement, self.rules.time())
     }

@@ -1,7 +1,7 @@
 //! The eligible leader replicas (ELR) and the last known ELR of a partition (KIP-966).
 //!
-//! The high watermark does not advance while the ISR is smaller than `min.insync.replicas`. A replica that
-//! leaves such an ISR therefore keeps every committed record, unless it loses data itself.
+//! The high watermark does not advance while the ISR is smaller than `min.insync.replicas`. A replica that leaves the
+//! ISR in that state therefore still has every committed record, and is safe to elect unless it loses data itself.
 
 use wire::ids::BrokerId;
 
@@ -42,7 +42,8 @@ pub(super) fn track(before: &PartitionImage, next: &mut PartitionImage, has_elr:
     }
 }
 
-/// Moves members of the ELR to the last known ELR, from which only unclean recovery elects.
+/// Moves the ELR members that match `which` to the last known ELR. After that, they can be elected only by unclean
+/// recovery.
 pub(super) fn demote(partition: &mut PartitionImage, which: impl Fn(BrokerId) -> bool) {
     for broker in partition.eligible.extract_if(.., |broker| which(*broker)) {
         if !partition.last_eligible.contains(&broker) {

@@ -18,7 +18,8 @@ use crate::features::{
 const UPGRADE: i8 = 1;
 /// The upgrade types that may not raise a level.
 const DOWNGRADES: [i8; 2] = [2, 3];
-/// The supported levels of `metadata.version` that changed the records. No downgrade may cross one.
+/// The supported `metadata.version` levels that changed the format of metadata records. A downgrade past any of them
+/// is refused.
 const RECORD_CHANGES: [i16; 4] = [ELR_LEVEL, CORDON_LEVEL, 32, 33];
 
 /// Writes a newly active controller's initial records. A new cluster gets every feature at its highest level.

@@ -1,7 +1,8 @@
 //! Broker incarnation ids that encode which file lock the broker process holds.
 //!
-//! A copy of a log directory has the same directory id, so that id does not prove that the previous process
-//! has exited. Holding the very lock that the previous process held does.
+//! The controller uses this to tell that a restarted broker's previous process has exited: two processes cannot hold
+//! the same lock at once. A matching directory id would not prove that, because a copy of a log directory has the
+//! same id.
 
 use crc_fast::{CrcAlgorithm, checksum};
 use uuid::Uuid;

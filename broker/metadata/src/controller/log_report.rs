@@ -7,7 +7,8 @@ use kafka_protocol::messages::AssignReplicasToDirsRequest;
 use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId};
 use wire::records::schema::{Field, Layout, SchemaError};
 
-/// The feature with which a broker's registration announces that it sends reports. It is never finalized.
+/// A broker lists this feature in its registration to announce that it reports its missing logs and log end offsets.
+/// The feature is never finalized.
 pub const LOG_REPORT_FEATURE: &str = "plimsoll.log.report.version";
 
 /// The tag of the field that carries the report, far above Kafka's own tags. A new encoding needs a new tag.

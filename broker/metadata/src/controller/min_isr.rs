@@ -1,7 +1,8 @@
-//! `min.insync.replicas` as the controller counts it.
+//! Determines the `min.insync.replicas` value that the controller uses to maintain the ELR.
 //!
-//! The ELR is safe only while the controller's value is no higher than the leader's. The controller therefore
-//! takes it from the metadata alone, which both see, and never from a properties file.
+//! The ELR is safe only while the controller's `min.insync.replicas` is no higher than the partition leader's. The
+//! controller therefore reads the value only from the cluster metadata, which the leader also sees, and never from a
+//! properties file.
 
 use kafka_protocol::ResponseError;
 use wire::ids::{BrokerId, TopicId, TopicName};
@@ -40,7 +41,7 @@ impl Draft<'_> {
     pub(super) fn check_min_isr(&self, resource: &ConfigResource, is_removal: bool) -> Result<(), ApiError> {
         let message = match resource {
             _ if !has_elr(self.image()) => return Ok(()),
-            // Older releases accepted a value for one broker, and it must be possible to remove it.
+            // Allow removing an existing per-broker value, because older releases allowed setting one.
             ConfigResource::Broker(Some(_)) if is_removal && self.has_min_isr(resource) => return Ok(()),
             ConfigResource::Broker(Some(_)) => {
                 "min.insync.replicas cannot be altered for one broker while ELR is enabled: set it for a topic or as \
@@ -80,8 +81,8 @@ impl Draft<'_> {
             only.is_none_or(|name| *name == topic.name) && value(before) != value(self.image())
         });
         for (topic_id, partition_id) in changed {
-            // Demote the ELR only if there is a leader: a leaderless partition commits nothing under the new
-            // minimum.
+            // Move the ELR members to the last known ELR, because they may lack records committed under the new
+            // minimum. Skip this for a leaderless partition, which cannot commit anything.
             let is_changed = self.change_partition(topic_id, partition_id, Election::Needed, |partition| {
                 let has_leader = partition.leader.is_some();
                 demote(partition, |_| has_leader);

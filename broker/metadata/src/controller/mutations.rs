@@ -4,7 +4,7 @@ use kafka_protocol::ResponseError;
 
 use super::draft::{ApiError, Draft};
 
-/// The remainder of a client's `controller_mutation_rate`.
+/// The unused part of a client's `controller_mutation_rate` quota.
 #[derive(Clone, Copy, Debug)]
 pub struct MutationBudget {
     /// The remaining quota, in partitions. A single topic may overdraw it.

@@ -15,7 +15,7 @@ use crate::image::PartitionImage;
 pub(super) enum Election {
     /// Keeps the current leader if possible, or else elects the first in-sync replica.
     Needed,
-    /// The first replica, if it is in sync.
+    /// Elects the preferred (first) replica, if it is in sync.
     Preferred,
     /// Falls back to any live replica, which may lose records.
     Unclean,
@@ -34,7 +34,8 @@ impl Draft<'_> {
         self.change_partition_with_loss(topic, index, election, None, edit)
     }
 
-    /// Like [`Self::change_partition`]. The replica in `loss` has lost records, and so its eligibility.
+    /// Like [`Self::change_partition`], but also takes into account that the replica in `loss` may have lost records
+    /// and so may no longer be eligible to lead.
     pub(super) fn change_partition_with_loss(
         &mut self,
         topic: TopicId,
@@ -117,8 +118,8 @@ impl Draft<'_> {
     fn elect(&self, id: (TopicId, i32), partition: &mut PartitionImage, election: Election) {
         let can_lead = |broker: &BrokerId| self.can_lead(partition, *broker);
         let in_sync = |broker: &BrokerId| partition.isr.contains(broker) && can_lead(broker);
-        // A saturated replica (one on a full disk) rejects produce requests, so it is the last choice. A saturated
-        // leader resigns by itself.
+        // Choose a saturated replica (one on a full disk) last, because it rejects produce requests. A current leader
+        // that is saturated need not be replaced here, because it gives up leadership itself.
         let is_saturated =
             |broker: &BrokerId| partition.directory_of(*broker).is_some_and(DirectoryId::is_reserve);
         let any = partition.replicas.iter().copied().filter(in_sync).min_by_key(is_saturated);
@@ -188,7 +189,8 @@ fn finish_reassignment(partition: &mut PartitionImage) {
 /// The record that turns `before` into `next`; `None` if they are equal.
 fn difference(before: &PartitionImage, next: &PartitionImage) -> Option<PartitionChangeRecord> {
     let changed = |old: &Vec<BrokerId>, new: &Vec<BrokerId>| (old != new).then(|| new.clone());
-    // Removing a replica bumps the leader epoch, so that it cannot continue as a follower.
+    // Bump the leader epoch when a replica is removed, so that the removed replica cannot keep fetching as a
+    // follower.
     let is_shrunk = before.replicas.iter().any(|broker| !next.replicas.contains(broker));
     let leader = match next.leader == before.leader && !is_shrunk {
         true => PartitionChangeRecord::SAME_LEADER,

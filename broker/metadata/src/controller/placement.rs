@@ -15,8 +15,8 @@ impl Draft<'_> {
     /// Chooses the replicas of `count` new partitions, across racks where possible, and spreads leaders and
     /// followers evenly. Brokers whose directories are all full or cordoned (KIP-1066) are excluded.
     ///
-    /// Brokers past a disk watermark are used only if there are too few others. The same goes for inactive
-    /// brokers, as during a rolling restart, and they are only ever followers.
+    /// Brokers whose disk usage is above a watermark are used only if there are too few other brokers. Inactive
+    /// brokers (during a rolling restart, for example) are also a last resort, and are never chosen as leaders.
     pub(super) fn place(&self, count: i32, replicas: usize) -> Result<Vec<Vec<BrokerId>>, ApiError> {
         if self.is_held(Movement::Placement) {
             let message = format!("replica placement is paused by {}", Holds::KEY);

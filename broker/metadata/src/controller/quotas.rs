@@ -38,7 +38,7 @@ pub fn alter_client_quotas(
     AlterClientQuotasResponse::default().with_entries(entries.collect())
 }
 
-/// The response that has the same error for every entity.
+/// Builds a response that rejects every quota entity in the request with `error`.
 #[must_use]
 pub fn refuse_quotas(request: &AlterClientQuotasRequest, error: ResponseError) -> AlterClientQuotasResponse {
     let entries = request.entries.iter().map(|entry| result(&target(entry), error.code(), None));

@@ -1,4 +1,5 @@
-//! Unclean recovery (KIP-966): when no replica is known to be complete, the longest log leads.
+//! Unclean recovery (KIP-966): when no replica is known to have all committed records, the controller elects the
+//! replica with the longest log.
 
 use std::cmp::Reverse;
 
@@ -75,8 +76,9 @@ impl Recovery<'_> {
         self.partition.directory_of(broker) == Some(DirectoryId::LOST)
     }
 
-    /// The replicas whose reports the election needs: those last known to be complete. If all of those are
-    /// wiped or damaged, any replica may have the longest log, so all registered ones are needed.
+    /// The replicas that must report their log ends before the election. Normally these are the replicas last known
+    /// to have all committed records. If all of them are wiped or damaged, any replica may have the longest log, so
+    /// every replica on a registered broker must report.
     fn required(&self) -> impl Iterator<Item = BrokerId> {
         let last_complete = self.complete().chain(self.partition.last_eligible.iter().copied());
         let needs_all = last_complete.clone().all(|broker| self.may_be_damaged(broker));
@@ -114,7 +116,7 @@ impl Draft<'_> {
         broker.is_some_and(|broker| broker.features.iter().any(|feature| feature.name == LOG_REPORT_FEATURE))
     }
 
-    /// Stores a broker's reports and holds the elections that were waiting for them.
+    /// Stores a broker's reports of log ends and missing logs, and runs the elections that were waiting for them.
     pub(super) fn apply_log_reports(&mut self, broker: BrokerId, mut reports: Vec<LogReport>) {
         reports.retain(|report| {
             let partition = self.image().partition(report.topic, report.partition);

@@ -1,5 +1,5 @@
-//! Broker heartbeat sessions. Only the active controller has them; a new one gives every broker a full
-//! session.
+//! Broker heartbeat sessions. They exist only in the active controller's memory, so a newly elected controller gives
+//! every broker a full session timeout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +22,7 @@ struct Session {
     logs: BTreeMap<(TopicId, i32), LogReport>,
 }
 
-/// The sessions of all brokers that are not fenced.
+/// The heartbeat sessions of the brokers.
 #[derive(Clone, Debug)]
 pub struct Sessions {
     timeout: Duration,
@@ -33,7 +33,8 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    /// A broker is fenced after `timeout` without a heartbeat.
+    /// Creates an empty set of sessions. A session expires, and its broker is fenced, after `timeout` without a
+    /// heartbeat.
     #[must_use]
     pub fn new(timeout: Duration) -> Self {
         Self { timeout, contacts: BTreeMap::new(), has_held_reassignments: true }
@@ -76,7 +77,8 @@ impl Sessions {
         self.contacts.get(&broker).is_some_and(|contact| now.saturating_sub(contact.at) < self.timeout)
     }
 
-    /// Returns the offset at which a broker's leaderships moved. The first call sets it to `offset`.
+    /// Returns the metadata offset at which controlled shutdown moved leadership off `broker`. The first call records
+    /// `offset` as that value.
     pub(super) fn moved_at(&mut self, broker: BrokerId, offset: Offset) -> Offset {
         *self.contacts.entry(broker).or_default().moved.get_or_insert(offset)
     }

@@ -6,7 +6,7 @@ use wire::ids::TopicName;
 use super::draft::{ApiError, Draft};
 use crate::image::MetadataImage;
 
-/// The longest name that still leaves room for the partition in its directory's name.
+/// The maximum length of a topic name. It leaves room for the partition suffix in the name of a partition directory.
 const NAME_BYTES_MAX: usize = 249;
 /// The metadata log's own name. A topic of that name would share its directory.
 const METADATA_TOPIC: &str = "__cluster_metadata";

@@ -18,8 +18,8 @@ use crate::image::ConfigResource;
 /// Creates topics, each atomically.
 pub fn create_topics(draft: &mut Draft<'_>, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let topics = distinct(request.topics, |topic| topic.name.clone());
-    // Topics that adopt existing logs are exempt from the limit: they list every partition, so the request size
-    // bounds their cost.
+    // Exempt topics that are being re-registered from logs already on disk (see `Adoption`) from the partition limit.
+    // They list every partition, so the request size already bounds their cost.
     let counted = topics.iter().filter(|(topic, is_repeated)| !is_repeated && Adoption::of(topic).is_none());
     let within_limit = check_total(counted.map(|(topic, _)| partition_count(draft, topic)));
     let results = topics.into_iter().map(|(topic, is_repeated)| {

@@ -1,4 +1,4 @@
-//! Finds ACLs by resource name or principal, and compares those of two images.
+//! Looks up ACLs by resource name or principal, and finds the ACLs that differ between two metadata images.
 
 use std::sync::Arc;
 

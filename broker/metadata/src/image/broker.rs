@@ -21,7 +21,7 @@ pub struct BrokerImage {
     pub features: Vec<SupportedFeature>,
     /// Its `broker.rack`.
     pub rack: Option<String>,
-    /// A fenced broker cannot lead or join an ISR.
+    /// Whether the broker is fenced. A fenced broker cannot lead a partition or join an ISR.
     pub fenced: bool,
     /// Whether it has started a controlled shutdown.
     pub in_controlled_shutdown: bool,

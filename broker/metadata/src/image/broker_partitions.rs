@@ -1,4 +1,5 @@
-//! An index from brokers to their partitions, so that a change to one broker visits only those.
+//! An index from each broker to its partitions, so that handling a change to one broker does not scan every
+//! partition.
 
 use imbl::{OrdMap, OrdSet};
 use wire::ids::{BrokerId, TopicName};

@@ -4,7 +4,8 @@ use wire::records::metadata::MetadataRecord;
 
 use super::MetadataImage;
 
-/// An image that shows a metadata transaction only once it has ended.
+/// Builds a metadata image from records. The records of a metadata transaction become visible only when the
+/// transaction ends.
 #[derive(Debug, Default)]
 pub struct ImageBuilder {
     image: MetadataImage,

@@ -84,8 +84,8 @@ impl MetadataImage {
         self.topics.values().map(Arc::as_ref)
     }
 
-    /// The partitions that have a broker as replica, leader, or member of the ISR or ELR, in the order of
-    /// topic names and indexes. The cost does not depend on the other partitions.
+    /// The partitions in which `broker` is a replica, the leader, or a member of the ISR or ELR, ordered by topic
+    /// name and partition index. This uses an index and does not scan all partitions.
     pub fn partitions_of(
         &self,
         broker: BrokerId,
@@ -121,7 +121,7 @@ impl MetadataImage {
         self.topics.range(TopicName::from(name)..).map(|(_, topic)| topic.as_ref())
     }
 
-    /// The topics that are not the same in `before`, by name: new, changed and deleted ones.
+    /// The names of the topics that were created, changed or deleted since `before`.
     pub fn changed_topics<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = &'a TopicName> {
         use imbl::ordmap::DiffItem;
         before.topics.diff(&self.topics).map(|change| match change {
@@ -131,7 +131,7 @@ impl MetadataImage {
         })
     }
 
-    /// The resources whose own configs are not the same in `before`.
+    /// The resources whose dynamic configs have changed since `before`.
     pub fn changed_configs<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = &'a ConfigResource> {
         use imbl::ordmap::DiffItem;
         before.configs.diff(&self.configs).map(|change| match change {
@@ -174,7 +174,7 @@ impl MetadataImage {
         self.configs.get(resource).into_iter().flatten().map(|(key, value)| (key.as_str(), value.as_str()))
     }
 
-    /// One config of a resource itself, without defaults.
+    /// The dynamic value of `key` that is set directly on `resource`. Defaults are not consulted.
     #[must_use]
     pub fn config(&self, resource: &ConfigResource, key: &str) -> Option<&str> {
         self.configs.get(resource)?.get(key).map(String::as_str)

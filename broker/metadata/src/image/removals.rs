@@ -43,7 +43,8 @@ impl Removals {
         self.topics.values().any(|deleted| deleted == name)
     }
 
-    /// If a reassignment removed the broker's replica, the highest leader epoch that its log can have.
+    /// Returns the highest leader epoch that the broker's log can contain, if a reassignment removed its replica.
+    /// Returns `None` otherwise.
     #[must_use]
     pub fn removed_replica(&self, topic: TopicId, partition: i32, broker: BrokerId) -> Option<LeaderEpoch> {
         let removed = self.replicas.get(&topic)?.get(&partition)?;

@@ -28,7 +28,7 @@ pub struct PartitionImage {
     pub isr: Vec<BrokerId>,
     /// The ELR: replicas outside the ISR that have every record below the high watermark (KIP-966).
     pub eligible: Vec<BrokerId>,
-    /// The last known ELR: formerly eligible replicas that may still be complete. In a leaderless partition,
+    /// The last known ELR: former ELR members that may still have every committed record. In a leaderless partition,
     /// the last leader comes first.
     pub last_eligible: Vec<BrokerId>,
     /// Replicas that leave at the end of a reassignment.
@@ -50,7 +50,7 @@ impl TopicImage {
         Self { id: record.topic_id, name: record.name, partitions: OrdMap::new() }
     }
 
-    /// The partitions that are not the same in `before`.
+    /// The indexes of the partitions that were added, changed or removed since `before`.
     pub fn changed_partitions<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = i32> {
         use imbl::ordmap::DiffItem;
         before.partitions.diff(&self.partitions).map(|change| match change {
@@ -60,7 +60,7 @@ impl TopicImage {
         })
     }
 
-    /// The partitions that have an ELR or a last known one.
+    /// The indexes of the partitions whose ELR or last known ELR is not empty.
     pub(super) fn with_eligible(&self) -> Vec<i32> {
         self.partitions
             .iter()

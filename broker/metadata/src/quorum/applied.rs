@@ -72,7 +72,7 @@ impl AppliedState {
     }
 }
 
-/// The image in a snapshot whose checksum was verified.
+/// Decodes a snapshot into a metadata image. The caller must have verified the snapshot's checksum.
 pub(super) fn snapshot_image(snapshot: Bytes) -> MetadataImage {
     let mut image = MetadataImage::default();
     let batches = Batches::new(snapshot).map_while(Result::ok);

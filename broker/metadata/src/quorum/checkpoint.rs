@@ -10,8 +10,8 @@ use super::format::checksum;
 
 const VERSION: u8 = 0;
 
-/// The file `quorum-checkpoint`. It is only a lower bound, so it is not synced, and is ignored when it is
-/// damaged.
+/// The `quorum-checkpoint` file, which stores the index of the last applied Raft entry. The index is used only as a
+/// lower bound, so the file is not synced, and is ignored if it is damaged.
 #[derive(Clone, Debug)]
 pub struct Checkpoint(PathBuf);
 

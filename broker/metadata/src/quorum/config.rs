@@ -11,8 +11,8 @@ use super::disk::Disk;
 /// A follower becomes a candidate after this many heartbeats without a leader.
 pub(super) const ELECTION_TIMEOUT_HEARTBEATS: u32 = 10;
 
-/// The timeout of a request. It is also the leader's lease, which must end before the first candidate asks
-/// for votes.
+/// The timeout of a Raft RPC, in heartbeat intervals. It is also the length of the leader's lease, so it is shorter
+/// than the election timeout: the lease must expire before a candidate asks for votes.
 pub(super) const RPC_TIMEOUT_HEARTBEATS: u32 = ELECTION_TIMEOUT_HEARTBEATS - 1;
 
 /// The settings of a quorum member.
@@ -34,14 +34,16 @@ pub struct QuorumConfig {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct StartOptions {
-    /// A disk operation that takes this long makes the member leave the quorum until it completes.
+    /// The time after which a disk operation counts as stalled. The member stops participating in the quorum until
+    /// the stalled operation completes.
     pub stall_timeout: Option<Duration>,
     /// Addresses of other controllers whose ids are unknown.
     pub bootstrap_servers: Vec<Voter>,
     /// Describes data that shows the cluster has run before. If set, empty quorum files mean that the state was
     /// lost, and no new quorum is bootstrapped.
     pub prior_state: Option<String>,
-    /// The index of an entry that the member has applied before.
+    /// The index of a Raft entry that this member applied in an earlier run. It is used to detect that the log has
+    /// lost entries.
     pub applied_index: Option<u64>,
     /// Set if the operator has forced a new quorum: the lowest producer id that it may issue.
     pub first_producer_id: Option<ProducerId>,

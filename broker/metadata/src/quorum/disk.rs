@@ -1,4 +1,4 @@
-//! Where a member keeps its files: a directory, or memory in a simulation.
+//! The storage for a quorum member's files: a directory in production, or memory in a simulation.
 
 use std::fs::{File, Metadata, OpenOptions};
 use std::io;

@@ -1,9 +1,9 @@
 //! The timers for heartbeats and elections, and the pre-vote.
 //!
-//! openraft's own timers do not fit. It uses the heartbeat interval as the append timeout, which fails on a
-//! slow link. It draws its election timeout only once, so a split vote can repeat for minutes. And it has no
-//! pre-vote (Ongaro's thesis, section 9.6; KIP-996), so a follower that was stalled or cut off deposes a
-//! healthy leader.
+//! These timers replace openraft's own, for three reasons. openraft uses the heartbeat interval as the append
+//! timeout, which is too short on a slow link. It picks its random election timeout only once, so a split vote can
+//! repeat for minutes. And it has no pre-vote (Ongaro's thesis, section 9.6; KIP-996), so a follower that was stalled
+//! or cut off deposes a healthy leader.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;

@@ -1,4 +1,4 @@
-//! Errors from a member's files and from its start.
+//! Errors that occur when a quorum member starts or accesses its files.
 
 use std::io;
 use std::path::PathBuf;
@@ -60,10 +60,10 @@ pub enum StartError {
     /// An I/O operation on one of the quorum's files failed.
     #[error(transparent)]
     Storage(#[from] SlotError),
-    /// Metadata is missing between its snapshot and its log.
+    /// Metadata is missing, because the member's log starts after the end of its snapshot.
     #[error("the quorum's log begins after its snapshot ends. {RECOVERY_ADVICE}")]
     Gap,
-    /// Its state is damaged or missing, and no other controller is known.
+    /// The member's Raft state is damaged or missing, and it knows no other controller to restore the state from.
     #[error("{0}, and no other controller is known to repair the metadata from. {RECOVERY_ADVICE}")]
     Lost(String),
     /// openraft rejected the configuration.

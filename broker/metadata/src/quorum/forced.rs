@@ -1,4 +1,5 @@
-//! The operator's permission to bootstrap one new quorum beside existing partition data.
+//! Implements `--force-new-quorum`, which lets an operator bootstrap a new quorum once, even though partition data
+//! already exists.
 
 use std::fs::{self, File};
 use std::io;
@@ -14,7 +15,8 @@ use super::{Checkpoint, Folder, initial_voters};
 /// The marker file that permits bootstrapping a new quorum. It is removed once that quorum has committed records.
 const FILE: &str = "force-new-quorum";
 
-/// Permits one bootstrap in `directory`. Old files are moved into a subdirectory, whose path is returned.
+/// Writes the marker file that allows a new quorum to be bootstrapped once in `directory`. Any old quorum files are
+/// moved into a subdirectory, whose path is returned.
 ///
 /// # Errors
 /// When the directory cannot be written.
@@ -37,10 +39,12 @@ pub fn force_new_quorum(directory: &Path) -> io::Result<Option<PathBuf>> {
     Ok(backup)
 }
 
-/// The first producer id of the new quorum, if one is permitted in `directory`.
+/// Returns the first producer id for the new quorum if `directory` has the `force-new-quorum` marker file, and `None`
+/// otherwise.
 ///
-/// It is the time in microseconds. The lost quorum started at 0 or at an earlier time, and would have had to
-/// issue a million ids per second ever since to reach it.
+/// The id is the current time in microseconds, so that it does not collide with ids that the lost quorum issued. That
+/// quorum started at 0 or at an earlier timestamp, and would have had to issue a million ids per second to reach this
+/// one.
 #[must_use]
 pub fn forced_quorum(directory: &Path) -> Option<ProducerId> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

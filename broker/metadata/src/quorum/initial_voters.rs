@@ -19,7 +19,8 @@ use crate::image::MetadataImage;
 /// The file name of the bootstrap snapshot, at offset 0.
 pub(super) const FILE: &str = "00000000000000000000-0000000000.checkpoint";
 
-/// Records the initial voters; none for a controller that waits to be added to a quorum.
+/// Writes the initial voters to the bootstrap snapshot. The map is empty for a controller that will be added to an
+/// existing quorum.
 ///
 /// # Errors
 /// When the directory cannot be made or written.
@@ -76,8 +77,8 @@ pub fn has_begun(log_dir: &Path) -> bool {
     Kind::all_files().any(|name| log_dir.join(name).exists())
 }
 
-/// Whether a controller of Apache Kafka has kept its metadata log in this directory. It must be imported:
-/// a quorum that is bootstrapped beside it would begin with an empty cluster.
+/// Whether this directory contains the metadata log of an Apache Kafka controller. That log must be imported, because
+/// bootstrapping a new quorum here would start with empty cluster metadata.
 #[must_use]
 pub fn has_kafkas_log(log_dir: &Path) -> bool {
     // Recognize Kafka's segments, indexes and snapshots by the 20-digit offset in their names. Ignore the

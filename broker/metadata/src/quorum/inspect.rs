@@ -52,7 +52,8 @@ pub(super) struct Inspection {
     pub(super) purged: Option<LogId>,
     pub(super) entries: Vec<Entry>,
     pub(super) snapshot: Option<StoredSnapshot>,
-    /// Problems that may have lost state. If there is any, the content must not be used.
+    /// Problems that may have caused a loss of Raft state. If this is not empty, the data read from the files must
+    /// not be used.
     pub(super) damage: Vec<Problem>,
     /// Problems that are repaired automatically when the files are opened.
     pub(super) harmless: Vec<Problem>,
@@ -117,7 +118,8 @@ impl Inspection {
         newest.map(|membership| membership.nodes.clone()).unwrap_or_default()
     }
 
-    /// The last entry of an imported snapshot, until this member has voted or stored anything else.
+    /// Returns the last log id of the snapshot imported from Kafka. Returns `None` if there is no imported snapshot,
+    /// or if this member has since voted or stored a log entry.
     pub(super) fn unconfirmed_import(&self) -> Option<LogId> {
         let has_voted = self.vote.is_some_and(|stored| stored.vote.voted_for.is_some());
         let imported = self.snapshot.as_ref().filter(|snapshot| snapshot.meta.name == IMPORTED_SNAPSHOT)?;

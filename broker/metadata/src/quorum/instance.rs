@@ -1,4 +1,4 @@
-//! One run of openraft on a member's files, and the tasks that accompany it.
+//! A running openraft instance and its background tasks. A quorum member starts a new instance after each failure.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub(super) struct Instance {
     machine: StateMachine,
     /// The end of the log when the instance started.
     pub(super) initial_last: Option<LogId<u64>>,
-    /// See [`StoredVote::floor`].
+    /// If this voter has lost its log, an upper bound on that log's last entry. See [`StoredVote::floor`].
     pub(super) floor: Option<records::LogId>,
     /// The last time that a leader's request was accepted, or a vote granted.
     contact: Mutex<Option<Instant>>,
@@ -172,7 +172,7 @@ impl Instance {
     }
 }
 
-/// Whether the member leads, and a majority has confirmed that within `period`.
+/// Whether this member is the leader and a majority has acknowledged it within the last `period`.
 pub(super) fn leads_majority(seen: &RaftMetrics<u64, Voter>, period: Duration) -> bool {
     seen.state == ServerState::Leader
         && seen.millis_since_quorum_ack.is_some_and(|ms| Duration::from_millis(ms) <= period)

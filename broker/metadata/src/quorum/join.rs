@@ -93,7 +93,8 @@ impl<T: Transport> Supervisor<T> {
         Some(format!("{} holds no metadata although {evidence}", self.member.disk.path("").display()))
     }
 
-    /// Polls the other controllers until a stateless member can safely take part.
+    /// Returns a running Raft instance. If the member has no usable Raft state, this first polls the other
+    /// controllers until it is safe to join the quorum.
     pub(super) async fn join(&self, opened: Opened) -> Result<Arc<Instance>, StartError> {
         let mut import = None;
         let (loss, mut members) = match opened {

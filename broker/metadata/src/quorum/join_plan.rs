@@ -1,8 +1,8 @@
 //! Decides, without I/O, whether a member that has no state may bootstrap a quorum or rejoin one.
 //!
-//! A voter that lost its files has forgotten two promises: not to vote twice in a term, and not to elect a
-//! leader that lacks an entry which it acknowledged. As in the recovery protocol of Viewstamped Replication,
-//! it learns an upper bound of both from the other voters before it takes part again.
+//! A voter that lost its files can no longer keep two Raft guarantees: it must not vote twice in a term, and it must
+//! not elect a leader that lacks an entry it acknowledged. Before it rejoins, it therefore asks the other voters for
+//! upper bounds on its lost term and its lost log, as in the recovery protocol of Viewstamped Replication.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,8 @@ pub(super) struct Poll {
 }
 
 impl Poll {
-    /// Whether the quorum has ever had a leader. The initial membership is the only entry of term 0.
+    /// Whether the responses show that the quorum has ever had a leader. Log entries of term 0 do not count, because
+    /// the only one is the initial membership, which is written before any election.
     pub(super) fn shows_history(&self) -> bool {
         self.responses
             .iter()
@@ -71,7 +72,8 @@ impl Poll {
         self.intact().map(|status| status.id).collect()
     }
 
-    /// The membership in the most up-to-date log. Controllers of version 1 report none.
+    /// The membership reported by the controller with the most up-to-date log. Controllers that use format version 1
+    /// report no membership and are skipped.
     pub(super) fn membership(&self) -> Option<&Membership> {
         let reporting = self.intact().filter(|status| !status.membership.voter_sets.is_empty());
         reporting.max_by_key(|status| status.last).map(|status| &status.membership)
@@ -90,17 +92,19 @@ impl Poll {
         let leader = self
             .intact()
             .find(|status| status.vote == Vote { term, voted_for: Some(status.id), elected: true });
-        // Every past majority must include a voter that responded.
+        // Check that every possible majority includes a voter that responded with intact state, so that the responses
+        // reflect every past election and commit.
         let covers_past = sets.iter().all(|set| 2 * set.difference(&intact).count() <= set.len());
-        // An election or commit in progress may count on this member's lost state, and only its candidate or
-        // leader knows. So require responses from all voters, or from the leader once old requests have expired.
+        // An election or commit in progress may depend on a vote or acknowledgement that this member has forgotten,
+        // and only the candidate or leader would know about it. So require responses from all voters, or from the
+        // leader once old requests have expired.
         let all_responded = sets.iter().flatten().all(|id| *id == self.own_id || intact.contains(id));
         let covers_present = all_responded || (leader.is_some() && old_requests_expired);
         // A leader on format version 1 cannot handle a follower that has lost entries, so bump the term to force
         // an election.
         let term = term + u64::from(leader.is_some_and(|leader| leader.version == 1));
-        // Record a vote for itself: the member then cannot vote again in this term, but can still follow its
-        // leader.
+        // Record that this member voted for itself, so that it cannot vote again in this term but can still follow
+        // the term's leader.
         let vote = Vote { term, voted_for: Some(self.own_id), elected: false };
         let floor = self.intact().filter_map(|status| status.last).max();
         (self.shows_history() && covers_past && covers_present).then_some(StoredVote { vote, floor })
@@ -111,7 +115,8 @@ impl Poll {
 mod tests {
     use super::*;
 
-    /// Member 1 polls voters that follow voter 2 in term 7. Lower ids have longer logs.
+    /// Builds the status responses that member 1 gets from the voters `ids`. All report voter 2 as the leader of term
+    /// 7, and voters with lower ids have longer logs.
     fn poll(ids: &[u64]) -> Poll {
         let vote = Vote { term: 7, voted_for: Some(2), elected: true };
         let status = |&id| Status {

@@ -26,8 +26,8 @@ use super::{Entry, Types, Vote};
 const JOBS_MAX: usize = 1024;
 /// The number of purged entries to keep for replication requests in progress.
 const RECENTLY_PURGED_MAX: usize = 1024;
-/// An append request takes no further entry beyond this size, so that it crosses a slow link within its
-/// timeout.
+/// Entries stop being added to an append request once it reaches this size, so that the request does not time out on
+/// a slow link.
 const REQUEST_BYTES: usize = 256 << 10;
 
 type Done = oneshot::Sender<io::Result<()>>;
@@ -50,7 +50,8 @@ struct Log {
     recently_purged: BTreeMap<u64, Entry>,
 }
 
-/// The log as openraft sees it. The whole of it is in memory: snapshots keep it short.
+/// The Raft log storage used by openraft. All entries are also kept in memory, which is affordable because snapshots
+/// keep the log short.
 #[derive(Clone)]
 pub struct LogStore {
     log: Arc<Mutex<Log>>,
@@ -82,8 +83,8 @@ enum Writer {
 }
 
 impl LogStore {
-    /// Opens or creates the log on `disk`, in files with room for `capacity_bytes`. The thread that writes it
-    /// ends with the last clone.
+    /// Opens or creates the log on `disk`, in files with room for `capacity_bytes`. The writer thread exits when the
+    /// last clone of the store is dropped.
     ///
     /// # Errors
     /// When the files are damaged, or cannot be read or written.

@@ -52,7 +52,8 @@ pub struct Leadership {
     pub leader: Option<(BrokerId, Voter)>,
     /// The quorum's leader epoch.
     pub epoch: LeaderEpoch,
-    /// This member leads, has applied all earlier commits, and is in contact with a majority.
+    /// Whether this member is the active controller: it is the leader, has applied all earlier commits, and is in
+    /// contact with a majority.
     pub active: bool,
 }
 
@@ -75,7 +76,7 @@ pub struct Member {
     pub(super) may_be_restored: AtomicBool,
     /// The running Raft instance; `None` while the member is out of the quorum.
     instance: Mutex<Option<Arc<Instance>>>,
-    /// Held while the voters are changed, which takes several entries of the log.
+    /// Serializes changes to the voter set, because each change spans several log entries.
     pub(super) changing: tokio::sync::Mutex<()>,
     /// Signals the member to resign as leader and not to run in the next election.
     pub(super) resign: Notify,
@@ -109,7 +110,8 @@ impl Member {
         if self.disk.is_stalled() { StorageState::Stalled } else { *self.storage.borrow() }
     }
 
-    /// Watches the highest applied Raft index, which the next start needs as [`StartOptions::applied_index`].
+    /// Watches the highest applied Raft index. The caller should persist it and pass it as
+    /// [`StartOptions::applied_index`] on the next start.
     #[must_use]
     pub fn applied_index(&self) -> watch::Receiver<Option<u64>> {
         self.applied_index.subscribe()
@@ -131,8 +133,8 @@ impl Member {
         self.leadership.subscribe()
     }
 
-    /// Whether this member is the active one, or a leader has contacted it lately. [`Leadership::leader`]
-    /// keeps naming a dead leader until an election can be won.
+    /// Whether this member is the active controller or has recently heard from a leader. [`Leadership::leader`]
+    /// cannot answer this, because it keeps naming a dead leader until an election can be won.
     #[must_use]
     pub fn has_leader(&self) -> bool {
         let leadership = self.leadership.borrow().clone();

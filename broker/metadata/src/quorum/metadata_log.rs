@@ -178,7 +178,7 @@ impl Parts {
         debug_assert_eq!(self.kept_bytes == 0, self.batches.is_empty(), "the size counts the kept batches");
     }
 
-    /// The highest epoch up to `epoch`, and its end offset.
+    /// Finds the highest epoch in the log that is not greater than `epoch`, and returns it with its end offset.
     fn end_of(&self, epoch: LeaderEpoch) -> SnapshotId {
         let last = self.batches.iter().rev().find(|(header, _)| header.leader_epoch <= epoch);
         last.map_or(self.start, |(header, _)| SnapshotId {

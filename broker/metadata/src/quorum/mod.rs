@@ -76,8 +76,8 @@ type Vote = openraft::Vote<u64>;
 /// A batch of metadata records that the leader wants to commit.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Proposal {
-    /// The log end offset at which the records were generated. At any other offset they may be stale, so the
-    /// proposal has no effect.
+    /// The log end offset at the time the records were generated. If the log has a different end offset when the
+    /// proposal is applied, the records may be stale and are ignored.
     pub base_offset: i64,
     /// A whole record batch.
     pub batch: Bytes,
@@ -115,7 +115,7 @@ impl Voter {
 }
 
 impl Proposal {
-    /// A no-op: its base offset never matches.
+    /// A proposal that has no effect, because its base offset never equals the log end offset.
     const VOID: Self = Self { base_offset: -1, batch: Bytes::new() };
 
     fn fits(&self, end: Offset) -> bool {

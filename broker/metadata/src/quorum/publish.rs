@@ -1,4 +1,4 @@
-//! Publishes an instance's leadership and progress to its member's watchers.
+//! Copies the leadership state and the applied index from openraft's metrics to the watch channels of `Member`.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -64,8 +64,9 @@ impl Instance {
             let voter = seen.membership_config.membership().get_node(&leader)?;
             Some((broker_id(leader), voter.clone()))
         });
-        // Require the log found at start-up to be applied too. An applied entry of the current term is not enough,
-        // because a restarted leader keeps its term and its snapshot may be from that term.
+        // The leader becomes active only after it has applied both an entry of its own term and the whole log that it
+        // had at start-up. The first condition alone is not enough, because a restarted leader keeps its term and its
+        // snapshot may be from that term.
         let has_all = seen.last_applied.is_some_and(|applied| applied.leader_id.term == seen.current_term)
             && seen.last_applied >= self.initial_last;
         Leadership {

@@ -1,8 +1,9 @@
-//! Replaces a leader that can connect to the others while they cannot connect to it.
+//! Replaces a quorum leader that can open connections to other nodes but cannot receive connections from them.
 //!
-//! The leader sends its entries, so it would keep its majority although no broker reaches it. As in KRaft,
-//! where followers fetch, a follower therefore stops acknowledging a leader that it cannot reach. It does so
-//! only while it reaches a majority without that leader.
+//! In openraft the leader pushes entries to followers, so a leader that accepts no connections would stay in office
+//! even though no broker can reach it. KRaft avoids this because its followers fetch. To get the same effect, a
+//! follower stops acknowledging a leader that it cannot connect to, provided that it can reach a majority without
+//! that leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -112,7 +112,7 @@ impl Slots {
         self.other.write(WITNESS_AT, &pair.mark.encode())
     }
 
-    /// Durably replaces the value and all that was added to it.
+    /// Durably replaces the stored value, and discards the bytes that were appended after the old value.
     pub(super) fn replace(&mut self, value: &[u8]) -> Result<(), SlotError> {
         self.replace_with_additions(value, &[], 0)
     }

@@ -81,7 +81,8 @@ impl MonitoredDisk {
     }
 
     async fn until(&self, condition: impl FnMut(&Operations) -> bool) {
-        // The channel cannot close while `self` holds its sender.
+        // Ignore the result: waiting fails only if the channel closes, which cannot happen while `self` holds the
+        // sender.
         let _ = self.operations.subscribe().wait_for(condition).await;
     }
 

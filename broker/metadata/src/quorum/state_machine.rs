@@ -30,7 +30,8 @@ pub(super) enum DurableSnapshot {
     Failed,
 }
 
-/// The state from the committed entries. It is cheap to clone, so a snapshot is built while more is applied.
+/// The Raft state machine, which holds the metadata built from committed entries. It is cheap to clone, so a snapshot
+/// can be built from a clone while further entries are applied.
 #[derive(Clone)]
 pub struct StateMachine {
     state: AppliedState,
@@ -97,9 +98,9 @@ impl StateMachine {
 
     /// Preallocates space for the next snapshot, and returns its expected maximum size.
     ///
-    /// The last snapshot plus the log is an upper bound, and twice that is reserved if possible. On a full
-    /// disk the actual size is measured instead. It usually fits, because many records only replace older
-    /// ones.
+    /// The size of the last snapshot plus the size of the log is an upper bound for the next snapshot, and twice that
+    /// is reserved if possible. If the disk is too full even for the upper bound, the actual snapshot size is
+    /// computed. That usually fits in the existing files, because many records only replace older ones.
     pub(super) fn reserve(&self, logged_bytes: u64) -> Result<u64, SlotError> {
         let mut slots = self.slots.lock();
         let needed = self.newest().map_or(0, |stored| stored.bytes.len() as u64) + logged_bytes;

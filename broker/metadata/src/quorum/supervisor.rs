@@ -1,4 +1,5 @@
-//! The state of the task that runs a member, and its shared steps: polling peers and opening the files.
+//! Defines `Supervisor`, the task that runs a quorum member, with its helpers for polling other controllers and
+//! opening the Raft files.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

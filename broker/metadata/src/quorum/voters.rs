@@ -145,9 +145,10 @@ impl Member {
 
     /// Removes a voter, if a majority of the others responds within `max_wait`.
     ///
-    /// A leader does not remove itself. It resigns, and the request must be sent to its successor. If it
-    /// crashed with the only copy of its removal, it would neither campaign nor vote for a shorter log
-    /// (Ongaro's thesis, section 4.2.2).
+    /// A leader that is asked to remove itself resigns instead, and the request must be sent again to the new leader.
+    /// Otherwise it could crash while holding the only copy of the removal entry. It would then neither run for
+    /// election nor vote for a candidate with a shorter log, which could leave the quorum without a leader (Ongaro's
+    /// thesis, section 4.2.2).
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -217,8 +218,8 @@ impl Member {
     }
 }
 
-/// The step that completes an interrupted change, which left a joint consensus (Raft, section 6) or a
-/// learner.
+/// Returns the change needed to clean up after an interrupted membership change, if any. An interruption can leave
+/// behind a joint consensus (Raft, section 6) or a learner.
 fn unfinished(seen: &RaftMetrics<u64, Voter>) -> Option<ChangeMembers<u64, Voter>> {
     let members = seen.membership_config.membership();
     if let [old, new] = members.get_joint_config().as_slice() {

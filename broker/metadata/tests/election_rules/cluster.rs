@@ -38,7 +38,8 @@ impl Rules for Properties {
 
 pub(crate) struct Cluster {
     pub(crate) image: MetadataImage,
-    /// Brokers that register from now on send no log reports, like Apache Kafka's.
+    /// If set, newly registered brokers behave like Apache Kafka's: they do not report missing logs or log end
+    /// offsets.
     pub(crate) has_kafka_brokers: bool,
     end: Offset,
     sessions: Sessions,

@@ -33,8 +33,8 @@ fn a_leader_cannot_shrink_the_isr_before_it_knows_the_new_value() {
     assert_eq!(cluster.propose(in_flight), Err(ResponseError::InvalidUpdateVersion));
 }
 
-/// Plimsoll's first release wrote no cluster-wide `min.insync.replicas`, and cleared the ELR of leaderless
-/// partitions.
+/// Checks that a leaderless partition elects the longest log after an upgrade from Plimsoll's first release. That
+/// release wrote no cluster-wide `min.insync.replicas`, and cleared the ELR of leaderless partitions.
 #[test]
 fn partitions_left_by_the_first_release_get_the_longest_log_as_leader() {
     for was_cleared in [false, true] {

@@ -1,7 +1,8 @@
-//! Voters start late, crash, and get a firewall that lets no connection in, in a new or an imported quorum.
-//! Whenever a majority is running and reachable, a reachable leader must take writes.
+//! Checks that a reachable leader accepts writes whenever a majority of voters is running and reachable. The
+//! simulation starts voters late, crashes them and blocks their incoming connections, both in new quorums and in
+//! quorums imported from Kafka.
 //!
-//! A failing seed is run alone by `SEED=n cargo nextest run -p metadata a_reachable_majority_has_a_leader`.
+//! To rerun a failing seed, use `SEED=n cargo nextest run -p metadata a_reachable_majority_has_a_leader`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -37,7 +38,7 @@ enum Step {
     RemoveFirewalls,
 }
 
-/// The files that `plimsoll migrate import` makes of a Kafka quorum's log.
+/// Builds the Raft files that `plimsoll migrate import` would create from a Kafka quorum's log.
 fn imported_files(voters: i32) -> Files {
     let directory = tempfile::tempdir().unwrap();
     let kafkas = directory.path().join("__cluster_metadata-0");

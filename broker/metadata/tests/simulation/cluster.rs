@@ -117,7 +117,7 @@ impl Cluster {
         self.restored_checkpoints.extend(applied.filter(|_| has_checkpoint).map(|index| (id, index)));
     }
 
-    /// Repairs a controller's disk, and starts it unless it runs.
+    /// Repairs a controller's disk, and starts the controller if it is not already running.
     pub(crate) async fn revive(&mut self, id: i32) {
         self.try_revive(id).await.unwrap();
     }
@@ -209,9 +209,9 @@ impl Cluster {
         false
     }
 
-    /// Checks that images at the same offset are equal, that each epoch has one leader, and that the newest
-    /// leader has everything that was acknowledged or that an earlier leader exposed. Followers may go back,
-    /// since they restart from their snapshot after a storage failure.
+    /// Checks that images at the same offset are equal, that each epoch has one leader, and that the newest leader
+    /// has everything that was acknowledged or that an earlier leader exposed. A follower's offset is allowed to
+    /// decrease, because it restarts from its snapshot after a storage failure.
     pub(crate) fn check(&mut self) {
         let newest = self
             .nodes
@@ -264,7 +264,7 @@ impl Cluster {
     }
 }
 
-/// Each running controller as `id: epoch, offset [voters]`, the active ones with a star.
+/// Formats each running controller as `id: epoch, offset [voters]`, and marks active controllers with a star.
 impl std::fmt::Display for Cluster {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.nodes.iter().try_for_each(|(id, node)| {

@@ -86,7 +86,7 @@ impl SimDisk {
         state.files = files.into_iter().map(|(name, bytes)| (name, file(bytes))).collect();
     }
 
-    /// Takes the copy that [`Damage::OlderCopy`] puts back.
+    /// Saves a copy of the current files, so that [`Damage::OlderCopy`] can later roll a file back to it.
     pub(crate) fn keep_older_copy(&self) {
         self.state().older = self.files();
     }

@@ -1,8 +1,8 @@
-//! One, three or five controllers on simulated disks and a simulated network, through crashes that lose
-//! unsynced writes, full and failing disks, damaged files, lost messages and partitions, while voters come
-//! and go. Acknowledged writes must survive, and all logs must converge.
+//! Simulates quorums of one, three or five controllers, and checks that acknowledged writes survive and that all logs
+//! converge. While voters are added and removed, the simulation injects crashes that lose unsynced writes, full and
+//! failing disks, damaged files, lost messages and network partitions.
 //!
-//! A failing seed is run alone by `SEED=n cargo nextest run -p metadata controllers_agree`.
+//! To rerun a failing seed, use `SEED=n cargo nextest run -p metadata controllers_agree`.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "a test may panic")]
 
 mod availability;

@@ -114,7 +114,8 @@ impl Transport for Port {
     }
 
     async fn call(&self, to: BrokerId, voter: &Voter, request: Bytes) -> Result<Bytes, CallError> {
-        // A bootstrap server is called without a node id. In the simulation, the port number is the node id.
+        // Use the port as the node id when calling a bootstrap server, whose id the caller does not know. In the
+        // simulation, each node's port equals its id.
         let to = if to == BrokerId::NONE { BrokerId(voter.port.into()) } else { to };
         self.1.pass(self.0, to.0).await;
         if to.0 != self.0 && self.1.0.lock().unwrap().firewalled.contains(&to.0) {

@@ -1,13 +1,14 @@
-//! Deterministic runs.
+//! Runs a simulation deterministically from a seed.
 //!
-//! tokio randomizes the order in which `select!` polls and `watch` wakes. Seeding it needs `tokio_unstable`,
-//! which would apply to the broker too. By default it derives its seed from the standard library's hash keys
-//! and a per-process counter, so the keys are fixed here and each seed runs in its own process.
+//! tokio randomizes the order in which `select!` polls branches and `watch` wakes tasks. Setting its seed directly
+//! requires `tokio_unstable`, which would also apply to the broker build. By default tokio derives the seed from the
+//! standard library's hash keys and a per-process counter, so this module fixes the hash keys and runs each
+//! simulation in a new process.
 
 use std::ops::Range;
 use std::process::Command;
 
-/// The test that runs `$SEED` alone.
+/// The name of the test that a child process runs to simulate the seed in `$SEED`.
 const TEST: &str = "controllers_agree";
 
 /// Overrides getrandom(2) with constant bytes, to make the standard library's hash keys deterministic. The

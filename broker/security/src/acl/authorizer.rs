@@ -53,7 +53,7 @@ impl Decision {
 struct Acls {
     by_principal: HashMap<Principal, Patterns>,
     for_everyone: Patterns,
-    /// The ACLs of all principals, which tell whether a resource has any.
+    /// The ACLs of all principals combined, used to check whether a resource has any ACL at all.
     all: Patterns,
 }
 
@@ -97,13 +97,13 @@ impl Authorizer {
         }
     }
 
-    /// Whether no ACL restricts this principal.
+    /// Whether the principal is listed in `super.users`, and so bypasses all ACLs.
     #[must_use]
     pub fn is_super_user(&self, principal: &Principal) -> bool {
         self.super_users.contains(principal)
     }
 
-    /// Decides on one operation. A denial wins over every ACL that allows it.
+    /// Authorizes one operation on one resource. A matching DENY ACL overrides all ALLOW ACLs.
     #[must_use]
     pub fn authorize(
         &self,

@@ -6,7 +6,8 @@ use super::host::HostPattern;
 use super::{Operation, PatternType, Permission, Resource, ResourceType};
 use crate::Principal;
 
-/// The longest text in an ACL. Old versions of the ACL APIs could not list a longer one.
+/// The maximum length of a string field in an ACL. Old versions of the ACL APIs cannot encode a longer string in a
+/// response.
 const TEXT_BYTES_MAX: usize = i16::MAX as usize;
 
 /// The reason why an ACL cannot be created.

@@ -94,7 +94,7 @@ codes! {
 }
 
 impl Operation {
-    /// Whether an ACL that allows this operation also allows `other`. Denials imply nothing.
+    /// Whether an ACL that allows this operation implicitly allows `other` as well. This does not apply to DENY ACLs.
     pub(super) const fn implies(self, other: Self) -> bool {
         matches!(
             (self, other),

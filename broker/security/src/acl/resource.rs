@@ -12,7 +12,7 @@ pub struct Resource<'a> {
 }
 
 impl<'a> Resource<'a> {
-    /// The cluster, which has the same name everywhere.
+    /// The cluster resource. Its name is always `kafka-cluster`.
     pub const CLUSTER: Resource<'static> = Resource::new(ResourceType::Cluster, "kafka-cluster");
 
     /// A resource of any type.

@@ -77,7 +77,8 @@ pub(super) fn property(name: &str, is_unicode: bool) -> Result<Set, PatternError
     }
 }
 
-/// Adds the other case of each letter. Unless `is_unicode`, only ASCII has cases, so that `ſ` is not taken for `s`.
+/// Makes the set case-insensitive by adding the other case of each letter. Unless `is_unicode` is set, only ASCII
+/// letters are folded, so that the long s (`ſ`) does not match `s`.
 pub(super) fn add_cases(set: &mut Set, is_unicode: bool) {
     let mut letters = set.clone();
     let cased = range('\0', if is_unicode { char::MAX } else { '\x7f' });

@@ -1,7 +1,7 @@
 //! Java's regular expressions, for the rules that turn a name into a principal.
 //!
-//! Patterns are translated, because the same text can mean something else to a Rust engine: Java's `\w`, `\d` and
-//! `(?i)` know only ASCII, and its `.` and `$` know more line terminators.
+//! Patterns are translated before they are compiled, because the same syntax can mean something different to a Rust
+//! regex engine. In Java, `\w`, `\d` and `(?i)` apply only to ASCII, and `.` and `$` recognize more line terminators.
 
 mod classes;
 mod translate;

@@ -23,7 +23,7 @@ struct Flags {
     has_unicode_classes: bool,
 }
 
-/// What a backslash, or a character in a class, stands for.
+/// A parsed escape sequence or character class member: either one character or a set of characters.
 enum Member {
     Letter(char),
     Set(Set),
@@ -32,7 +32,7 @@ enum Member {
 struct Translator<'a> {
     rest: &'a str,
     flags: Flags,
-    /// The names of the capturing groups that have begun.
+    /// The names of the capturing groups opened so far, with `None` for an unnamed group.
     groups: Vec<Option<&'a str>>,
     needs_ascii: bool,
 }
@@ -150,7 +150,8 @@ impl<'a> Translator<'a> {
             format!("?<{name}>")
         } else if self.take("?") {
             self.read_flags()?;
-            // These flags apply to the rest of the enclosing group.
+            // A group that only sets flags, such as `(?i)`, produces no output. Its flags stay in effect for the rest
+            // of the enclosing group.
             if self.take(")") {
                 return Ok(None);
             }

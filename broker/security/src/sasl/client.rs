@@ -69,7 +69,7 @@ impl fmt::Debug for SaslClient {
     }
 }
 
-/// One authentication to a server.
+/// The client's state for one SASL authentication exchange with a server.
 pub struct ClientExchange {
     mechanism: Mechanism,
     state: Option<Box<dyn ClientState>>,

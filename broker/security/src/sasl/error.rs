@@ -19,7 +19,7 @@ pub struct AuthenticationError {
 }
 
 impl AuthenticationError {
-    /// A failure whose cause the peer does not learn.
+    /// Creates an error whose `cause` is only logged locally and is not sent to the peer.
     pub fn new(cause: impl Into<String>) -> Self {
         Self { cause: cause.into(), client_message: String::new() }
     }
@@ -47,7 +47,7 @@ impl AuthenticationError {
     }
 }
 
-/// A peer's text as it may appear in a log: short, quoted and without control characters.
+/// Makes text from a peer safe to log by truncating it, quoting it and escaping control characters.
 pub(super) fn quoted(text: &str) -> String {
     format!("{:?}", text.chars().take(128).collect::<String>())
 }

@@ -21,7 +21,8 @@ impl Secret {
         &self.0
     }
 
-    /// Compares in constant time. Digests are compared, so that a different length does not end it early.
+    /// Compares the secret with `other` in constant time. Both are hashed first, so that a length mismatch cannot end
+    /// the comparison early.
     pub(super) fn matches(&self, other: &str) -> bool {
         let [own, other] = [self.expose(), other].map(|text| digest(&SHA256, text.as_bytes()));
         verify_slices_are_equal(own.as_ref(), other.as_ref()).is_ok()

@@ -49,7 +49,7 @@ pub enum ServerStep {
     Done {
         /// The last message to send. It may be empty.
         response: Vec<u8>,
-        /// The client.
+        /// The authenticated identity of the client.
         identity: Identity,
     },
 }
@@ -82,7 +82,7 @@ impl SaslServer {
     /// Reads a listener's settings. Blocks while it loads JWKS keys and keytabs.
     ///
     /// # Errors
-    /// When an enabled mechanism could not authenticate anybody, or not in the configured way.
+    /// When the settings of an enabled mechanism are incomplete, invalid or unsupported.
     pub fn new(
         properties: &Properties,
         listener: &str,
@@ -140,7 +140,7 @@ fn enabled(settings: &Settings<'_>) -> Result<Vec<Mechanism>, SettingError> {
     Ok(if mechanisms.is_empty() { vec![Mechanism::Gssapi] } else { mechanisms })
 }
 
-/// One authentication of a client.
+/// The server's state for one SASL authentication exchange with a client.
 pub struct ServerExchange {
     mechanism: Mechanism,
     /// The mechanism's state. Cleared on success or failure, so that a client cannot answer one challenge twice.

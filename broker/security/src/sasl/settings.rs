@@ -8,7 +8,8 @@ use super::{Mechanism, SettingError, jaas, login_module};
 
 pub(super) type Properties = BTreeMap<String, String>;
 
-/// The keys that name Java classes, each with the classes of Kafka whose behaviour is built in.
+/// The config keys that name a Java class. Each is paired with the Kafka classes whose behaviour Plimsoll implements
+/// natively.
 const CLASSES: &[(&str, &[&str])] = &[
     (
         "sasl.server.callback.handler.class",
@@ -73,7 +74,7 @@ pub fn foreign_class(key: &str, value: &str) -> Option<String> {
     (!class.is_empty() && !is_among(class, known)).then(|| class.to_owned())
 }
 
-/// The reason for refusing a secret that [`is_unresolved`].
+/// The error message for a secret that is still a config provider variable. See [`is_unresolved`].
 pub(super) const UNRESOLVED: &str = "a ${provider:...} variable was not resolved, and its text must not serve as a secret. Add the provider to config.providers";
 
 /// Whether the value is an unresolved config provider variable, `${provider:...}`. That text is not secret, so it
@@ -86,7 +87,8 @@ fn is_among(class: &str, known: &[&str]) -> bool {
     class.strip_prefix("org.apache.kafka.common.security.").is_some_and(|name| known.contains(&name))
 }
 
-/// The properties as one listener, or one of its mechanisms, sees them.
+/// A view of the properties that resolves each key through the config prefixes of one listener and, optionally, one
+/// SASL mechanism.
 pub(super) struct Settings<'a> {
     pub(super) properties: &'a Properties,
     /// The listener's name in lower case; `None` for a CLI client.

@@ -14,7 +14,7 @@ use crate::Principal;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
-/// `delegation.token.secret.key`.
+/// The key from which delegation token secrets are derived (`delegation.token.secret.key`).
 #[derive(Clone)]
 pub struct TokenKey(Secret);
 

@@ -1,4 +1,4 @@
-//! The loaded TLS settings of one listener or client, and rustls's configurations from them.
+//! Loads the TLS settings of one listener or client, and builds rustls configurations from them.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,7 +19,8 @@ use super::verify::Verifier;
 use super::{Settings, host, protocols, setting, signatures, stores};
 use crate::jvm;
 
-/// Java's own trust managers. Any other name selects a plugin with rules of its own.
+/// The names of Java's built-in trust manager algorithms. Any other name is refused, because it selects a Java plugin
+/// whose checks are not implemented here.
 const TRUST_MANAGERS: [&str; 5] = ["PKIX", "SunPKIX", "X509", "X.509", "SunX509"];
 
 /// The values of `ssl.client.auth`.
@@ -37,7 +38,7 @@ impl ClientAuth {
     /// Parses a value in any letter case.
     ///
     /// # Errors
-    /// When it is none of the three.
+    /// When the value is not `none`, `requested` or `required`.
     pub fn parse(value: &str) -> Result<Self, TlsError> {
         match value.trim().to_ascii_lowercase().as_str() {
             "" | "none" => Ok(Self::None),
@@ -89,7 +90,8 @@ impl fmt::Debug for TlsContext {
 }
 
 impl TlsContext {
-    /// Reads the stores, which blocks. Of several keys in a store, the first usable one is taken.
+    /// Loads the key store and the trust store, using blocking I/O. If the key store has several keys, the first
+    /// usable one is chosen.
     ///
     /// # Errors
     /// When a setting, store, certificate or key is unusable.
@@ -173,10 +175,10 @@ impl TlsContext {
         })
     }
 
-    /// Checks that a node with these settings accepts the certificate of a node with `peer`'s.
+    /// Checks that a node using this TLS context would accept the certificate of a node using `peer`.
     ///
     /// # Errors
-    /// When it would not.
+    /// When the certificate of `peer` would be rejected.
     pub fn check_trusts(&self, peer: &Self, client_auth: ClientAuth) -> Result<(), TlsError> {
         let Some(identity) = &peer.identity else { return Ok(()) };
         let Some((own, issuers)) = identity.key.cert.split_first() else { return Ok(()) };
@@ -194,7 +196,7 @@ impl TlsContext {
     /// Checks that clients which verify host names accept the certificate for `host`.
     ///
     /// # Errors
-    /// When they would not.
+    /// When the certificate is not valid for `host`.
     pub fn check_host(&self, host: &str) -> Result<(), TlsError> {
         let (Some(identity), Ok(name)) = (&self.identity, ServerName::try_from(host)) else { return Ok(()) };
         let chain: Vec<_> = identity.key.cert.iter().map_while(|der| certificate::parse(der)).collect();
@@ -219,11 +221,11 @@ impl TlsContext {
         Err(fault.at(&identity.origin))
     }
 
-    /// Applies Kafka's rules for a reloaded key store: the subject stays, and no alternative name is lost.
-    /// `settings` may waive either.
+    /// Checks that `new` may replace this key store on a reload. As in Kafka, the new certificate must keep the
+    /// subject and all subject alternative names. `settings` can disable either check.
     ///
     /// # Errors
-    /// When `new` breaks one.
+    /// When the certificate in `new` changes the subject or drops an alternative name.
     pub fn check_successor(&self, new: &Self, settings: &Settings) -> Result<(), TlsError> {
         let (Some(old), Some(Identity { origin, certificate: new, .. })) =
             (self.certificate(), &new.identity)

@@ -87,8 +87,8 @@ fn escape(text: &str) -> String {
     escaped
 }
 
-/// A name in the form in which Java compares it. Letter case and extra spaces do not count in a PrintableString or
-/// UTF8String, and those two types are alike. Other types are compared by their bytes.
+/// A distinguished name, normalized for comparison as in Java. `PrintableString` and `UTF8String` values are
+/// interchangeable, and are compared ignoring letter case and extra spaces. Other types are compared byte for byte.
 #[derive(PartialEq, Eq)]
 pub(super) struct Canonical(Vec<BTreeSet<CanonicalAttribute>>);
 

@@ -118,7 +118,8 @@ fn check_extensions(
     certificate: &X509Certificate<'_>,
     issuers: &[X509Certificate<'_>],
 ) -> Result<(), &'static str> {
-    // Certificate policy processing stops at the first issuer without a policies extension.
+    // Reject qualifiers in a critical policies extension only if every issuer has a policies extension, because
+    // policy processing stops at the first issuer without one.
     let has_policies = |issuer: &X509Certificate<'_>| {
         issuer.iter_extensions().any(|extension| extension.oid == oids::OID_X509_EXT_CERTIFICATE_POLICIES)
     };

@@ -24,8 +24,8 @@ pub(super) fn provider(settings: &Settings) -> Result<CryptoProvider, TlsError> 
     Ok(CryptoProvider { cipher_suites: select(settings, "ssl.cipher.suites", supported)?, ..provider })
 }
 
-/// The supported items that the setting `key` lists, in the listed order; all of them if it is not set.
-/// Unsupported items are skipped, which is safe because it only allows less.
+/// The supported items that the setting `key` lists, in the listed order; all of them if it is not set. Unsupported
+/// items are skipped, which is safe because it can only narrow what peers may negotiate.
 fn select<T: Copy>(settings: &Settings, key: &str, supported: Vec<(String, T)>) -> Result<Vec<T>, TlsError> {
     let Some(listed) = setting(settings, key) else {
         return Ok(supported.into_iter().map(|(_, item)| item).collect());

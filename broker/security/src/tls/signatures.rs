@@ -70,7 +70,7 @@ pub(super) fn schemes(algorithms: &WebPkiSupportedAlgorithms) -> Vec<SignatureSc
     algorithms.supported_schemes().into_iter().chain(PSS_SCHEMES.iter().map(|pss| pss.scheme)).collect()
 }
 
-/// Verifies that the peer has the key of its certificate.
+/// Verifies a handshake signature, which proves that the peer holds the private key for its certificate.
 pub(super) fn verify(
     algorithms: &WebPkiSupportedAlgorithms,
     version: ProtocolVersion,

@@ -194,7 +194,7 @@ fn explain(error: PathError) -> Error {
     }
 }
 
-/// Adds the date to an error about validity.
+/// If `error` is about an expired or not yet valid certificate, adds the relevant date to its message.
 fn with_dates(
     error: Error,
     own: &CertificateDer<'_>,

@@ -1,4 +1,4 @@
-//! Connects the trust store and the handshake's signatures to rustls.
+//! Implements rustls's certificate verifier traits, using this crate's chain validation and signature checks.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A TLS peer that presents any chain with any key, and accepts whatever it is shown.
+//! A TLS peer for tests. It can present any certificate chain with any key, and does not verify the other side.
 
 use std::sync::Arc;
 
@@ -85,7 +85,7 @@ impl ServerCertVerifier for Presenter {
     }
 }
 
-/// An RSA-PSS key, which rustls does not load.
+/// A custom signing key for RSA-PSS, needed because rustls cannot load that key type itself.
 #[derive(Clone, Debug)]
 struct PssKey(Arc<dyn SigningKey>);
 

@@ -1,4 +1,4 @@
-//! Servers and clients from properties text, and stored credentials.
+//! Test helpers that build SASL servers and clients from properties text, plus a fixed set of stored credentials.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

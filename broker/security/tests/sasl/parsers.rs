@@ -8,7 +8,8 @@ use security::tls::MappingRules;
 use super::fixture::*;
 use super::provider::Provider;
 
-/// Runs `test` on seeded sequences of `pieces`, which are separated by `|`, and arbitrary characters.
+/// Runs `test` on deterministic random strings. Each string mixes arbitrary characters with fragments from `pieces`,
+/// a `|`-separated list.
 fn on_texts(pieces: &'static str, test: impl Fn(&str)) {
     let piece = proptest::sample::select(pieces.split('|').collect::<Vec<_>>()).prop_map(str::to_owned);
     let piece = prop_oneof![9 => piece, 1 => any::<char>().prop_map(String::from)];

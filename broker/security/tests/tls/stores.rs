@@ -1,4 +1,5 @@
-//! Every format loads, and every unusable store is named with its cause and remedy.
+//! Checks that every key store format loads, and that the error for an unusable store gives its name, the cause and a
+//! remedy.
 
 use std::time::SystemTime;
 

@@ -1,4 +1,4 @@
-//! A directory with a certificate authority, and handshakes in memory.
+//! Test helpers that create a certificate authority in a temporary directory and run TLS handshakes in memory.
 
 use std::process::Command;
 
@@ -43,7 +43,8 @@ impl Files {
         assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
     }
 
-    /// Writes `NAME.key`, `NAME.pem`, and both in `NAME.store`.
+    /// Issues a certificate from the test CA. Writes the key to `NAME.key`, the certificate to `NAME.pem`, and both
+    /// to `NAME.store`.
     pub(crate) fn issue(&self, name: &str, subject: &str, extension: &str) {
         self.run(&format!(
             "openssl req {NEW_KEY} -utf8 -subj '{subject}' -keyout {name}.key -out {name}.csr

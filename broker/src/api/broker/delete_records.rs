@@ -1,5 +1,5 @@
-//! DeleteRecords: advances a partition's log start offset. The response waits until the in-sync followers
-//! have it too, so the next leader does not serve the records either.
+//! `DeleteRecords`: advances a partition's log start offset. The response waits until the in-sync followers have
+//! advanced theirs, so that the deleted records cannot reappear after a leader change.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +24,8 @@ const HIGH_WATERMARK: i64 = -1;
 /// The interval between checks of the followers' log start offsets.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Blocks the connection until it responds, as Kafka does, so that a pipelined ListOffsets sees the deletion.
+/// Handles `DeleteRecords`. As in Kafka, later requests on the connection wait for the response, so that a pipelined
+/// `ListOffsets` sees the deletion.
 pub(super) async fn handle(
     broker: &Arc<Broker>,
     _context: &RequestContext,

@@ -1,5 +1,5 @@
-//! DescribeLogDirs: the size of each log directory and of its replicas. Saturated directories are described
-//! too, because an operator needs to know what fills them.
+//! `DescribeLogDirs`: reports the size of each log directory and of its replicas. Saturated (full) directories are
+//! included, because an operator needs to see what is using the space.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;

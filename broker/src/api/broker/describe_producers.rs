@@ -17,7 +17,8 @@ use crate::api::broker::Broker;
 use crate::network::RequestContext;
 use crate::replica::ReplicaError;
 
-/// The limit on duplicate partitions that get a result in one request, because each result can be large.
+/// The maximum number of repeated partition entries that are answered in one request. It bounds the response size,
+/// because each result can be large.
 const REPEATS_MAX: usize = 100;
 
 pub(super) async fn handle(

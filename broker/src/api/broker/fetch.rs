@@ -83,15 +83,17 @@ pub(super) async fn handle(
         Frame::spliced::<FetchRequest>(&context, &response, records)
     };
 
-    // Start the fetch only when it is next to be sent. If it were suspended behind a response that a slow
-    // client does not read, it would hold a place in the directory's read queue.
+    // Start the fetch only when its response is next in line on the connection. A fetch started earlier could be
+    // suspended behind a response that a slow client is not reading, while still holding a slot in the log
+    // directory's read queue.
     Answer::Encoded(Reply::Later(timed(request_time, frame).boxed()))
 }
 
 /// Removes the partitions that the client may not read, and returns their errors.
 fn remove_denied(access: &Access, reader: Reader, wanted: &mut Vec<Wanted>) -> Responses {
     let mut refused = Responses::new();
-    // Brokers fetch with the debugging replica id to repair a damaged log from another replica.
+    // Skip the topic ACL checks for a broker that is repairing a damaged log from this replica. It is recognized by
+    // the debugging replica id together with the `ClusterAction` permission.
     let is_repair = reader == Reader::Debugging && access.allows_quietly(ClusterAction, Resource::CLUSTER);
     if access.image().is_none() || is_repair {
         return refused;

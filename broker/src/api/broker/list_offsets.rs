@@ -30,7 +30,7 @@ const LATEST_TIERED: i64 = -5;
 /// The first offset that is not in tiered storage yet (KIP-1023).
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
-/// The replica id of a debugging client, which a follower answers too.
+/// The replica id that debugging clients send. With this id, a follower answers the request as well as the leader.
 const ANY_REPLICA: BrokerId = BrokerId(-2);
 
 pub(super) async fn handle(

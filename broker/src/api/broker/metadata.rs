@@ -26,7 +26,7 @@ pub(super) async fn handle(
     context: &RequestContext,
     request: MetadataRequest,
 ) -> MetadataResponse {
-    // Version 0 has no null: there an empty list asks for all topics.
+    // In version 0 the topic list is not nullable, so treat an empty list as a request for all topics.
     let requested = request.topics.filter(|topics| context.api_version > 0 || !topics.is_empty());
     let is_malformed = |topic: &MetadataRequestTopic| topic.name.is_none() || !topic.topic_id.is_nil();
     if let Some(requested) =
@@ -84,7 +84,8 @@ pub(super) async fn handle(
         .with_topics(topics)
 }
 
-/// The error response for a request that uses topic ids before version 12. The field exists from version 10.
+/// Builds the error response for a request that uses topic ids before version 12. Versions 10 and 11 have the topic
+/// id field, but do not support using it.
 fn refused(requested: &[MetadataRequestTopic]) -> MetadataResponse {
     let topics = requested.iter().map(|topic| {
         MetadataResponseTopic::default()

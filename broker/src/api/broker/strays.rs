@@ -30,8 +30,8 @@ impl Request for StraysRequest {
     type Response = StraysResponse;
 }
 
-/// An operation on strays. A `path` selects a listed stray by its path or directory name, and is never
-/// opened.
+/// An operation on stray logs, which are partition directories that the metadata does not assign to this broker. A
+/// `path` is only compared with the paths and directory names of known stray logs, and is never opened directly.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum StrayCommand {
@@ -51,11 +51,12 @@ pub(crate) enum StrayCommand {
     ForgetRemote {
         path: PathBuf,
     },
-    /// Lists the partitions that remote storage has and the metadata lacks, of all topics or of one.
+    /// Lists the partitions that exist in remote storage but not in the cluster metadata. `topic_id` limits the list
+    /// to one topic.
     ListStored {
         topic_id: Option<String>,
     },
-    /// Creates a stray named `topic` whose records are those of a partition in remote storage.
+    /// Creates a stray log under the name `topic` that refers to a partition's records in remote storage.
     CreateFromStored {
         topic_id: String,
         topic: String,
@@ -72,11 +73,12 @@ pub(crate) struct StrayLog {
     pub(crate) partition: i32,
     pub(crate) topic_id: Option<String>,
     pub(crate) size_bytes: u64,
-    /// The latest leader epoch and the end offset. The greatest pair marks the most complete replica.
+    /// The log's latest leader epoch and its end offset. The replica with the greatest pair has the most complete
+    /// log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) end: Option<(i32, i64)>,
-    /// Whether the log has records in remote storage, where they are found by topic id. False for a local log
-    /// until it is inspected.
+    /// Whether the log has records in remote storage, which is keyed by topic id. For a local log, this is false
+    /// until the `Inspect` command opens it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_remote_records: bool,
     /// Set for a partition in remote storage, which has no path.

@@ -48,7 +48,8 @@ async fn create(broker: &Broker, client: Option<&RequestContext>, names: Vec<Str
     };
     for topic in response.topics.iter().filter(|topic| topic.error_code != 0) {
         let reason = topic.error_message.as_deref().unwrap_or_default();
-        // TOPIC_ALREADY_EXISTS means that another request created it first.
+        // Do not warn about `TOPIC_ALREADY_EXISTS` (36), which only means that another request created the topic
+        // first.
         if topic.error_code != 36 {
             tracing::warn!(topic = &**topic.name, code = topic.error_code, reason, "a topic was not created");
         }
@@ -139,7 +140,8 @@ fn topic(broker: &Broker, name: &str) -> CreatableTopic {
     }
 }
 
-/// An explicit replica assignment for an internal topic that can be created only by using brokers with full disks.
+/// Builds an explicit replica assignment for an internal topic when too few brokers have free disk space. The
+/// assignment includes brokers with full disks, which the controller's automatic placement would skip.
 fn assignments_when_full(
     image: &MetadataImage,
     partitions: i32,

@@ -27,10 +27,10 @@ pub(super) fn is_listed(broker: &BrokerImage) -> bool {
     !broker.fenced || broker.is_full()
 }
 
-/// Every broker that clients can reach on the listener that they came by.
+/// The brokers to list in a response, each with its endpoint for the listener that the client connected to.
 ///
-/// If all are fenced, Kafka lists none, and librdkafka then drops every broker that it knows and stalls. Here
-/// the responding broker is listed instead, since the client has just reached it.
+/// If all brokers are fenced, this returns the responding broker, since the client has just reached it. Kafka returns
+/// an empty list in that case, which makes librdkafka forget every broker and stall.
 pub(super) fn reachable<'a>(
     image: &'a MetadataImage,
     listener: &str,

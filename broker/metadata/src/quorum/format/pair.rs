@@ -1,9 +1,9 @@
 //! The vote, the log and the snapshot are each stored in two files that are overwritten alternately. This module
 //! defines their layout and finds the file with the current value.
 //!
-//! Generation `g` of a value is in file `g % 2`. After each sync, and before anything is acknowledged, a
-//! [`Mark`] in the other file records how much is durable. Invalid bytes below the mark are damage; above it
-//! they are a torn write.
+//! Each rewrite of a value increments its generation, and generation `g` is stored in file `g % 2`. After each sync,
+//! and before anything is acknowledged, a [`Mark`] in the other file records how many bytes are durable. Invalid
+//! bytes before that position are corruption; invalid bytes after it are a torn write.
 
 use bytes::Bytes;
 
@@ -30,7 +30,8 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// The name of the file that holds a generation.
+    /// The name of the file that stores the given generation (rewrite count). Even and odd generations use different
+    /// files.
     pub(crate) fn file(self, generation: u64) -> String {
         let stem = match self {
             Self::Vote => "vote",
@@ -99,12 +100,12 @@ impl Block {
     }
 }
 
-/// A value with a valid checksum.
+/// The vote, log or snapshot data read from one file, after its checksum was verified.
 #[derive(Clone, Debug)]
 pub(crate) struct Value {
     generation: u64,
     pub(crate) bytes: Bytes,
-    /// The rest of the file: appended bytes, then leftovers of older generations.
+    /// The rest of the file: any appended bytes, followed by stale data from before the file was last rewritten.
     pub(crate) rest: Bytes,
 }
 

@@ -1,6 +1,6 @@
 //! The records in files and RPCs, and their conversion from and to openraft's types.
 //!
-//! The order of fields and variants is the format: changing it needs a new version.
+//! The order of fields and variants determines the encoding, so changing it requires a new format version.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,7 +36,7 @@ impl From<LogId> for openraft::LogId<u64> {
 pub(crate) struct Vote {
     pub(crate) term: u64,
     pub(crate) voted_for: Option<u64>,
-    /// The candidate is known to have won the term.
+    /// Whether the candidate is known to have won the election for this term.
     pub(crate) elected: bool,
 }
 
@@ -162,7 +162,7 @@ impl From<SnapshotMeta> for openraft::SnapshotMeta<u64, Voter> {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct StoredSnapshot {
     pub(crate) meta: SnapshotMeta,
-    /// The first offset of `__cluster_metadata` that it does not cover.
+    /// The first offset of `__cluster_metadata` that the snapshot does not cover.
     pub(crate) end: i64,
     pub(crate) epoch: i32,
     /// Record batches in Kafka's snapshot format.

@@ -1,4 +1,5 @@
-//! Requests and responses between controllers. The order of fields and variants is the format.
+//! Requests and responses between controllers. The order of fields and variants determines the wire format, so it
+//! must not change.
 
 use bytes::Bytes;
 use openraft::SnapshotSegmentId;
@@ -193,7 +194,7 @@ impl From<UnexpectedChunk> for InstallSnapshotError {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Status {
     pub(crate) id: u64,
-    /// The newest format version that it supports.
+    /// The newest format version that the controller supports.
     pub(crate) version: u8,
     pub(crate) vote: Vote,
     /// The controller's last log entry. If it has lost a log that may have been longer, an upper bound on that
@@ -201,8 +202,8 @@ pub(crate) struct Status {
     pub(crate) last: Option<LogId>,
     /// The quorum's membership, or an empty one if the controller does not know it.
     pub(crate) membership: Membership,
-    /// Whether the controller has heard from a leader within the election timeout. A leader must have heard from a
-    /// majority.
+    /// Whether the controller has heard from a leader within the election timeout. If the controller is itself the
+    /// leader, whether it has heard from a majority.
     pub(crate) has_leader: bool,
     /// Whether the controller has lost its Raft state and has not caught up yet.
     pub(crate) is_repairing: bool,

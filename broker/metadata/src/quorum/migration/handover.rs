@@ -17,8 +17,9 @@ use crate::image::MetadataImage;
 use crate::quorum::voter_records::control_records;
 use crate::quorum::{Snapshot, SnapshotId, Voter};
 
-/// The epoch bump when a voter's log is unavailable. Brokers ignore a leader with a lower epoch than they have
-/// seen, and that voter may have bumped its epoch once a second for a day.
+/// How much a migration raises the quorum epoch when a voter's log is unavailable. Brokers ignore a leader with a
+/// lower epoch than they have seen, so the new epoch must exceed the missing voter's. This value allows for one
+/// election per second for a day.
 const LOST_VOTER_EPOCHS: i32 = 100_000;
 
 /// The metadata from which every voter starts after a migration. It is chosen deterministically from the voters'
@@ -35,8 +36,8 @@ pub struct Handover {
 }
 
 impl Handover {
-    /// Chooses the most up-to-date log, as an election would. Every voter's log is needed, except those
-    /// `lost`.
+    /// Chooses the most up-to-date log, as a Raft election would. `logs` must include the log of every voter that is
+    /// not listed in `lost`.
     ///
     /// # Errors
     /// When the logs do not belong together, or are too few to hold all committed metadata.

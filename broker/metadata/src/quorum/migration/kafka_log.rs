@@ -60,7 +60,7 @@ impl Listing {
         Ok(listing)
     }
 
-    /// The base offset of the first segment that the newest snapshot does not cover whole.
+    /// The base offset of the first segment that is not entirely covered by the newest snapshot.
     fn first_needed(&self) -> Offset {
         let end = self.snapshots.keys().next_back().map_or(Offset(0), |id| id.end);
         self.segments.range(..=end).next_back().map_or(Offset(0), |(base, _)| *base)

@@ -27,7 +27,7 @@ pub use staging::{admit_kafka, finish_interrupted, is_interrupted, lock_out_kafk
 
 use super::{has_begun, has_kafkas_log};
 
-/// The program whose files a metadata log directory holds.
+/// The program, Apache Kafka or Plimsoll, that wrote the files in a metadata log directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Owner {
     /// An Apache Kafka node.

@@ -1,4 +1,4 @@
-//! One stopped controller's metadata, as a file that can be copied to the others.
+//! Saves a stopped controller's metadata to a single file that can be copied to the other controllers.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -22,7 +22,7 @@ use crate::quorum::{Snapshot, SnapshotId, Voter};
 const MAGIC: &[u8] = b"plimsoll-saved-log-";
 const VERSION: u8 = b'1';
 
-/// A controller's whole log, replayed. Its end may be uncommitted.
+/// The state that results from replaying a controller's entire log, including any uncommitted entries at the end.
 pub(super) struct Replayed {
     /// The position of the last entry, used to find the most up-to-date log as in a Raft election.
     pub(super) position: LogId,
@@ -33,7 +33,7 @@ pub(super) struct Replayed {
     pub(super) image: MetadataImage,
 }
 
-/// A stopped controller's metadata. The order of the fields is the file format.
+/// A stopped controller's metadata. Do not reorder the fields, because their order determines the file format.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedLog {
     pub(super) cluster_id: String,
@@ -60,7 +60,8 @@ impl std::fmt::Debug for SavedLog {
 }
 
 impl SavedLog {
-    /// Reads `__cluster_metadata-0` without changing it. `static_voters` are those of the configuration.
+    /// Reads `__cluster_metadata-0` without changing it. `static_voters` are the voters configured in
+    /// `controller.quorum.voters`.
     ///
     /// # Errors
     /// When the directory holds no log, or a part of it is damaged or missing.

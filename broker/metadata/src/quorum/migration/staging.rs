@@ -1,7 +1,8 @@
 //! Replaces the files of a metadata log directory so that the process can be killed at any point.
 //!
-//! The new files are written to a subdirectory, whose suffix is the state. Kafka ignores subdirectories here,
-//! but refuses unknown ones in a log directory.
+//! The new files are staged in a subdirectory of `__cluster_metadata-0`, and the suffix of its name records the
+//! progress. They cannot be staged one level up, because Kafka refuses to start if a log directory has an unknown
+//! subdirectory.
 //!
 //! | Suffix | Meaning |
 //! |---|---|

@@ -5,7 +5,7 @@ use std::ptr::null_mut;
 
 use super::library::{Buffer, Handle, Library, Oid, OidSet, Store};
 
-/// `GSS_C_INDEFINITE`.
+/// The lifetime that requests credentials valid for as long as possible (`GSS_C_INDEFINITE`).
 const LIFETIME_MAX: u32 = u32::MAX;
 
 /// An owned GSSAPI name (`gss_name_t`). A null handle selects the default principal.
@@ -44,7 +44,7 @@ impl Drop for Name {
     }
 }
 
-/// `gss_cred_usage_t`.
+/// Whether a credential is used by a client or by a server (`gss_cred_usage_t`).
 #[derive(Clone, Copy)]
 pub(super) enum Usage {
     Initiate = 1,

@@ -61,7 +61,7 @@ pub(super) struct Store {
 
 macro_rules! library {
     ($($name:ident($($argument:ty),*) $(-> $result:ty)?;)*) => {
-        /// The library's functions. It is never unloaded.
+        /// Function pointers into `libgssapi_krb5`. The library is never unloaded.
         pub(super) struct Library {
             _code: libloading::Library,
             $(pub(super) $name: unsafe extern "C" fn($($argument),*) $(-> $result)?,)*

@@ -1,4 +1,5 @@
-//! A replay cache in memory. The library's own is a file, so logins would fail on a full disk.
+//! An in-memory Kerberos replay cache. It replaces MIT Kerberos' file-based cache, which would make logins fail on a
+//! full disk.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::LazyLock;
@@ -59,7 +60,8 @@ impl Fingerprint {
     }
 }
 
-/// Takes the content of the next DER element, if that has this tag.
+/// Consumes the next DER element and returns its content. Returns `None` if the element does not have the given
+/// `tag`.
 fn take<'a>(input: &mut &'a [u8], tag: u8) -> Option<&'a [u8]> {
     let (first, rest) = input.strip_prefix(&[tag])?.split_first()?;
     let (length, rest) = match *first {

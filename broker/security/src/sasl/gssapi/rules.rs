@@ -32,7 +32,7 @@ struct CustomRule {
 }
 
 impl NameRules {
-    /// Parses the rules. No rules mean `DEFAULT`.
+    /// Parses the rules. An empty list is treated as the single rule `DEFAULT`.
     ///
     /// # Errors
     /// Names the rule that is not valid.

@@ -74,7 +74,8 @@ impl Server {
         if !self.has_offered {
             return self.offer();
         }
-        // An authorization id may follow. As in Kafka it is ignored: the ticket names the user.
+        // Check only the security layer that the client chose. As in Kafka, any authorization id in the message is
+        // ignored, because the Kerberos ticket identifies the user.
         if !allows_no_layer(&self.context.verify(message)?) {
             return Err("the client chose a security layer that was not offered".to_owned());
         }

@@ -8,7 +8,8 @@ use super::encoding::{self, Object};
 use crate::sasl::settings::Settings;
 use crate::sasl::{Identity, SettingError};
 
-/// Kafka refuses a token whose remaining lifetime does not fit into 64 bits as nanoseconds: about 292 years.
+/// The maximum remaining lifetime of a token, about 292 years. Kafka refuses longer lifetimes, because they overflow
+/// a 64-bit count of nanoseconds.
 const LIFETIME_SECONDS_MAX: i64 = i64::MAX / 1_000_000_000;
 
 /// The reason why a token is refused. The message continues the sentence "the token ...", and never includes the

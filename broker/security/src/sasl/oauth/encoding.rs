@@ -1,4 +1,4 @@
-//! Base64 and JSON as jose4j, Kafka's library for tokens, reads them.
+//! Decodes Base64 and JSON in the same way as jose4j, the JWT library that Kafka uses.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -53,7 +53,7 @@ pub(super) fn texts<'a>(object: &'a Object, name: &str) -> Result<Option<Vec<&'a
     }
 }
 
-/// Any JSON value in which no object has a name twice.
+/// A marker type that deserializes from any JSON value, but fails if an object has a duplicate key.
 struct UniqueNames;
 
 impl<'de> Deserialize<'de> for UniqueNames {

@@ -1,4 +1,5 @@
-//! The URLs of an identity provider: files, or HTTP through a client that the caller supplies.
+//! Fetches from an identity provider's URLs. A `file:` URL is read directly, and an HTTP URL goes through a client
+//! that the caller supplies.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ pub struct HttpRequest {
     pub url: String,
     /// The login module's `ssl.*` options, by their full names, and the JVM options.
     pub tls: BTreeMap<String, Secret>,
-    /// The time for the whole request.
+    /// The timeout for the whole request.
     pub timeout: Duration,
     /// The `Authorization` header.
     pub authorization: Option<Secret>,
@@ -31,7 +32,7 @@ pub trait Http: Send + Sync {
     /// Returns the body of a successful response.
     ///
     /// # Errors
-    /// For any other status, and when there is no response in time. The text must not hold a secret.
+    /// When the HTTP status is not a success, or the request times out. The message must not contain a secret.
     fn send(&self, request: &HttpRequest) -> std::io::Result<Vec<u8>>;
 }
 

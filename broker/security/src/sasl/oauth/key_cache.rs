@@ -12,7 +12,7 @@ use crate::sasl::SettingError;
 use crate::sasl::settings::Settings;
 
 pub(super) const URL_KEY: &str = "sasl.oauthbearer.jwks.endpoint.url";
-/// Unauthenticated clients can cause a reload no more often than this.
+/// The minimum interval between JWKS reloads. It limits how often unauthenticated clients can trigger a reload.
 const RELOAD_PAUSE: Duration = Duration::from_secs(1);
 /// The longest time that a login waits for another login's reload.
 const RELOAD_WAIT: Duration = Duration::from_millis(500);
@@ -21,7 +21,7 @@ pub(super) struct KeyCache {
     endpoint: Endpoint,
     refresh: Duration,
     backoff_max: Duration,
-    /// The keys, and the time of their loading.
+    /// The cached keys, and the time at which they were loaded.
     current: Mutex<(Arc<KeySet>, Instant)>,
     /// The time of the last reload attempt, and the minimum delay before the next. The lock is held during a
     /// reload.
@@ -29,7 +29,8 @@ pub(super) struct KeyCache {
 }
 
 impl KeyCache {
-    /// Loads the first keys. An HTTP endpoint is tried again until the longest backoff has passed.
+    /// Creates the cache and loads the initial keys. A failed HTTP request is retried until
+    /// `sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms` has elapsed.
     pub(super) fn load(settings: &Settings<'_>, endpoint: Endpoint) -> Result<Self, SettingError> {
         let refresh = settings.duration("sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000)?;
         let backoff_max = settings.duration("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", 10_000)?;

@@ -15,7 +15,7 @@ const FIELDS: [&str; 5] = ["name", "password", "iterations", "salt", "saltedpass
 /// Parses `MECHANISM=[name=..,password=..]`, which may also have `iterations`, `salt` and `saltedpassword`.
 ///
 /// # Errors
-/// Names the fault without quoting the argument.
+/// When the argument is invalid. The error does not quote it, because it contains a password.
 pub fn parse_scram_argument(argument: &str) -> Result<UserScramCredentialRecord, SettingError> {
     parse(argument)
         .map_err(|reason| SettingError { key: "--add-scram".to_owned(), reason: reason.to_owned() })

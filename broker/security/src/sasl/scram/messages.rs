@@ -9,7 +9,7 @@ const FIRST_BYTES_MAX: usize = 64 << 10;
 /// The GS2 header (RFC 5801), which also begins an OAUTHBEARER message.
 pub(in crate::sasl) struct Header<'a> {
     pub(in crate::sasl) text: &'a str,
-    /// Empty if the client gave none.
+    /// The identity that the client asks to act as. Empty if the client did not send one.
     pub(in crate::sasl) authorization_id: String,
 }
 
@@ -51,7 +51,8 @@ pub(super) struct ClientFirst<'a> {
     pub(super) bare: &'a str,
     pub(super) user: String,
     pub(super) nonce: &'a str,
-    /// The extension `tokenauth=true`. Other extensions are ignored.
+    /// Whether the client sent the extension `tokenauth=true` to log in with a delegation token. Other extensions are
+    /// ignored.
     pub(super) by_token: bool,
 }
 

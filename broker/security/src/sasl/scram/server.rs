@@ -39,7 +39,7 @@ struct Server {
     sent: Option<Challenge>,
 }
 
-/// The state between the client's two messages.
+/// The state that the server keeps between SCRAM's client-first and client-final messages.
 struct Challenge {
     credential: Arc<UserScramCredentialRecord>,
     identity: Identity,

@@ -48,11 +48,13 @@ impl Digest {
         unsafe { sys::EVP_MD_block_size(self.get()) }
     }
 
-    /// Hashes `data`, and then each result, `iterations` times in all.
+    /// Applies the hash function `iterations` times, starting with `data` and feeding each result into the next
+    /// round.
     pub(in crate::tls) fn iterate(self, data: &[u8], iterations: u32) -> Option<Vec<u8>> {
         let hash = |data: Vec<u8>, _| {
             let mut output = vec![0; self.output_bytes()];
-            // SAFETY: the input has the given length, and the output has the digest's. The others are optional.
+            // SAFETY: the input is `data.len()` bytes long, and `output` is as long as the digest. The remaining
+            // pointer arguments may be null.
             let status = unsafe {
                 sys::EVP_Digest(
                     data.as_ptr().cast(),
@@ -71,7 +73,7 @@ impl Digest {
     pub(in crate::tls) fn hmac(self, key: &[u8], data: &[u8]) -> Option<Vec<u8>> {
         let mut output = vec![0; self.output_bytes()];
         let mut length = 0;
-        // SAFETY: the inputs have the given lengths, and the output has the digest's.
+        // SAFETY: each input is passed with its own length, and the output buffer is as long as the digest.
         let result = unsafe {
             sys::HMAC(
                 self.get(),
@@ -186,7 +188,8 @@ impl Cipher {
         unsafe { sys::EVP_CIPHER_iv_length(self.get()) as usize }
     }
 
-    /// Decrypts `data` and removes its padding, which fails for most wrong keys.
+    /// Decrypts `data` and removes its padding. A wrong key usually results in invalid padding, in which case this
+    /// returns `None`.
     pub(in crate::tls) fn decrypt(self, key: &[u8], iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
         if key.len() != self.key_bytes() || iv.len() != self.iv_bytes() {
             return None;
@@ -201,7 +204,7 @@ impl Cipher {
         succeeded(unsafe { sys::EVP_DecryptInit_ex(context.get(), self.get(), null_mut(), null(), null()) })?;
         // SAFETY: the context has a cipher.
         succeeded(unsafe { sys::EVP_CIPHER_CTX_set_key_length(context.get(), key.len() as c_uint) })?;
-        // SAFETY: the key has the length that was just set, and the IV has the cipher's.
+        // SAFETY: `key` has the length that was just set on the context, and `iv` has the cipher's IV length.
         succeeded(unsafe {
             sys::EVP_DecryptInit_ex(context.get(), null(), null_mut(), key.as_ptr(), iv.as_ptr())
         })?;

@@ -13,7 +13,8 @@ struct Owned<T> {
 }
 
 impl<T> Owned<T> {
-    /// Takes the result of a constructor, which is null after a failure.
+    /// Takes ownership of a pointer returned by an AWS-LC constructor. Returns `None` if it is null, which means that
+    /// the constructor failed.
     ///
     /// # Safety
     /// Nothing else may free the object, and `free` must be its destructor.

@@ -18,8 +18,8 @@ pub(in crate::tls) struct X509 {
 
 // SAFETY: an `X509` belongs to no thread, and its reference count is atomic.
 unsafe impl Send for X509 {}
-// SAFETY: this module calls only functions that AWS-LC documents as not mutating a certificate. They lock the
-// caches that they fill.
+// SAFETY: this module calls only functions that AWS-LC documents as not mutating a certificate. Those functions take
+// a lock when they fill the certificate's internal caches.
 unsafe impl Sync for X509 {}
 
 impl X509 {
@@ -47,7 +47,7 @@ impl X509 {
     pub(in crate::tls) fn names_issuer(&self, other: &Self) -> bool {
         // SAFETY: the certificate is valid, and owns the name.
         let issuer = unsafe { sys::X509_get_issuer_name(self.parsed.get()) };
-        // SAFETY: as above.
+        // SAFETY: `other` is a valid certificate, and owns the returned name.
         let subject = unsafe { sys::X509_get_subject_name(other.parsed.get()) };
         // SAFETY: both names live as long as their certificates.
         unsafe { sys::X509_NAME_cmp(issuer, subject) == 0 }
@@ -74,7 +74,7 @@ impl PathError {
     pub(in crate::tls) fn text(self) -> String {
         // SAFETY: the function takes any code.
         let text = unsafe { sys::X509_verify_cert_error_string(self.0.into()) };
-        // SAFETY: its result is always a static C string.
+        // SAFETY: `X509_verify_cert_error_string` always returns a static C string.
         unsafe { CStr::from_ptr(text) }.to_string_lossy().into_owned()
     }
 }
@@ -160,9 +160,9 @@ fn configure(context: &Owned<sys::X509_STORE_CTX>, now_s: i64) -> Result<(), Pat
 
     // SAFETY: the context is initialized.
     unsafe { sys::X509_STORE_CTX_set_flags(context.get(), FLAGS) };
-    // SAFETY: as above.
+    // SAFETY: the context is initialized.
     unsafe { sys::X509_STORE_CTX_set_time_posix(context.get(), 0, now_s) };
-    // SAFETY: as above. The callback returns 0 or 1, and does not unwind.
+    // SAFETY: the context is initialized. The callback returns 0 or 1, and does not unwind.
     unsafe { sys::X509_STORE_CTX_set_verify_cb(context.get(), Some(excuse_anchor)) };
     // SAFETY: the context is initialized, so it has parameters.
     let parameters = unsafe { sys::X509_STORE_CTX_get0_param(context.get()) };
@@ -172,7 +172,8 @@ fn configure(context: &Owned<sys::X509_STORE_CTX>, now_s: i64) -> Result<(), Pat
     // Any policy is acceptable. Without this, AWS-LC fails on every path that requires an explicit policy.
     // SAFETY: the function takes any number.
     let any_policy = unsafe { sys::OBJ_nid2obj(sys::NID_any_policy) };
-    // SAFETY: the parameters are valid. The object is static, so their freeing it has no effect.
+    // SAFETY: `parameters` is valid. It takes ownership of `any_policy`, but that object is static, so freeing it has
+    // no effect.
     let is_added = unsafe { sys::X509_VERIFY_PARAM_add0_policy(parameters, any_policy) } == 1;
     if is_added { Ok(()) } else { Err(PathError::OUT_OF_MEMORY) }
 }
@@ -181,7 +182,7 @@ fn configure(context: &Owned<sys::X509_STORE_CTX>, now_s: i64) -> Result<(), Pat
 /// 5280 and Java do. AWS-LC reports these errors only once the chain is built, so the anchor is its last element.
 ///
 /// # Safety
-/// `context` must be in the course of `X509_verify_cert`.
+/// `context` must belong to an `X509_verify_cert` call that is in progress.
 unsafe extern "C" fn excuse_anchor(is_ok: c_int, context: *mut sys::X509_STORE_CTX) -> c_int {
     const EXCUSED: [c_int; 3] = [
         sys::X509_V_ERR_CERT_HAS_EXPIRED,
@@ -194,9 +195,9 @@ unsafe extern "C" fn excuse_anchor(is_ok: c_int, context: *mut sys::X509_STORE_C
 
     // SAFETY: the context is valid.
     let error = unsafe { sys::X509_STORE_CTX_get_error(context) };
-    // SAFETY: as above.
+    // SAFETY: the context is valid.
     let depth = unsafe { sys::X509_STORE_CTX_get_error_depth(context) };
-    // SAFETY: as above.
+    // SAFETY: the context is valid.
     let path = unsafe { sys::X509_STORE_CTX_get0_chain(context) };
     // SAFETY: the path is valid or null, which counts as empty.
     let length = unsafe { sys::OPENSSL_sk_num(path.cast()) };

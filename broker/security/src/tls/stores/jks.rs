@@ -1,5 +1,5 @@
-//! Reads Java's JKS format. The `jks` crate only decrypts keys here: its reader trusts the file's lengths, and
-//! takes neither a missing password nor one outside ASCII.
+//! Reads Java's JKS format. The `jks` crate is used only to decrypt keys, because its parser does not validate length
+//! fields and cannot handle a missing or non-ASCII password.
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN, digest};

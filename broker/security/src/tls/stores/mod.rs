@@ -1,5 +1,5 @@
-//! Loads key stores and trust stores. The content tells the format, whatever `ssl.*.type` says: `keytool`
-//! writes PKCS12 into files named `.jks`.
+//! Loads key stores and trust stores. The format is detected from the content and `ssl.*.type` is ignored, because
+//! `keytool` writes PKCS12 even into files named `.jks`.
 
 mod ber;
 mod jks;
@@ -79,7 +79,8 @@ pub(super) fn keys(settings: &Settings) -> Result<Vec<KeyEntry>, TlsError> {
     Ok(found.into_iter().map(|(key, chain)| KeyEntry { origin: origin.clone(), key, chain }).collect())
 }
 
-/// The configured trust store, or else that of the JVM options, or else the system's.
+/// Loads the trust store from the `ssl.truststore.*` settings. Falls back to the one named in the JVM options, and
+/// then to the system CA bundle.
 pub(super) fn trusted(settings: &Settings) -> Result<Trusted, TlsError> {
     const LOCATION: &str = "ssl.truststore.location";
     const CERTIFICATES: &str = "ssl.truststore.certificates";
@@ -98,8 +99,9 @@ pub(super) fn trusted(settings: &Settings) -> Result<Trusted, TlsError> {
             );
         }
         (None, None) => {
-            // Do not fall back to the default CAs if any trust store setting is present. The operator intended a
-            // specific store, and a template variable may be unset.
+            // Fail rather than fall back to the default CAs if any trust store key is present, even with an empty
+            // value. The operator meant to use a specific store, and the value may be empty by mistake, such as from
+            // an unset template variable.
             if let Some(key) =
                 [LOCATION, CERTIFICATES, PASSWORD].into_iter().find(|key| settings.contains_key(*key))
             {

@@ -1,4 +1,4 @@
-//! Reads PKCS12 stores (RFC 7292) into the entries that Java finds in them.
+//! Parses PKCS12 stores (RFC 7292), yielding the same key and certificate entries as Java does.
 
 use std::collections::BTreeMap;
 

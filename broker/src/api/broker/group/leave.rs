@@ -16,7 +16,8 @@ use crate::network::RequestContext;
 /// The first version in which several members can leave at once (KIP-345).
 const BATCHED: i16 = 3;
 
-/// The limit of members in one request. Each costs time in proportion to the size of the group.
+/// The maximum number of members in one request. It is limited because removing each member takes time proportional
+/// to the group's size.
 const MEMBERS_MAX: usize = 10_000;
 
 pub(in crate::api::broker) async fn handle(

@@ -49,7 +49,8 @@ pub(super) fn authorized_operations(is_requested: bool) -> i32 {
     if is_requested { 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11 } else { i32::MIN }
 }
 
-/// The limit on duplicate ids that get a result in one request, for APIs with large results.
+/// The maximum number of repeated ids that are answered in one request. It keeps a small request from producing a
+/// huge response.
 const REPEATS_MAX: usize = 16;
 
 /// A filter that accepts the first occurrence of each id, and a limited number of duplicates.
@@ -63,7 +64,8 @@ pub(super) fn limit_repeats<T: Ord + Clone>() -> impl FnMut(&T) -> bool {
     }
 }
 
-/// Waits for a coordinator's write for at most `offsets.commit.timeout.ms`. It can still take effect later, as in Kafka.
+/// Waits up to `offsets.commit.timeout.ms` for a coordinator write. As in Kafka, a write that times out may still
+/// take effect later.
 pub(super) async fn await_write<T>(
     broker: &Broker,
     write: impl Future<Output = Result<T, ResponseError>>,

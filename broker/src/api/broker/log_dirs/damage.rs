@@ -1,4 +1,4 @@
-//! Lists damaged records, and drops those that no replica has.
+//! Private APIs that list a broker's corrupt records and drop the ones that cannot be repaired from any replica.
 
 use std::path::PathBuf;
 use std::sync::Arc;

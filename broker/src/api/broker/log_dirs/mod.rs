@@ -86,7 +86,7 @@ pub struct Report {
     /// Its damaged replicas.
     #[serde(default)]
     pub damaged: Vec<Damaged>,
-    /// Files that the process was started from and that were deleted since.
+    /// The broker's executable and config files that have been deleted since it started.
     pub missing_files: Vec<PathBuf>,
 }
 
@@ -140,7 +140,7 @@ pub struct Restoration {
 pub struct RestoredDirectory {
     /// Its path, as configured.
     pub path: PathBuf,
-    /// Why nothing could be restored, if so.
+    /// The error, if nothing in this directory could be restored.
     pub error: Option<String>,
     /// The replicas that had lost files.
     pub logs: Vec<RestoredLog>,
@@ -151,7 +151,7 @@ pub struct RestoredDirectory {
 pub struct RestoredLog {
     /// The partition's name, such as `orders-0`.
     pub partition: String,
-    /// Why it could not be restored, if so.
+    /// The error, if the replica could not be restored.
     pub error: Option<String>,
     /// The size of the restored files.
     pub restored_bytes: u64,

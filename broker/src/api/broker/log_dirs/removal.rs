@@ -1,4 +1,5 @@
-//! Confirms that segment files were removed on purpose, which releases their space.
+//! A private API that lets an operator confirm that segment files were deleted on purpose, so that the broker
+//! releases their disk space.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,8 +18,8 @@ use crate::network::{RequestContext, opaque_message};
 /// The timeout for checking which segments remote storage has.
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Confirms that a partition's segment files were deleted on purpose. The body is its name, such as `orders-0`, in
-/// JSON.
+/// Confirms that a partition's segment files were deleted on purpose. The body is the partition name, such as
+/// `orders-0`, as a JSON string.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ConfirmRemovalRequest(Bytes);
 

@@ -23,7 +23,7 @@ use crate::pressure::advice::usage::{
     CompactionGain, DamagedRange, OpenTransaction, ReplicaUsage, SegmentUsage,
 };
 
-/// The most bytes that one request reads to estimate the gain of compaction.
+/// The maximum number of bytes that one request reads to estimate how much space compaction would free.
 const READ_BYTES_MAX: u64 = 4 << 30;
 const CHUNK_BYTES: usize = 1 << 20;
 
@@ -56,7 +56,8 @@ pub(crate) struct UsageQuery {
 }
 
 impl UsageQuery {
-    /// Sends the query. Returns `None` for Apache Kafka and earlier releases, which lack this API.
+    /// Sends the query. Returns `None` if the broker lacks this API, as Apache Kafka and earlier Plimsoll releases
+    /// do.
     pub(crate) async fn send(&self, client: &Client) -> anyhow::Result<Option<Vec<ReplicaUsage>>> {
         match client.call(UsageRequest(to_json(self))).await {
             Err(CallError::Unsupported { .. }) => Ok(None),

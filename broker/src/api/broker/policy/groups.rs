@@ -1,4 +1,4 @@
-//! Authorization for group membership, and of listing and deleting groups.
+//! Authorization for the group membership APIs, and for listing and deleting groups.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::*;

@@ -49,7 +49,8 @@ impl BrokerPolicy for AddOffsetsToTxnRequest {
     }
 }
 
-/// If any of a client's partitions is denied, none is added. Versions 4 and later are for brokers only.
+/// Authorizes `AddPartitionsToTxn`. If a producer is denied on any partition, no partition is added. Versions 4 and
+/// later are sent only by brokers and require `ClusterAction`.
 impl BrokerPolicy for AddPartitionsToTxnRequest {
     fn screen(&mut self, access: &Access) -> Screening<AddPartitionsToTxnResponse> {
         const BATCHED: i16 = 4;

@@ -63,7 +63,8 @@ pub(super) async fn handle(
     let response = response.await;
     errors.record(context, &response);
     let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-    // With `acks=0`, closing the connection is the only way to make the client refresh its metadata.
+    // Close the connection if an `acks=0` write failed. The client gets no response, so this is the only way to make
+    // it refresh its metadata.
     match partitions.find_map(|partition| ResponseError::try_from_code(partition.error_code)) {
         None => Answer::None,
         Some(error) => Answer::Disconnect(format!("records sent with acks=0 were refused: {error}")),

@@ -77,7 +77,7 @@ async fn await_one(
     refused(broker, topic, response, &error)
 }
 
-/// The errors that Kafka sends with the log start offset.
+/// Whether Kafka includes the log start offset in a partition response that has this error.
 const fn reports_log_start(error: ResponseError) -> bool {
     !matches!(
         error,

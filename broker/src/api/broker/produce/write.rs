@@ -25,7 +25,8 @@ const ADMIN_CLIENT_ID: &str = "__admin_client";
 const INVALID_ACKS: ProduceError =
     ProduceError::Refused(ResponseError::InvalidRequiredAcks, "acks must be -1, 0 or 1");
 
-/// One topic of the request, with each partition's index and progress.
+/// One topic of a Produce request. Each partition has its index and either an error or its batch at the current
+/// processing stage, `T`.
 pub(super) struct Topic<T> {
     pub(super) name: TopicName,
     pub(super) id: Uuid,
@@ -40,7 +41,7 @@ pub(super) enum ProduceError {
     Replica(ReplicaError),
 }
 
-/// A batch that is ready for its log.
+/// A validated batch that is ready to be queued for appending to its partition's log.
 pub(super) struct Write {
     replica: Arc<Partition>,
     batch: Batch,
@@ -116,7 +117,8 @@ pub(super) fn resolve(
         let replica = broker.replicas.find(&topic.name, topic.topic_id, data.index);
         let replica = replica.map_err(|_| ProduceError::Replica(ReplicaError::NotLeader))?;
         if batch.header.attributes.is_transactional() {
-            // Only the leader may add the partition to the transaction.
+            // Check leadership before contacting the transaction coordinator, because only the leader may add the
+            // partition to the transaction.
             replica.check_epoch(LeaderEpoch::NONE, true).map_err(ProduceError::Replica)?;
         }
         Ok(Write { replica, batch, acks, verified: None })
@@ -137,7 +139,7 @@ pub(in crate::api::broker) fn has_transactional_batch(request: &ProduceRequest) 
     partitions.filter_map(|partition| partition.records.as_ref()).any(is_transactional)
 }
 
-/// Finds a partition in the metadata; true if it belongs to an internal topic.
+/// Checks that the partition exists in the metadata, and returns whether its topic is internal.
 fn look_up(
     broker: &Broker,
     version: i16,

@@ -156,7 +156,8 @@ fn requested(peer: SocketAddr, version: i16, access: Access, request: ShareFetch
     }
 }
 
-/// Closes share partitions whose offsets were reset since they were loaded here.
+/// Unloads the share partitions whose offsets have been reset since this broker loaded them, so that their stale
+/// state is not used.
 async fn check(broker: &Broker, requested: &SessionRequest, partitions: &[Shared]) {
     let checks = partitions.iter().map(async |partition| {
         if let Some(open) = broker.shares.find(&requested.member.group_id, *partition).await
@@ -184,7 +185,8 @@ async fn read(
         let mut left = wanted;
         let mut opening = broker.shares.open_all(&requested.member.group_id, partitions);
         while left.bytes_max > 0 && left.records_max > 0 {
-            // A response that has content does not wait for further share partitions to initialize.
+            // Wait for another share partition to initialize only if there are no results yet. Otherwise take only
+            // the ones that are ready, so that the response is not delayed.
             let next = if results.is_empty() {
                 next_open(&mut opening, &notify, deadline).await
             } else {
@@ -224,7 +226,8 @@ async fn next_open<T>(
         biased;
         next = opening.next() => next,
         () = notify.notified() => {
-            // Keep the notification for the next waiter.
+            // Put the consumed notification back, so that the loop in `read` also wakes up and fetches the new
+            // records.
             notify.notify_one();
             None
         }

@@ -28,7 +28,7 @@ use crate::share::{Member, SessionAction, Shared};
 
 use acknowledgements::{GivenBatch, acknowledgements};
 
-/// The length of a UUID as text.
+/// The maximum length of a member id, which is the length of a UUID in text form.
 const MEMBER_ID_LENGTH_MAX: usize = 36;
 
 /// A member's acknowledgements for one partition.

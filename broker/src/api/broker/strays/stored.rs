@@ -69,7 +69,8 @@ pub(super) async fn create_stray(
     let log = logs.create(&id, Placement::Any, config).await.map_err(|error| failed(&error))?;
     // Start without producer state, because a cluster that has lost its metadata reuses producer ids.
     if let Err(error) = log.continue_after(stored.history, ProducerSnapshot::empty()).await {
-        // The log is empty. If it cannot be deleted, it becomes a stray at the next start.
+        // Delete the log that was just created, and ignore any error: the log is empty, and would only show up as a
+        // stray log at the next start.
         let _ = logs.delete(&name).await;
         return Err(failed(&error));
     }

@@ -14,7 +14,7 @@ use regex::{Regex, RegexBuilder};
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
 
-/// States that Kafka has a name for, and that no transactional id is ever listed in.
+/// Kafka transaction states that are accepted in a state filter, although no transaction is ever listed with them.
 const TRANSIENT_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 /// The limit on the size of a compiled pattern.
 const REGEX_BYTES_MAX: usize = 2 << 20;
@@ -32,7 +32,8 @@ pub(in crate::api::broker) async fn handle(
     let states: BTreeSet<_> = request.state_filters.iter().map(StrBytes::as_str).collect();
     let producers: BTreeSet<_> = request.producer_id_filters.iter().map(|id| id.0).collect();
     let passes = |id: &StrBytes, transaction: &Transaction, now: Millis| {
-        // An id without a transaction has the start time -1. Kafka computes its duration from that too.
+        // Use -1 as the start time if the transactional id has no transaction, so that the duration filter gives the
+        // same result as in Kafka.
         let lasts_ms = now.saturating_sub(transaction.started_at.unwrap_or(-1));
         (states.is_empty() || states.contains(transaction.status.name()))
             && (producers.is_empty() || producers.contains(&transaction.producer.id.0))

@@ -51,7 +51,8 @@ fn not_found(error: ResponseError) -> ResponseError {
     if error == ResponseError::CoordinatorNotAvailable { ResponseError::NotCoordinator } else { error }
 }
 
-/// The code of an error, for a request version that may be older than PRODUCER_FENCED (KIP-588).
+/// Returns the error's code. For request versions that predate `PRODUCER_FENCED` (KIP-588), that error is replaced
+/// with `INVALID_PRODUCER_EPOCH`.
 fn code(error: ResponseError, knows_fenced: bool) -> i16 {
     match error {
         ResponseError::ProducerFenced if !knows_fenced => ResponseError::InvalidProducerEpoch.code(),

@@ -17,7 +17,8 @@ use crate::network::RequestContext;
 
 /// The first version with the error TRANSACTION_ABORTABLE.
 const ABORTABLE: i16 = 4;
-/// The first version in which the broker adds the group's partition to the transaction.
+/// The first version in which the broker adds the group's `__consumer_offsets` partition to the transaction, so the
+/// producer need not send `AddOffsetsToTxn`.
 const ADDS_ITSELF: i16 = 5;
 /// The first version with topic ids.
 const BY_ID: i16 = 6;
@@ -76,7 +77,8 @@ async fn commit_as(
     if group_id.is_empty() {
         return Err(ResponseError::InvalidGroupId);
     }
-    // Without an offset to write, the group's partition must not join the transaction.
+    // Return early if there is no offset to write, so that the group's `__consumer_offsets` partition is not added to
+    // the transaction.
     if commit.offsets.is_empty() {
         return Ok(());
     }
