@@ -1,4 +1,4 @@
-//! A coordinator that takes over a log whose end is not committed.
+//! Tests coordinator failover when the end of the coordinator's log is not yet committed.
 
 use kafka_protocol::ResponseError::{CoordinatorLoadInProgress, CoordinatorNotAvailable, NotCoordinator};
 use kafka_protocol::messages::offset_commit_request::OffsetCommitRequestTopic;

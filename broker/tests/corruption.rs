@@ -1,4 +1,5 @@
-//! Damaged replicas are repaired from each other, and only an operator gives records up.
+//! Tests that damaged replicas are repaired from other replicas, and that unrecoverable records are dropped only on
+//! an operator's command.
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;

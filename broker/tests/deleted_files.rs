@@ -1,4 +1,4 @@
-//! Someone deletes a replica's files under a running broker.
+//! Tests what happens when a replica's files are deleted externally while the broker runs.
 
 use crate::cluster::{Cluster, until};
 use broker::api::broker::log_dirs::RestoreLogDirsRequest;
@@ -30,7 +30,8 @@ async fn a_replica_without_files_leaves_the_isr_until_they_are_restored() {
     let logs = &answer.read().unwrap().directories[0].logs;
     assert!(logs.len() == 1 && logs[0].error.is_none() && logs[0].lost_offsets.is_empty(), "{logs:?}");
     in_sync(&cluster, 3).await;
-    // The restored replica can lead, and has all records.
+    // Stop every broker except the restored one and the controller (broker 1), and check that all records are still
+    // readable.
     for id in 1..=3 {
         if id != leader && id != 1 {
             cluster.stop_member(id).await;
@@ -40,7 +41,8 @@ async fn a_replica_without_files_leaves_the_isr_until_they_are_restored() {
     cluster.stop().await;
 }
 
-/// A log reports missing records until it has copied them from another replica, or no replica has them.
+/// A replica that starts with a `plimsoll.lacking` file, which marks records as missing, must clear the marker and
+/// end up in sync, whether or not there is another replica to copy from.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_marker_for_missing_records_is_cleared_with_or_without_another_replica() {
     for replicas in [2, 1] {

@@ -34,7 +34,8 @@ async fn a_replica_whose_next_records_were_deleted_gets_in_sync_again() {
     cluster.stop().await;
 }
 
-/// The deleted records are gone on the next leader too, even if nothing else wakes the followers' fetches.
+/// `DeleteRecords` must reach the followers before it returns, even on an idle partition, so that a leader change
+/// cannot bring the records back.
 #[tokio::test(flavor = "multi_thread")]
 async fn records_are_deleted_on_every_replica_before_the_answer() {
     let cluster = Cluster::start(2).await;

@@ -46,7 +46,8 @@ impl Caller {
         for version in api.versions.min..=api.versions.max {
             let client = Client::connect(self.address, "test").await.unwrap();
             match client.call_at(request(version), version).await {
-                // A default value that this version cannot encode is not a broker failure.
+                // Ignore a request that the client cannot encode at this version, since that is not the broker's
+                // fault.
                 Ok(_) | Err(CallError::Codec(CodecError::Unwritable { .. })) => {}
                 Err(error) => self.failed.push(format!("{} version {version}: {error}", api.name())),
             }
@@ -54,7 +55,8 @@ impl Caller {
         self.covered.insert(R::KEY);
     }
 
-    /// Sends an empty request of one of Plimsoll's own APIs whose type is private.
+    /// Sends an empty request for the Plimsoll-specific API `key`. The frame is built by hand because the request
+    /// type is private.
     async fn private(&mut self, key: i16) {
         let mut stream = TcpStream::connect(self.address).await.unwrap();
         let frame = [&10_i32.to_be_bytes()[..], &key.to_be_bytes(), &[0; 6], &[0xff; 2]].concat();

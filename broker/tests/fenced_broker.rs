@@ -1,4 +1,4 @@
-//! A broker that still serves requests while it is fenced, as each does for a moment when it shuts down.
+//! Tests a broker that serves requests while it is fenced, which every broker does briefly during shutdown.
 
 use kafka_protocol::messages::{DescribeClusterRequest, MetadataRequest};
 

@@ -1,4 +1,4 @@
-//! A log directory fills: what producers, operators and the other brokers see of it.
+//! Tests what producers, operators and other brokers observe when a log directory fills up.
 
 use crate::cluster::{Cluster, until};
 use kafka_protocol::ResponseError;
@@ -64,7 +64,7 @@ async fn a_single_full_broker_names_the_remedy_and_recovers_after_it() {
         "{message}"
     );
 
-    // The same after a restart: the broker comes up although its disk is full.
+    // Restart the broker. It must start despite its full disk, and still reject writes and serve reads.
     cluster.stop_member(1).await;
     cluster.start_member(1).await;
     let refused = cluster.produce_to_new_leader("kept", "refused", MIB / 2).await.unwrap_err();
@@ -116,7 +116,8 @@ async fn produce_sequence(cluster: &Cluster, topic: &'static str, sequence: i32)
     Some((result.error_code, result.base_offset))
 }
 
-/// A producer that missed an acknowledgement must get it before the record is consumed and deleted.
+/// A leader with a full disk must still acknowledge the retry of a batch that it has committed. Otherwise the
+/// producer could still be retrying after the record has been consumed and deleted.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_leader_acknowledges_the_retry_of_a_committed_batch() {
     let mut cluster = Cluster::start(1).await;

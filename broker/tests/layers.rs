@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use regex::Regex;
 
-/// Each module may use only those after it.
+/// The modules of `broker/src`. Each may use only those listed after it.
 const LAYERS: &[&str] = &[
     "cli",
     "node",

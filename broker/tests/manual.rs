@@ -175,7 +175,8 @@ fn argument_table<'a>(arguments: impl Iterator<Item = &'a clap::Arg>) -> Option<
     (!rows.is_empty()).then(|| format!("| Argument | Meaning |\n|---|---|{rows}"))
 }
 
-/// Adds the sections of a command and of those below it. `shared` has the arguments that the page lists once.
+/// Adds the reference sections for a command and its subcommands. `shared` holds the common arguments, which the page
+/// lists only once.
 fn command_sections(command: &clap::Command, path: &str, shared: &[&clap::Arg], sections: &mut Vec<String>) {
     sections.push(format!("#{} {path}", "#".repeat(path.matches(' ').count())));
     let about = command.get_long_about().or(command.get_about()).unwrap().to_string();

@@ -1,4 +1,4 @@
-//! A snapshot takes the place of the metadata log's beginning.
+//! Tests that a snapshot replaces the beginning of the metadata log.
 
 use crate::cluster::{Cluster, until};
 use kafka_protocol::messages::FetchRequest;

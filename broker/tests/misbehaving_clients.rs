@@ -153,7 +153,8 @@ async fn a_good_client_notices_nothing_of_ten_thousand_bad_ones() {
     for _ in 0..100 {
         assert_eq!(produce(&client, "good", batch().build()).await, None);
     }
-    // At most 32 KiB per connection, even in a debug build: the announced request sizes were not allocated.
+    // Check that the broker uses under 32 KiB per connection, even in a debug build. This shows that it did not
+    // allocate buffers for the request sizes that the clients claimed.
     let crowded_mib = broker.memory_mib("VmRSS:");
     assert!(crowded_mib < crowd.len() as u64 / 32, "{crowded_mib} MiB for {} connections", crowd.len());
 

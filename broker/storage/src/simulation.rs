@@ -1,9 +1,9 @@
 //! Runs the real storage code deterministically, for model tests.
 //!
-//! On a thread that has [entered](enter) an [`Environment`], the time and the free space come from it, and it
-//! may refuse every change to a file. A [`LogManager`](crate::LogManager) that is started there has no
-//! threads: its async functions complete in their first poll, and its background work runs only when
-//! [`run_task`](crate::LogManager::run_task) is called. The broker never enters an environment.
+//! On a thread that has [entered](enter) an [`Environment`], the environment supplies the clock and the free disk
+//! space, and can fail any file operation that makes a change. A [`LogManager`](crate::LogManager) started on such a
+//! thread spawns no threads: its async functions complete in their first poll, and its background work runs only when
+//! [`run_task`](crate::LogManager::run_task) is called. The real broker never enters an environment.
 
 use std::cell::RefCell;
 use std::io;
@@ -25,22 +25,24 @@ pub trait Environment: Send + Sync {
     /// Called before each change to `path`.
     ///
     /// # Errors
-    /// When the change is to fail with that error.
+    /// Return an error to make the file operation fail with it.
     fn admit(&self, path: &Path, change: Change<'_>) -> io::Result<()>;
 
     /// Spawns a long-running job. The job must run on another thread that has entered this environment.
     fn spawn(&self, work: Box<dyn FnOnce() + Send>);
 
-    /// Called between two steps of long work, while that holds no lock.
+    /// Called between the steps of a long-running job, while the job holds no lock, so that the simulation can
+    /// interleave other operations.
     fn pause(&self);
 
-    /// Limits each step of a compaction, a split or a repair, so that a small log takes several.
+    /// The maximum size of one step of a compaction, split or repair. Lower it to make even a small log take several
+    /// steps.
     fn step_bytes_max(&self) -> u64 {
         u64::MAX
     }
 
-    /// Limits each log directory's open segment files, apart from those that are kept for a restore. By default the
-    /// process's limit decides.
+    /// The maximum number of open segment files per log directory, not counting those pinned open so that they can be
+    /// restored after a deletion. With `None`, the maximum is derived from the process's descriptor limit.
     fn closable_files_max(&self) -> Option<usize> {
         None
     }
@@ -73,7 +75,8 @@ pub enum Change<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Task {
-    /// The maintenance that is done twice a second, including the return from saturation.
+    /// The maintenance that normally runs twice a second. It includes bringing a full log directory back online once
+    /// it has space.
     Maintenance,
     /// A maintenance round that also applies retention and removes deleted files.
     Retention,

@@ -1,4 +1,4 @@
-//! A crash neither restores deleted records nor loses others.
+//! Tests that a crash neither brings back deleted records nor loses live ones.
 
 use std::path::Path;
 

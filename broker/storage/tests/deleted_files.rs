@@ -1,4 +1,4 @@
-//! Someone deletes, moves and replaces files under the running broker.
+//! Tests how a running broker handles log files that are deleted, moved or replaced externally.
 
 use std::path::Path;
 
@@ -130,7 +130,8 @@ async fn files_that_are_moved_back_are_used_again() {
     restart(&manager, &directory, &[("topic", 11)]).await;
 }
 
-/// Derived files are rewritten at once, without delaying requests.
+/// Deleted files that can be derived from other state, such as indexes, are rebuilt immediately and without delaying
+/// requests.
 #[tokio::test]
 async fn deleted_derived_files_are_rebuilt() {
     let folder = tempfile::tempdir().unwrap();

@@ -1,4 +1,5 @@
-//! Edge cases that break the assumptions behind the log's deviations from Kafka.
+//! Tests the places where the log deliberately behaves differently from Kafka, in the edge cases where the difference
+//! could do harm.
 
 use quotafs::QuotaDir;
 use storage::{LogConfig, Origin, State};

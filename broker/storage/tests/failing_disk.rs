@@ -1,4 +1,4 @@
-//! Errors other than a lack of space take a directory offline, and only that one.
+//! Tests that an I/O error other than a full disk takes the affected log directory offline, and no other directory.
 
 use std::time::Duration;
 

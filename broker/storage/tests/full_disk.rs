@@ -1,4 +1,5 @@
-//! A full disk: what stops, what continues, and how it ends without a restart.
+//! Tests which operations fail and which keep working on a full disk, and that the log directory recovers without a
+//! restart.
 
 use crate::support;
 use crate::support::*;
@@ -53,7 +54,7 @@ async fn shorter_retention_relieves_a_full_directory_with_no_byte_free() {
     let log = create(&manager, "topic", LogConfig { segment_bytes: 2 * MIB, ..LogConfig::default() }).await;
     let count = fill(&log, 0).await;
     wait_for(&manager, 0, State::Saturated).await;
-    // Another program takes the space that the ballast released.
+    // Simulate another program using up the space that the broker freed by releasing its ballast file.
     std::fs::write(disk.path().join("else"), vec![1; 64 * MIB as usize]).unwrap_err();
     assert_eq!(disk.status().unwrap().mount.free_bytes, 0);
 
@@ -66,7 +67,8 @@ async fn shorter_retention_relieves_a_full_directory_with_no_byte_free() {
     manager.stop(None).await;
 }
 
-/// The high watermark lags, as on a follower, which learns it only with the next fetched records.
+/// Retention must free a full disk even if the high watermark is behind the log end offset. That is normal on a
+/// follower, which learns the high watermark only from its next fetch.
 #[tokio::test]
 async fn shorter_retention_relieves_a_replica_whose_last_records_are_not_known_to_be_committed() {
     let disk = disk(24 * MIB);
@@ -81,7 +83,8 @@ async fn shorter_retention_relieves_a_replica_whose_last_records_are_not_known_t
     wait_for(&manager, 0, State::Online).await;
     drop((manager, log));
 
-    // Even after a crash, the next leader can detect that those records diverged.
+    // Restart as after a crash. The emptied log must still know its last leader epoch, so that divergence from the
+    // next leader can be detected.
     let manager = start(&[disk.path()]).await;
     let log = manager.get(&partition("topic").topic_partition).unwrap();
     assert_eq!((log.start_offset(), log.end_offset(), log.latest_epoch()), (end, end, Some(LeaderEpoch(3))));
@@ -107,7 +110,7 @@ async fn a_broker_that_restarts_on_a_full_disk_can_be_relieved() {
             manager.stop(None).await;
         }
         drop((manager, victim, kept));
-        // Another program takes the space that the ballast released.
+        // Simulate another program using up the space that the broker freed by releasing its ballast file.
         std::fs::write(disk.path().join("else"), vec![1; 32 * MIB as usize]).unwrap_err();
 
         let manager = start(&[disk.path()]).await;
@@ -152,7 +155,8 @@ async fn coordinators_use_a_bounded_reserve_that_leaves_deletion_its_space() {
     assert!(refused.is_err(), "only an internal topic gets a new log");
     let offsets = create(&manager, "__consumer_offsets", compacted()).await;
 
-    // Overwritten keys are compacted, so commits can continue for several times the ballast's size.
+    // Commit several times more data than the reserved space can hold. This works because compaction keeps removing
+    // the overwritten keys.
     let commit = async |key, value| {
         let appended =
             offsets.append_leader(keyed(key, value, 64 << 10), LeaderEpoch(0), Origin::Coordinator).await;

@@ -102,7 +102,7 @@ fn directories_that_kafka_wrote_are_read() {
     }
 }
 
-/// Writes batches of every kind, by producers that restart with each epoch.
+/// Writes random batches of every kind. Producer sequence numbers start over with each call.
 fn write_randomly(log: &mut Log, random: &mut SmallRng, epoch: LeaderEpoch, batches: usize) {
     let mut sequences = BTreeMap::<i64, i32>::new();
     for _ in 0..batches {

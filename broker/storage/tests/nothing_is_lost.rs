@@ -1,4 +1,4 @@
-//! Whatever a disk does, records that were acknowledged are read back, each once and in order.
+//! Tests that under any disk fault, acknowledged records are read back exactly once and in order.
 
 use std::sync::Arc;
 
@@ -162,7 +162,8 @@ impl Run {
             self.manager.stop(None).await;
         }
         self.logs = Default::default();
-        // The old manager must be gone before the new one opens the directory.
+        // Swap in a placeholder manager to drop the old one, which must release the log directory before the new one
+        // opens it.
         let placeholder = tempfile::tempdir().unwrap();
         self.manager = start(&[placeholder.path()]).await;
         self.manager = start(&[self.disk.path()]).await;

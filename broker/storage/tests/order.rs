@@ -1,4 +1,4 @@
-//! Appends keep the order of their calls while they fit into the directory's queue.
+//! Tests that appends are applied in call order, as long as the log directory's queue is not full.
 
 use crate::support::*;
 use storage::LogConfig;
@@ -13,7 +13,7 @@ async fn appends_that_wait_together_keep_their_order() {
     let log = create(&manager, "topic", LogConfig::default()).await;
     let mut appending = tokio::task::JoinSet::new();
     for number in 0..COUNT {
-        // One thread runs all tasks, in the order in which they were spawned.
+        // The test runtime is single-threaded, so the tasks call `append` in the order in which they are spawned.
         let log = log.clone();
         appending.spawn(async move { append(&log, number, 10).await.unwrap() });
     }

@@ -1,4 +1,4 @@
-//! Where new logs go.
+//! Tests the choice of a log directory for new logs.
 
 use std::collections::BTreeMap;
 

@@ -102,7 +102,7 @@ async fn a_move_resumes_after_a_restart() {
             append(&log, number, 100_000).await.unwrap();
         }
         log.flush().await.unwrap();
-        // An incomplete future log.
+        // Create an incomplete future log by copying only some of the log's files.
         let copy = paths[1].join("topic-0.0123456789abcdef0123456789abcdef-future");
         std::fs::create_dir(&copy).unwrap();
         for file in ["partition.metadata", "00000000000000000000.log", "00000000000000000010.log"] {
@@ -141,7 +141,7 @@ async fn a_future_log_follows_its_sources_truncation() {
         let file = file.unwrap();
         std::fs::copy(file.path(), copy.join(file.file_name())).unwrap();
     }
-    // Another leader has written other records from 20 on.
+    // Simulate a leader change that replaces the records from offset 20 on.
     log.truncate_to(Offset(20)).await.unwrap();
     for number in 100..115 {
         log.append_leader(batch(number, 1000), LeaderEpoch(2), Origin::Client).await.unwrap();

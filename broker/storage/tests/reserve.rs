@@ -113,8 +113,8 @@ async fn the_ballast_has_inodes_for_a_coordinators_rolls() {
     manager.stop(None).await;
 }
 
-/// Only root may use the filesystem's reserved blocks. The released ballast must be usable whether or not the
-/// broker runs as root.
+/// The space freed by releasing the ballast file must be usable on a filesystem that reserves blocks for root,
+/// whether or not the broker runs as root.
 #[tokio::test]
 async fn blocks_that_are_reserved_for_root_do_not_hide_the_reserve() {
     let limits = Limits { bytes: Some(32 * MIB), reserved_bytes: 8 * MIB, ..Limits::default() };

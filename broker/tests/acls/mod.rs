@@ -1,6 +1,6 @@
-//! Authorization beyond the comparison with Apache Kafka in system-tests/conformance-acls: Plimsoll's own APIs,
-//! start-up, replication and full disks. Clients and nodes are all User:ANONYMOUS, and a resource is open until
-//! it has an ACL.
+//! Authorization tests for what the comparison with Apache Kafka in `system-tests/conformance-acls` does not cover:
+//! Plimsoll's own APIs, start-up, replication and full disks. All clients and nodes are `User:ANONYMOUS`, and a
+//! resource with no ACL is open to everyone.
 
 mod limits;
 mod own_apis;

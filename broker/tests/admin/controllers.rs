@@ -37,7 +37,7 @@ async fn a_level_needs_the_support_of_every_registered_controller() {
     assert_eq!(update(&server, "share.version", 1, UPGRADE).await, Some(InvalidUpdateVersion));
     assert_eq!((unregister(&server, 7).await, unregister(&server, 7).await), (0, 136));
     assert_eq!(update(&server, "share.version", 1, UPGRADE).await, None);
-    // This succeeds once the node's own controller has registered.
+    // Retry, because unregistering the node's own controller fails until that controller has registered.
     until(async || unregister(&server, 1).await == 0).await;
     server.node.stop().await;
 }

@@ -1,4 +1,5 @@
-//! Brokers in this process, each with its log directory on a disk of its own that can be made full.
+//! An in-process test cluster. Each broker's log directory is on its own quota-limited filesystem, so that a test can
+//! fill it.
 
 use std::collections::HashMap;
 

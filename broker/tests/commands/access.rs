@@ -45,7 +45,8 @@ async fn a_new_user_may_do_what_its_acls_allow_until_they_are_removed() {
     let applying = shell.json(&format!("plimsoll acl list {admin} --topic orders-eu --applying")).await;
     assert_eq!(column(&applying, "operation"), json!(["write", "create", "describe"]));
     shell.fails(&format!("plimsoll acl list {carol}"), "CLUSTER_AUTHORIZATION_FAILED").await;
-    // The trim must fail: groups that carol is not authorized to see may not have consumed the records.
+    // Trimming consumed records must fail, because carol may not be authorized to see every group, and a hidden group
+    // could still need the records.
     shell
         .fails(&format!("plimsoll topic trim orders-eu --consumed --yes {carol}"), "some may be hidden")
         .await;

@@ -27,7 +27,7 @@ async fn partitions_are_moved_and_an_emptied_broker_is_removed() {
 
     assert_eq!(shell.ok("plimsoll hold reassignment").await, "paused: reassignment\n");
     shell.fails("plimsoll partition move t-0 --replicas 2,1", "paused by movements.held").await;
-    // A broker without space for the new replica keeps the move from completing.
+    // Fill broker 2's disk, so that the reassignment stays in progress and can be listed and cancelled.
     leave_free(disk(&cluster, 2), 0);
     shell.ok("plimsoll hold --release; plimsoll partition move t-0 --replicas 2,1").await;
     assert_eq!(column(&shell.json("plimsoll partition moves").await, "target_replicas"), json!([[2, 1]]));

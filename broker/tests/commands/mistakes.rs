@@ -1,4 +1,4 @@
-//! Arguments and offsets that would make a command do something else than was meant.
+//! Tests that commands guard against mistaken arguments and offsets that would have unintended effects.
 
 use super::shell::Shell;
 use crate::disk_pressure::support::{ALL_BROKERS, commit, start};

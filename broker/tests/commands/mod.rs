@@ -1,4 +1,4 @@
-//! The commands that operate a cluster, run as a script or a person runs them.
+//! Tests the `plimsoll` admin commands, run both from scripts and on a terminal.
 
 mod access;
 mod brokers;

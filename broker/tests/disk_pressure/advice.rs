@@ -1,4 +1,5 @@
-//! Executes each kind of advice, and compares the freed bytes with the prediction.
+//! Runs each kind of command that `plimsoll log-dirs --advise` suggests, and compares the bytes freed with the
+//! prediction.
 
 use quotafs::QuotaDir;
 use serde_json::{Value, json};
@@ -39,7 +40,8 @@ async fn option(cluster: &Cluster, risk: &str, topic: &str) -> Value {
     found.unwrap()
 }
 
-/// The used bytes without the ballast, which a directory writes again when it comes back online.
+/// The disk's used bytes, excluding the ballast file. The broker recreates that file when the log directory comes
+/// back online, which would hide the space freed.
 fn used_by_logs(disk: &QuotaDir) -> u64 {
     let ballast = std::fs::metadata(disk.path().join(".plimsoll_ballast"));
     used_bytes(disk).saturating_sub(ballast.map_or(0, |file| file.len()))
@@ -55,7 +57,8 @@ async fn follow(cluster: &Cluster, disk: &QuotaDir, risk: &str, topic: &str) -> 
     let mut freed = 0;
     until(&format!("{option} has freed its bytes"), async || {
         freed = measure();
-        // Request the advice again to wait for any deletion in progress, which blocks the measuring of logs.
+        // Request the advice again as a way to wait for any deletion in progress: the broker cannot measure a log
+        // until the deletion has finished.
         json(cluster.address(1), &["--advise"]).await;
         freed >= predicted / 10 * 9 && measure() == freed
     })
@@ -136,7 +139,8 @@ async fn a_move_to_another_broker_frees_the_predicted_bytes_of_a_saturated_direc
 async fn compaction_and_a_move_between_directories_free_the_predicted_bytes_before_it_is_full() {
     let (mut cluster, disks) = start_with_two_disks().await;
     write_compacted(&cluster, "t").await;
-    // Compaction removes the first records of both leader epochs, which the move must cope with.
+    // Restart the broker to begin a second leader epoch. Compaction will remove the first records of both epochs, and
+    // the move between directories must handle that.
     cluster.stop_member(1).await;
     cluster.start_member(1).await;
     for key in ["0", "1", "0", "1", "0", "1", "0", "1"] {

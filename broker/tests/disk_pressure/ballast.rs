@@ -1,4 +1,5 @@
-//! The ballast of a directory with many partitions.
+//! Tests that the ballast file (space set aside for when the disk fills) is large enough for a log directory with
+//! many partitions.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Transactions and share groups in a directory that stays saturated.
+//! Tests transactions and share groups while the coordinator's log directory stays full.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::initialize_share_group_state_request::{InitializeStateData, PartitionData};
@@ -122,7 +122,7 @@ async fn the_share_state_log_is_trimmed_while_saturated() {
     let topics = client.call(MetadataRequest::default().with_topics(None)).await.unwrap().topics;
     let topic_id = topics.iter().find(|topic| !topic.is_internal).unwrap().topic_id;
     find_coordinator(&client, SHARE_KEY, format!("share:{}:0", wire::ids::uuid_to_string(topic_id))).await;
-    // Each call writes a record, which a long group id makes large.
+    // Each call writes one share state record. Use a very long group id to make that record large.
     let initialize = async |group: &str, state_epoch| {
         let partition = PartitionData::default().with_state_epoch(state_epoch);
         let topic = InitializeStateData::default().with_topic_id(topic_id).with_partitions(vec![partition]);

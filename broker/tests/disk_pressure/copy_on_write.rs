@@ -1,4 +1,5 @@
-//! A disk on which an overwrite needs space, and that another program keeps full.
+//! Tests a copy-on-write filesystem, where even an overwrite needs free space, while another program keeps the disk
+//! full.
 
 use quotafs::QuotaDir;
 

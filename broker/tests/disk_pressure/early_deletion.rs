@@ -1,4 +1,5 @@
-//! `disk.pressure.retention.ms`
+//! Tests `disk.pressure.retention.ms`, which lets a topic's oldest segments be deleted early when the disk is nearly
+//! full.
 
 use super::support::*;
 use crate::cluster::until;

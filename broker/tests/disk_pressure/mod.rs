@@ -1,4 +1,5 @@
-//! Log directories that are filling: forecasts, watermarks, their actions, and the advice.
+//! Tests of log directories that are filling up: time-to-full forecasts, disk usage watermarks and the actions they
+//! trigger, and `plimsoll log-dirs --advise`.
 
 mod advice;
 mod any_full_state;

@@ -1,4 +1,4 @@
-//! Runs a suggested command, and sends the requests that move replicas.
+//! Helpers that run a command suggested by `plimsoll log-dirs --advise`, and that send the requests to move replicas.
 
 use std::path::Path;
 use std::process::Stdio;

@@ -1,4 +1,4 @@
-//! The producer throttle.
+//! Tests the throttling of producers when a log directory is nearly full.
 
 use kafka_protocol::ResponseError;
 

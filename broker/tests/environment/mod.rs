@@ -1,4 +1,4 @@
-//! Addresses that change, disks that are copied, signals and shared limits, against `plimsoll` processes.
+//! Tests real `plimsoll` processes under address changes, cloned disks, signals and shared resource limits.
 
 mod dynamic_quorum;
 mod limits;

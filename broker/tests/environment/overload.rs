@@ -1,4 +1,5 @@
-//! A node with default settings in 256 MiB and 1,024 files, whose clients ask for more than its disk can do.
+//! Overloads a node that has default settings, 256 MiB of memory and 1,024 file descriptors with more traffic than
+//! its disk can handle.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -25,8 +26,8 @@ const MEMORY_BYTES: u64 = 256 << 20;
 const DISK_BYTES_PER_SECOND: u64 = 8 << 20;
 const TOPICS: usize = 12;
 
-/// A cgroup with a memory limit. In cgroup v1 it is a child of the test's cgroup. In v2 it is a sibling, because a
-/// cgroup that has processes cannot have such children.
+/// A cgroup with a memory limit. With cgroup v1 it is a child of the test's cgroup. With v2 it is a sibling, because
+/// v2 does not allow memory limits on the children of a cgroup that contains processes.
 struct Cgroup(PathBuf);
 
 impl Cgroup {

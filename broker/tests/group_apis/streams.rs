@@ -9,7 +9,8 @@ use wire::messages::streams::{
 use super::{GROUP, GROUP_CONFIG, configure};
 use crate::one_node::{ask, create, format, locate, start, text};
 
-/// Joins again and again with a topology that has one changelog, until `is_done` accepts the response.
+/// Repeatedly joins the streams group with a topology that has one changelog topic, until `is_done` accepts the
+/// response.
 async fn join(
     client: &Client,
     group: &'static str,

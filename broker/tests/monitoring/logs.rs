@@ -39,7 +39,8 @@ async fn a_failed_request_is_logged_with_client_and_partition_and_its_repeats_ar
     let [mut node] = started(["broker,controller"], &[]).await;
     let topic = create(&node.client().await, "orders", &[1], &[("max.message.bytes", "2000")]).await;
     produce_until(&node.client().await, topic, 1, 0).await;
-    // Each request uses a new connection, and so a different client port.
+    // Send each request on a new connection, to check that the failures count as repeats even though the client port
+    // differs.
     for _ in 0..49 {
         assert_eq!(produce(&node.client().await, topic, 5, 1).await, MessageTooLarge.code());
     }

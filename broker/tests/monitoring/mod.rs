@@ -1,4 +1,4 @@
-//! Metrics, probes, logs, `plimsoll status`, and the ways to start a node, against `plimsoll` processes.
+//! Tests the metrics, health probes, logs, `plimsoll status` and start-up modes of real `plimsoll` processes.
 
 mod logs;
 mod metrics;

@@ -49,7 +49,7 @@ async fn a_controller_is_ready_only_with_a_leader() {
     assert_eq!(first.metric("controller_has_leader").await, Some(0.0));
     assert!(first.metric("connections").await.is_some());
     second.start();
-    // First the leader loses its follower, then the follower its leader.
+    // Break the two-node quorum twice: first by stopping the follower, then by stopping the leader.
     for survivor_is_active in [1.0, 0.0] {
         first.until_ready().await;
         second.until_ready().await;

@@ -1,4 +1,4 @@
-//! Requests about topics with one partition.
+//! Helpers that send requests for single-partition topics.
 
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,

@@ -1,4 +1,5 @@
-//! One node that is broker and controller, in this process and on free ports, and a client.
+//! Test helpers that start a combined broker and controller in this process, on free ports, and connect a client to
+//! it.
 
 use std::path::Path;
 use std::time::Duration;
@@ -66,8 +67,8 @@ pub(crate) async fn create(client: &Client, topic: &'static str) -> TopicId {
     TopicId(id)
 }
 
-/// Waits until the broker serves a topic's first partition. As in Kafka, that is a moment after its metadata
-/// names it the leader.
+/// Waits until the broker serves a topic's first partition. As in Kafka, this happens slightly after the metadata
+/// first lists the broker as leader.
 pub(crate) async fn await_leader(client: &Client, topic: &'static str) {
     const EARLIEST: i64 = -2;
     let partition = ListOffsetsPartition::default().with_timestamp(EARLIEST);

@@ -108,7 +108,8 @@ async fn older_metadata_is_refused_by_the_controller_and_by_a_running_broker() {
 
     fs::remove_file(Checkpoint::beside(&controller.quorum()).path()).unwrap();
     controller.start();
-    // Grow the new metadata log past the broker's offset. Its epoch is the same as that of the old log.
+    // Grow the restored metadata log past the broker's fetch offset. The epoch is unchanged too, so the broker must
+    // detect the rollback without help from either value.
     for number in 0..10 {
         controller.create(&format!("second-{number}")).await;
     }

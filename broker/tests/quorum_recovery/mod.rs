@@ -1,4 +1,4 @@
-//! Controllers with lost, damaged or stalled metadata directories, as an operator meets them.
+//! Tests how an operator recovers controllers whose metadata directories are lost, damaged or stalled.
 
 mod bootstrap;
 mod repair;

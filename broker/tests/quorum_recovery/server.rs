@@ -26,7 +26,7 @@ pub(crate) struct Server {
     process: Option<Child>,
 }
 
-/// Unformatted brokers, of which the first `voters` are controllers too.
+/// Configures `N` brokers without formatting their storage. The first `voters` of them are also controllers.
 pub(crate) fn servers<const N: usize>(voters: usize) -> [Server; N] {
     let [a, b, ..] = *random_uuid().as_bytes();
     let host = |id: usize| format!("127.{}.{b}.{id}", a.max(1));

@@ -22,9 +22,9 @@ const EVENTS: WatchFlags = WatchFlags::DELETE
 #[derive(Debug, Default)]
 pub(super) struct ChangedPaths {
     pub(super) logs: HashSet<TopicPartition>,
-    /// Files of the log directory itself, such as its checkpoints.
+    /// Whether a file directly in the log directory, such as a checkpoint, has changed.
     pub(super) own_files: bool,
-    /// Any path may have changed.
+    /// Whether everything must be checked, for example because the inotify queue overflowed.
     pub(super) all: bool,
 }
 

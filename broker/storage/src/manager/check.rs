@@ -12,7 +12,7 @@ use crate::{FileError, MetaProperties};
 /// Verifies a log directory, or one partition directory, without changing anything, and adds to `report`.
 ///
 /// # Errors
-/// When `path` cannot be read or is neither.
+/// When `path` cannot be read, or is neither a log directory nor a partition directory.
 pub fn check(path: &Path, report: &mut CheckReport) -> Result<(), FileError> {
     let path = &path.canonicalize().map_err(FileError::of("open", path))?;
     let mut names = io::list(path)?;

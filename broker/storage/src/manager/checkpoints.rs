@@ -12,8 +12,8 @@ pub(super) fn write(directory: &Arc<LogDirectory>, logs: &Logs) -> Result<(), Di
     directory.attempt(Access::Administer, || directory.write_checkpoints(|| offsets(directory, logs)))
 }
 
-/// The offsets of all logs. Those that could not be opened on a full disk are included, so that they keep
-/// their checkpoints.
+/// Collects the offsets to checkpoint for all logs in `directory`. Logs that could not be opened because the disk was
+/// full are included, so that their checkpoint entries are not lost.
 pub(super) fn offsets(directory: &Arc<LogDirectory>, logs: &Logs) -> Checkpointed {
     // List unopened logs before open ones, so that a log that is opened concurrently is not missed.
     let mut offsets: Checkpointed =

@@ -1,4 +1,5 @@
-//! A log directory's compaction thread. While the directory is saturated it frees space in small steps instead.
+//! A log directory's compaction thread. While the directory is saturated (out of disk space), the thread frees space
+//! in small steps instead of running regular compactions.
 
 mod reclamation;
 
@@ -21,7 +22,7 @@ use crate::partition::Partition;
 /// The memory for the keys of one compaction, unless [`LogManager::set_compaction_memory`] is called.
 const DEFAULT_KEYS_BYTES: usize = 128 << 20;
 
-/// The interval at which a saturated directory is searched for space to free.
+/// How often a saturated (full) log directory is searched for space to free.
 const RECLAIM_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct Compactor {
@@ -32,8 +33,8 @@ pub(super) struct Compactor {
     pub(super) is_enabled: bool,
 }
 
-/// Logs that cannot be compacted until the next start. The key has the topic id, because a name can be
-/// reused.
+/// The logs that compaction skips until the broker restarts. The key includes the topic id, because a topic name can
+/// be reused.
 type Refused = HashSet<(TopicId, TopicPartition)>;
 
 impl LogManager {
@@ -44,7 +45,8 @@ impl LogManager {
             .for_each(|worker| *worker.mailbox.compaction_backoff.lock() = backoff);
     }
 
-    /// Sets `log.cleaner.dedupe.buffer.size`. The directories compact at the same time, so they share it.
+    /// Sets `log.cleaner.dedupe.buffer.size`. The memory is divided evenly among the log directories, because they
+    /// compact concurrently.
     pub fn set_compaction_memory(&self, bytes: usize) {
         for worker in &self.maintenance_workers {
             *worker.mailbox.compaction_keys_bytes.lock() = Some(bytes / self.maintenance_workers.len());

@@ -23,7 +23,7 @@ pub enum Placement {
     Directory(DirectoryId),
 }
 
-/// Preferences for logs that may go to any directory.
+/// Preferences for choosing the log directory of a new log that is not assigned to a specific one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Steering {
     /// The directories that are short of space. One with a higher rank is avoided more.
@@ -44,7 +44,7 @@ pub enum CreateError {
     /// The assigned directory is not one of this broker's, or could not be read at start-up.
     #[error("no log directory has the id {0}")]
     UnknownDirectory(DirectoryId),
-    /// The log exists, and its own files cannot be opened.
+    /// The log already exists, but its files cannot be opened.
     #[error("{0}")]
     Unopenable(Arc<str>),
     /// Another task is creating or moving the log.
@@ -58,7 +58,7 @@ pub enum CreateError {
 /// The space that an empty log takes: its directory and `partition.metadata`.
 const NEW_LOG_BYTES: u64 = 8192;
 
-/// Ids that stand for no directory.
+/// The reserved directory ids, which do not identify a real log directory.
 const RESERVED: [DirectoryId; 3] = [DirectoryId::UNASSIGNED, DirectoryId::LOST, DirectoryId::MIGRATING];
 
 /// The partitions whose logs are being created or moved, which only one task may do at a time.
@@ -90,7 +90,7 @@ impl LogManager {
     /// Creates a replica's log, or returns the existing one with the new config.
     ///
     /// # Errors
-    /// When no directory takes it.
+    /// When no log directory can accept the new log. See [`CreateError`] for the other causes.
     pub async fn create(
         &self,
         partition: &TopicIdPartition,

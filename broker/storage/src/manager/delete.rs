@@ -14,11 +14,12 @@ use crate::log::{PARTITION_METADATA, io};
 use crate::{DirectoryUnavailable, FileError};
 
 impl LogManager {
-    /// Deletes a replica's log: its directory is renamed now and removed after `file.delete.delay.ms`; in a
-    /// saturated directory it is removed before this returns. Says whether there was one.
+    /// Deletes a replica's log, and returns whether it existed. The partition directory is renamed now and removed
+    /// after `file.delete.delay.ms`. If the log directory is saturated (full), the files are removed before this
+    /// returns.
     ///
     /// # Errors
-    /// When its directory is offline. After a restart the log is gone, or is there and can be deleted.
+    /// When the log directory is offline. After a restart, the log is either gone or can be deleted again.
     pub async fn delete(&self, partition: &TopicPartition) -> Result<bool, DirectoryUnavailable> {
         let Some(log) = self.get(partition) else { return self.delete_unopened(partition).await };
         let _move_guard = log.stay().await;

@@ -12,13 +12,13 @@ use crate::log::{io, is_log_file, with_unique_suffix};
 pub(super) enum DirectoryKind {
     /// A partition's log: `topic-0`.
     Log(TopicPartition),
-    /// A copy that will take a log's place: `topic-0.ID-future`.
+    /// A future log, the target of a move between log directories: `topic-0.ID-future`.
     Future(TopicPartition),
     /// A deleted log that awaits removal: `topic-0.ID-delete`.
     Deleted,
     /// A log that the metadata does not account for: `topic-0.ID-stray`.
     Stray(TopicPartition),
-    /// None of the above: left alone.
+    /// Any other directory. The broker ignores it.
     Other,
 }
 
@@ -41,18 +41,18 @@ impl DirectoryKind {
         with_unique_suffix(&partition.to_string(), "delete")
     }
 
-    /// A new name for a log that is to take `partition`'s place.
+    /// Generates a unique directory name for a future log of `partition`.
     pub(super) fn future(partition: &TopicPartition) -> String {
         with_unique_suffix(&partition.to_string(), "future")
     }
 
-    /// A new name for a log that is kept, but not used.
+    /// Generates a unique directory name for a stray log, which stays on disk but is not served.
     pub(super) fn stray(partition: &TopicPartition) -> String {
         with_unique_suffix(&partition.to_string(), "stray")
     }
 }
 
-/// Parses `topic-0`, exactly as a broker would write it.
+/// Parses a partition directory name such as `topic-0`. Non-canonical forms such as `topic-00` are rejected.
 fn parse_partition(name: &str) -> Option<TopicPartition> {
     let (topic, index) = name.rsplit_once('-')?;
     let partition = TopicPartition::new(topic, index.parse().ok()?);

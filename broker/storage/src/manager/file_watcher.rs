@@ -19,13 +19,14 @@ use crate::partition::Condition;
 
 /// The interval at which inotify is polled.
 const TICK: Duration = Duration::from_millis(200);
-/// The interval at which all paths are compared with the open files.
+/// The interval between full scans, which check that each open file is still at its path.
 const ROUND: Duration = Duration::from_secs(2);
-/// The interval at which the ballast is resized and retention is applied to logs with missing files.
+/// How often the ballast file (disk space set aside for when the disk fills) is resized, and retention is applied to
+/// logs with missing files.
 const UPKEEP: Duration = Duration::from_secs(1);
-/// Slow scans run less often, so that they take at most `1 / SHARE` of the time.
+/// Limits the periodic scans to `1 / SHARE` of the thread's time: the longer a scan takes, the less often it runs.
 const SHARE: u32 = 50;
-/// The number of logs listed in a message.
+/// The maximum number of partitions named in one log message.
 const NAMED: usize = 5;
 
 /// Watches over the files of one directory, on a thread of its own.
@@ -80,7 +81,7 @@ impl FileWatcher {
         }
     }
 
-    /// Compares all paths with the open files once.
+    /// Checks once whether any file in the log directory was deleted or replaced externally.
     pub(super) fn run_once(&self) {
         if self.directory.state() != State::Offline {
             self.check(&ChangedPaths { all: true, ..ChangedPaths::default() }, &mut WatchState::default());
@@ -156,7 +157,7 @@ impl FileWatcher {
     fn check_log(&self, log: &PartitionLog, state: &mut WatchState) -> Option<PathBuf> {
         let place = log.place();
         let mut writer = place.log();
-        // There is no writer while the log is being deleted, moved or restored.
+        // Skip a log that has no writer, which means that it is being deleted, moved or restored.
         let writer = writer.as_mut()?;
         state.watches.add(Some(log.topic_partition()), writer.folder());
         let missing = self.directory.stall.activity.track(|| writer.missing()).ok()?;

@@ -47,10 +47,11 @@ pub(super) struct Unopened {
 
 /// The interval between progress messages.
 const PROGRESS: Duration = Duration::from_secs(10);
-/// The number of attempts on a full disk. The first failure releases the ballast, so a retry may succeed.
+/// The number of attempts to open a log on a full disk. The first failure frees the space held by the ballast file,
+/// so a retry may succeed.
 const TRIES: usize = 2;
 
-/// Opens all logs of a directory. On a disk that fails, the directory is offline afterwards and has none.
+/// Opens all logs in a log directory. If the disk fails, the directory goes offline and no logs are returned.
 pub(super) fn load(directory: &Arc<LogDirectory>, defaults: &LogConfig, threads: usize) -> Loaded {
     let survey = || directory.attempt(Access::Administer, || survey(directory));
     let Ok((mut loaded, is_clean)) = survey().or_else(|_| survey()) else { return Loaded::default() };
@@ -164,7 +165,8 @@ impl Unopened {
         *self.is_deleted.lock() = true;
     }
 
-    /// Opens the log; `None` when its directory cannot do that now.
+    /// Opens the log. Returns `None` if it was deleted, its files are unusable, or its log directory is full or
+    /// offline.
     pub(super) fn open(&self, defaults: &LogConfig) -> Option<PartitionLog> {
         let is_deleted = self.is_deleted.lock();
         if *is_deleted || self.failure.get().is_some() {
@@ -174,7 +176,8 @@ impl Unopened {
         Some(PartitionLog::new(self.partition.clone(), Arc::clone(&self.directory), log, false))
     }
 
-    /// Opens the log. Returns `None` if its own files are at fault, rather than the disk.
+    /// Opens the log. Returns `Ok(None)` for a failure that affects only this log, such as a corrupt or unreadable
+    /// file, and `Err` for a disk failure.
     fn try_open(&self, defaults: &LogConfig) -> Result<Option<Log>, FileError> {
         use ErrorKind::{InvalidData, IsADirectory, PermissionDenied};
         match Log::open_replica(&self.dir, defaults.clone(), self.last_stop, now_ms())

@@ -51,7 +51,8 @@ impl Logs {
             // Register the log only if it was not deleted while it was being opened.
             if let Some(index) = waiting.iter().position(|log| log.dir == unopened.dir) {
                 waiting.swap_remove(index);
-                // A duplicate in another directory is resolved at the next start.
+                // If another log directory has the same partition, leave the duplicate on disk for the next start-up
+                // to resolve.
                 drop(self.current.add(vec![log]));
             }
         }
@@ -74,8 +75,9 @@ impl Table {
         self.read().get(partition).cloned()
     }
 
-    /// Adds the logs found in a directory at start-up. Returns the logs that another directory has as well: a
-    /// move between them was interrupted at its last moment, and the longer log is the new one.
+    /// Adds the logs found in a log directory at start-up. If another directory has the same partition, as after a
+    /// move that was interrupted in its last step, the log with the higher end offset is used. Returns the unused
+    /// duplicates.
     pub(super) fn add(&self, logs: Vec<PartitionLog>) -> Vec<PartitionLog> {
         let mut table = self.write();
         let mut duplicates = Vec::new();

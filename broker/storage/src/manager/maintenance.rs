@@ -24,10 +24,10 @@ use crate::directory::{Access, LogDirectory, ReturnBackoff, State};
 use crate::log::Log;
 use crate::{PartitionLog, StorageConfig};
 
-/// The interval at which free space is checked, and reclaimed in a saturated directory.
+/// How often free space is checked. A saturated (full) log directory also tries to reclaim space this often.
 const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// When retention runs for the first time.
+/// The delay between start-up and the first retention run.
 const RETENTION_FIRST: Duration = Duration::from_secs(30);
 
 /// The interval between checks of `file.delete.delay.ms`.
@@ -225,7 +225,7 @@ impl Work {
             seen: State::Online,
         };
         while self.mailbox.wait(&mut rounds.deleted) {
-            // Nothing else reclaims space in a full directory, so a panic must not end the thread.
+            // Catch panics to keep this thread alive, because a full log directory depends on it to reclaim space.
             if std::panic::catch_unwind(AssertUnwindSafe(|| self.round(&mut rounds))).is_err() {
                 tracing::error!(path = %self.directory.path.display(), "log directory maintenance panicked");
             }
@@ -259,10 +259,10 @@ impl Work {
         } else if rounds.flush.has_passed() && self.directory.has_timed_flush.swap(false, Ordering::AcqRel) {
             self.current().iter().for_each(|log| drop(log.place().flush_if_due()));
         }
-        // Also checkpoint when the disk has just filled up. DeleteRecords cannot delete past the high watermark,
-        // so that must survive a restart.
+        // Also checkpoint when the disk has just filled up, so that the high watermark survives a restart. An
+        // operator may need `DeleteRecords` to free space, and it cannot delete past the high watermark.
         if checkpoint || has_just_filled || self.directory.has_old_checkpoints() {
-            // A failed write keeps the old checkpoints and is retried.
+            // Ignore errors: the old checkpoint files stay in place, and a later round retries the write.
             let _ = checkpoints::write(&self.directory, &self.logs);
         }
         self.directory.try_return(&mut rounds.backoff, space, || recover::recover(self.current()));
@@ -302,8 +302,8 @@ impl Work {
         }
     }
 
-    /// Removes the files of deleted segments whose delay has expired; in a full directory, all of them. It
-    /// also frees the committed records in the tail caches.
+    /// Removes the files of deleted segments once `file.delete.delay.ms` has passed, or immediately if the log
+    /// directory is full. Also evicts committed records from each log's in-memory cache.
     fn sweep(&self, state: State) {
         self.logs.strays.refresh(&self.directory);
         for log in self.current() {
@@ -316,7 +316,8 @@ impl Work {
         }
     }
 
-    /// Removes the directories of deleted logs whose delay has expired; in a full directory, all of them.
+    /// Removes the directories of deleted logs once their deletion delay has passed, or immediately if the log
+    /// directory is full.
     fn remove(&self, deleted: &mut Vec<Deleted>, state: State) {
         let now = Instant::now();
         deleted.retain(|(dir, due)| {

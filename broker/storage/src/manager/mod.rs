@@ -76,14 +76,15 @@ impl LogManager {
         self.logs.current.read().values().cloned().collect()
     }
 
-    /// Every partition that has a log here, also those that a full disk has no room to open.
+    /// Lists every partition that has a log on this broker, including logs that could not be opened, for example
+    /// because the disk is full.
     #[must_use]
     pub fn names(&self) -> Vec<TopicPartition> {
         let unopened = self.logs.unopened().iter().map(|log| log.partition.clone()).collect::<Vec<_>>();
         self.logs.current.read().keys().cloned().chain(unopened).collect()
     }
 
-    /// Whether a partition is among the [`names`](Self::names).
+    /// Whether this broker has a log for `partition`, even one that could not be opened.
     #[must_use]
     pub fn contains(&self, partition: &TopicPartition) -> bool {
         // Check the unopened logs first, so that a log that is opened concurrently is not missed.
@@ -132,18 +133,19 @@ impl LogManager {
         }
     }
 
-    /// Lets each directory's ballast grow beyond `log.dir.ballast.bytes`, to this much for each of its logs.
+    /// Lets each log directory's ballast file (space set aside for when the disk fills) grow beyond
+    /// `log.dir.ballast.bytes`, to `bytes_per_log` times its number of logs.
     pub fn scale_ballast(&self, bytes_per_log: u64) {
         self.directories.iter().for_each(|directory| directory.scale_ballast(bytes_per_log));
     }
 
-    /// The free bytes that a directory needs to come back online once it is saturated.
+    /// The free bytes that a saturated (full) log directory needs before it comes back online.
     #[must_use]
     pub fn return_bytes(&self, directory: DirectoryId) -> u64 {
         self.directory(directory).map_or(0, |directory| directory.return_bytes())
     }
 
-    /// The part of a directory's total size that is free, but only for a privileged user.
+    /// The free bytes on a log directory's filesystem that only root may use.
     #[must_use]
     pub fn privileged_bytes(&self, directory: DirectoryId) -> u64 {
         self.directory(directory).map_or(0, |directory| directory.last_space().privileged_bytes)
@@ -170,7 +172,8 @@ impl LogManager {
         self.directories.iter().any(|directory| directory.is_return_held.load(Ordering::Relaxed))
     }
 
-    /// Sets whether saturated directories stay saturated even when they have space.
+    /// Sets whether saturated (full) log directories are prevented from coming back online, even once they have
+    /// enough free space.
     pub fn hold_return(&self, held: bool) {
         for directory in &self.directories {
             directory.is_return_held.store(held, Ordering::Relaxed);
@@ -184,8 +187,8 @@ impl LogManager {
         self.statuses.subscribe()
     }
 
-    /// The broker's epoch when it last stopped, if that was clean in every directory: a broker that names it
-    /// when it registers keeps its place in the ISR (KIP-966).
+    /// The broker epoch at the last shutdown, if every log directory was shut down cleanly. The broker sends it when
+    /// it registers, so that the controller does not treat the restart as unclean (KIP-966).
     #[must_use]
     pub fn last_epoch(&self) -> Option<BrokerEpoch> {
         self.last_epoch

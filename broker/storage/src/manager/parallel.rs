@@ -26,7 +26,7 @@ pub(super) fn start_interleaved<T: Send + 'static>(
 ) -> io::Result<oneshot::Receiver<T>> {
     let (sender, receiver) = oneshot::channel();
     let work = move || {
-        // The caller may have stopped waiting.
+        // Ignore a send error, which only means that the caller has stopped waiting.
         let _ = sender.send(work());
     };
     match simulation::current() {

@@ -1,4 +1,5 @@
-//! Moves a log to another directory of the same broker while it is in use, also out of a saturated one.
+//! Moves a log to another log directory of the same broker while the log is in use. This works even if the source
+//! directory is full.
 
 mod pace;
 
@@ -27,7 +28,7 @@ use crate::{DirectoryUnavailable, FileError, PartitionError, PartitionLog};
 pub use pace::Pace;
 use pace::{PaceGuard, Paces};
 
-/// Why a log does not move.
+/// The reason why a move between log directories could not start.
 #[derive(Debug, thiserror::Error)]
 pub enum RelocateError {
     /// This broker has no such log.
@@ -36,10 +37,10 @@ pub enum RelocateError {
     /// This broker has no such directory.
     #[error("no log directory has the id {0}")]
     UnknownDirectory(DirectoryId),
-    /// The new directory takes no new replicas.
+    /// The target log directory is cordoned, so it accepts no new replicas.
     #[error("log directory {} is cordoned", .0.display())]
     Cordoned(PathBuf),
-    /// The new directory takes no records.
+    /// The target log directory cannot be written, for example because it is full or offline.
     #[error(transparent)]
     Unavailable(#[from] DirectoryUnavailable),
     /// The log is already being moved.
@@ -102,7 +103,7 @@ impl Moves {
                 let _ = running.await;
             }
         };
-        // If a move hangs, the next start-up resolves its future log.
+        // Stop waiting for a move that hangs. The next start-up resumes or removes its future log.
         let _ = tokio::time::timeout(timeout, ended).await;
     }
 
@@ -125,10 +126,9 @@ impl Moves {
 }
 
 impl LogManager {
-    /// Begins to move a log to the directory `to`. It is copied there on a thread of its own, listed by
-    /// [`futures`](Self::futures) until it takes the old one's place; [`PartitionLog`]s continue through the
-    /// change. A move that fails leaves the log where it was; one that a stop interrupts continues at the
-    /// next start.
+    /// Starts moving a log to the log directory `to`. A dedicated thread copies it into a future log, which
+    /// [`futures`](Self::futures) lists until it replaces the original. Existing [`PartitionLog`] handles stay valid.
+    /// If the move fails, the log stays where it was. If a shutdown interrupts it, it resumes at the next start-up.
     ///
     /// # Errors
     /// When the log does not exist or the target directory cannot take it.
@@ -141,7 +141,8 @@ impl LogManager {
         self.moves.paces.limit(bytes_per_second);
     }
 
-    /// Changes the pace of a log's move. Returns whether the log is moving.
+    /// Throttles, pauses, resumes or cancels a log's move between directories. Returns false if the log is not being
+    /// moved.
     pub fn pace_relocation(&self, partition: &TopicPartition, pace: Pace) -> bool {
         self.moves.paces.set(partition, pace)
     }
@@ -258,10 +259,10 @@ impl Relocation {
             }
             Err(error) => {
                 tracing::warn!(%partition, %to, %error, "the move failed; the log stays in its directory");
-                // A copy that cannot be removed now is handled at the next start.
+                // Remove the future log. Ignore errors, because the next start-up handles a leftover copy.
                 let _ = self.target.attempt(Access::Administer, || {
-                    // Before the rename, a directory with the final name does not belong to this move and must be
-                    // kept.
+                    // Delete the directory with the final `topic-N` name only if this move renamed the future log to
+                    // it. Otherwise that directory belongs to something else.
                     let copy = if self.is_renamed.get() { &self.final_dir() } else { &self.dir };
                     delete::remove_dir(copy)
                 });
@@ -395,7 +396,8 @@ impl Relocation {
         self.is_renamed.set(true);
         self.target.attempt(Access::Append, || io::sync_dir(&self.target.path))?;
         let known = source.reader().offsets();
-        // The copy may predate the last compaction, so all of it is dirty.
+        // Reset the first dirty offset to 0, because some batches may have been copied before the source log was last
+        // compacted.
         let offsets = Offsets { recovery_point, first_dirty: Offset(0), ..known };
         let last_stop = LastStop { clean: false, offsets };
         let open = || Log::open(&dir, config.clone(), last_stop, now_ms()).map_err(FileError::from);
@@ -406,7 +408,8 @@ impl Relocation {
         Ok(Partition::new(Arc::clone(&self.target), log))
     }
 
-    /// Deletes the old log. Its directory is removed after the usual delay, in a full directory at once.
+    /// Deletes the source log after a move. Its directory is removed after `file.delete.delay.ms`, or immediately if
+    /// the log directory is full.
     fn retire(&self, source: &Partition) -> Option<(PathBuf, Duration)> {
         let name = self.log.topic_partition();
         let delay_ms = source.close().map_or(0, |log| log.config().file_delete_delay_ms);
@@ -449,7 +452,8 @@ fn agree(source: &Partition, copy: &Partition) -> Result<Offset, PartitionError>
         let common = divergence(ours, theirs);
         let start = theirs.start_offset();
         if common < start {
-            // Retention has overtaken the copy, or the log was fully truncated.
+            // Restart the copy at the source's log start offset, because retention has overtaken the copy or the
+            // source was fully truncated.
             cut(|log, to| log.truncate_fully_and_start_at(to, now_ms()), start)?;
         } else if common < end {
             cut(|log, to| log.truncate_to(to, now_ms()).map(drop), common)?;

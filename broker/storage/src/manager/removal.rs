@@ -23,7 +23,7 @@ pub struct Released {
     pub lost: Vec<Range<Offset>>,
 }
 
-/// Why a removal was not confirmed.
+/// The reason why a log's externally deleted segments could not be dropped.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RemovalError {
@@ -42,7 +42,7 @@ pub enum RemovalError {
     /// A file cannot be changed.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The work did not start or did not finish.
+    /// The thread that drops the segments could not be spawned, or did not finish.
     #[error("the thread that releases the segments failed")]
     Thread,
 }
@@ -51,7 +51,8 @@ impl LogManager {
     /// Permanently drops the segments whose files were deleted externally, and brings the log back online.
     ///
     /// # Errors
-    /// See [`RemovalError`]. Only after [`RemovalError::File`] may some segments have been given up.
+    /// See [`RemovalError`]. After [`RemovalError::File`], some segments may already have been dropped. The other
+    /// errors leave the log unchanged.
     pub async fn confirm_removal(&self, partition: &TopicPartition) -> Result<Released, RemovalError> {
         self.release_removed(partition, None).await
     }

@@ -19,13 +19,13 @@ pub struct RestoredDirectory {
     pub path: PathBuf,
     /// The error, if the log directory could not be restored.
     pub error: Option<RestoreError>,
-    /// Its logs that had lost files, with the result for each.
+    /// The result for each log in the directory that had lost files.
     pub logs: Vec<(TopicPartition, Result<Restored, OpenError>)>,
 }
 
 impl LogManager {
-    /// Restores deleted files in all directories concurrently. Logs that have all their records again take
-    /// new ones at once; for others see [`PartitionLog::has_holes`].
+    /// Restores externally deleted files in all log directories concurrently. A log that gets all its records back
+    /// accepts appends again immediately. Use [`PartitionLog::has_holes`] to find the logs that still lack records.
     pub async fn restore(&self) -> Vec<RestoredDirectory> {
         let mut results = Vec::new();
         for directory in &self.directories {

@@ -37,7 +37,8 @@ pub(super) struct Scrubbing {
 }
 
 impl LogManager {
-    /// Sets `log.scrub.bytes.per.second`, which is 0 (off) until then, and `log.scrub.interval.ms`.
+    /// Sets `log.scrub.bytes.per.second` and `log.scrub.interval.ms`. The scrubber is disabled until this is called
+    /// with a nonzero rate.
     pub fn configure_scrubber(&self, bytes_per_second: u64, interval: Duration) {
         let settings = Settings { bytes_per_second, interval };
         *self.logs.scrubbing.settings.lock() = settings;
@@ -96,10 +97,12 @@ impl Scrubber {
 
     /// Scrubs every log in the directory once. Returns false if interrupted.
     pub(super) fn pass(&self) -> bool {
-        // Only names are kept: the handle of a log that is deleted meanwhile would keep its files open.
+        // Collect partition names instead of log handles, because a handle would keep the files open if its log is
+        // deleted during the pass.
         let logs = self.logs.current.within(&self.directory).into_iter();
         let mut names: Vec<_> = logs.map(|log| log.topic_partition().clone()).collect();
-        // Progress is not stored, so a random order gives every log its turn across restarts.
+        // Shuffle the logs. Scrub progress is not persisted, so with a fixed order a broker that restarts often would
+        // never reach the last ones.
         if !crate::simulation::is_active() {
             names.shuffle(&mut rand::rng());
         }

@@ -46,7 +46,8 @@ impl LogManager {
         Self::start_with(config, failure).await
     }
 
-    /// Like [`Self::start`]. `with_logs` replaces `ballast_startup_failure` for directories that hold logs.
+    /// Like [`Self::start`], but takes a separate policy for log directories that already hold logs. If one of those
+    /// has no room for its ballast file, `with_logs` applies instead of `ballast_startup_failure`.
     ///
     /// # Errors
     /// As [`Self::start`].
@@ -183,7 +184,7 @@ fn give_up(double: &PartitionLog, used: &PartitionLog, maintenance: &Maintenance
     }
 }
 
-/// Does all `work` at the same time, and returns the results in its order.
+/// Runs each closure in `work` on its own thread, and returns the results in the same order.
 async fn each<T: Send + 'static>(
     work: impl Iterator<Item = impl FnOnce() -> T + Send + 'static>,
 ) -> Result<Vec<T>, StartError> {

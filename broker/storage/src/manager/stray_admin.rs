@@ -1,4 +1,5 @@
-//! Operations that turn a log into a stray, and that adopt or delete a stray.
+//! Admin operations on stray logs, which are on disk but belong to no replica: marking a log as stray, adopting it as
+//! a partition's log, and deleting it.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use crate::directory::{Access, LogDirectory, checkpoint};
 use crate::log::{LastStop, Log, OpenError, has_remote_records, partition_metadata};
 use crate::{DirectoryUnavailable, FileError, LogConfig, PartitionLog};
 
-/// The facts by which a local log is matched with the cluster metadata.
+/// The topic id and leader epoch that are used to match a local log against the cluster metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogIdentity {
     /// The id in its `partition.metadata`, if that is readable.
@@ -116,8 +117,8 @@ impl LogManager {
         self.with_stray(stray, |stray| has_remote_records(&stray.path)).await
     }
 
-    /// Makes a stray start at its first local record, so that it can get another topic id. Remote storage is not
-    /// changed.
+    /// Advances a stray log's start offset to its first local record. The log then no longer depends on remote
+    /// segments, which are keyed by topic id, so its topic id can be changed. Remote storage is not modified.
     ///
     /// # Errors
     /// When it cannot be opened or written.
@@ -201,7 +202,8 @@ impl LogManager {
             let last_stop = LastStop { clean: false, offsets: stray.offsets };
             match Log::open_replica(&stray.path, LogConfig::default(), last_stop, now_ms()) {
                 Ok(mut log) => work(&mut log).map(Ok),
-                // A stray that cannot be opened is no reason to take its log directory offline.
+                // Return the error as the inner result, so that an unreadable stray log does not take its log
+                // directory offline.
                 Err(error) => Ok(Err(error)),
             }
         };

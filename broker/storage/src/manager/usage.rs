@@ -26,7 +26,7 @@ pub struct LogUsage {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SegmentUsage {
-    /// From its base offset to that of the next segment.
+    /// The range from this segment's base offset to the next segment's base offset.
     pub offsets: Range<Offset>,
     /// The size of its records, which `retention.bytes` counts.
     pub size_bytes: u64,
@@ -57,8 +57,8 @@ impl PartitionLog {
         self.administer(|log| log.usage()).await
     }
 
-    /// The most record bytes that a saturated directory can copy out of a segment in order to delete the rest of
-    /// the segment.
+    /// The limit on splitting a segment in a full log directory: the most record bytes that can be copied out of the
+    /// segment so that the rest of it can be deleted.
     ///
     /// # Errors
     /// When its directory is offline or stalled.

@@ -1,4 +1,4 @@
-//! Whether a log has all the records that it ever acknowledged.
+//! Tracks whether a log may be missing acknowledged records, for example because its files were deleted externally.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use crate::directory::{Access, State};
 pub(crate) enum Condition {
     #[default]
     Whole,
-    /// Carries a description of the missing files.
+    /// Some of the log's files were deleted or replaced externally. The string describes which ones.
     Detached(Arc<str>),
     Behind,
 }
@@ -59,7 +59,7 @@ impl Partition {
 }
 
 impl PartitionLog {
-    /// Why the log takes no records, if it does not.
+    /// Returns the reason why the log cannot accept appends, or `None` if it can.
     #[must_use]
     pub fn unavailable(&self) -> Option<DirectoryUnavailable> {
         let place = self.at();
@@ -92,8 +92,8 @@ impl PartitionLog {
         !self.damage().is_empty()
     }
 
-    /// Truncates the log at its first damage, intact records after it included. The broker never does this:
-    /// it [repairs](Self::begin_repair) the damage.
+    /// Truncates the log at its first damaged range, which also discards any intact records after it. The broker
+    /// itself never calls this, and [repairs](Self::begin_repair) the range instead.
     ///
     /// # Errors
     /// When the log cannot be truncated.
@@ -104,7 +104,7 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Gives up all damaged records, without asking other replicas for them.
+    /// Permanently drops all damaged records, without trying to fetch them from other replicas.
     ///
     /// # Errors
     /// When a segment cannot be rewritten.

@@ -11,7 +11,7 @@ impl PartitionLog {
     /// Reads up to `max_bytes` of a slice of this log, after its first `skipped_bytes`.
     ///
     /// # Errors
-    /// When the file cannot be read; the inner error, when the log was truncated.
+    /// The outer error means that the file could not be read. The inner error means that the log was truncated.
     pub async fn read_part(
         &self,
         slice: &Slice,

@@ -6,7 +6,8 @@ use super::{PartitionError, PartitionLog, Records, StoredRecords};
 use crate::log::{AbortedTransaction, ReadError};
 
 impl PartitionLog {
-    /// As [`find`](Self::find), with the aborted transactions among the records.
+    /// Like [`find`](Self::find), but for `read_committed`: it also returns the aborted transactions that overlap the
+    /// records.
     ///
     /// # Errors
     /// As [`read`](Self::read), and when a transaction that is open at `from` may have ended in a damaged range.

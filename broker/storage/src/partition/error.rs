@@ -20,7 +20,7 @@ pub enum PartitionError {
     /// The batches are refused.
     #[error(transparent)]
     Append(AppendError),
-    /// There is nothing to read at that offset.
+    /// The read failed, for example because the offset is out of range or the records are damaged.
     #[error(transparent)]
     Read(ReadError),
 }
@@ -82,7 +82,7 @@ impl From<OpenError> for LogError {
     }
 }
 
-/// Corruption that cannot be repaired safely counts as a disk failure.
+/// Converts a failure to open a log into an I/O error. This includes corruption that cannot be repaired safely.
 impl From<OpenError> for FileError {
     fn from(error: OpenError) -> Self {
         match error {

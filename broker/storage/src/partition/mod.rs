@@ -45,9 +45,9 @@ use crate::log::{
     TimedOffset,
 };
 
-/// A partition's log. Cheap to clone. What may touch the disk is async: it runs on the threads of the log's
-/// directory, in the order of the calls, and waits without blocking a thread of the runtime while that
-/// directory is busy.
+/// A cheaply cloneable handle to a partition's log. Methods that may touch the disk are async and run on the log
+/// directory's I/O threads, so a busy disk never blocks the async runtime. Writes run in the order in which they were
+/// queued.
 #[derive(Clone, Debug)]
 pub struct PartitionLog(Arc<Handle>);
 
@@ -87,7 +87,7 @@ impl PartitionLog {
         }))
     }
 
-    /// The log in its current directory.
+    /// Returns the log's state in its current log directory. A move between directories replaces that state.
     pub(crate) fn place(&self) -> Arc<Partition> {
         Arc::clone(&self.at())
     }
@@ -167,8 +167,9 @@ impl PartitionLog {
         self.queue(access, work, |_| {}).await?.await
     }
 
-    /// Queues work that changes the log, in FIFO order, and returns a future for its result. `then` gets the
-    /// result first, on the I/O thread, even if the future is dropped.
+    /// Queues an operation that modifies the log, in FIFO order, and returns a future for its result. The callback
+    /// `then` is called with the result on the I/O thread before the future completes, even if the future was
+    /// dropped.
     async fn queue<T, E>(
         &self,
         access: Access,
@@ -194,13 +195,14 @@ impl PartitionLog {
             }
             drop((slot, move_guard));
             then(&result);
-            // The caller may have stopped waiting.
+            // Ignore a send error, which only means that the caller has stopped waiting.
             let _ = sender.send(result);
         }));
         Ok(Queued(receiver))
     }
 
-    /// Queues a read, which does not wait for writes. It may run more than once.
+    /// Runs `work` on a read thread, concurrently with writes. It is run again if a segment is split or the log is
+    /// moved during the read.
     async fn read_with<T: Send + 'static>(
         &self,
         work: impl Fn(&LogReader) -> Result<T, ReadError> + Clone + Send + 'static,
@@ -247,11 +249,12 @@ impl PartitionLog {
         directory.unless_stalled(receiver).await?.unwrap_or(Err(PartitionError::Closed))
     }
 
-    /// Appends batches as the leader: checks them as `origin` calls for, gives them offsets and stamps
-    /// `epoch`.
+    /// Appends batches as the leader: validates them according to their `origin`, assigns offsets, and sets their
+    /// leader epoch to `epoch`.
     ///
     /// # Errors
-    /// When a batch is refused, or the directory takes no appends. Then nothing of it is in the log.
+    /// When a batch is rejected, or the log directory does not accept appends. No part of that batch is left in the
+    /// log.
     pub async fn append_leader(
         &self,
         batches: impl Into<Incoming>,
@@ -261,11 +264,12 @@ impl PartitionLog {
         self.queue_leader(batches, epoch, origin, |_| {}).await?.await
     }
 
-    /// As [`append_leader`](Self::append_leader), but returns once the batches are queued, which fixes their
-    /// order. `then` gets the result first, on the I/O thread, and must not block.
+    /// Like [`append_leader`](Self::append_leader), but returns as soon as the batches are queued, which fixes their
+    /// order in the log. The callback `then` is called with the result on the I/O thread before the returned future
+    /// completes, and must not block.
     ///
     /// # Errors
-    /// When the directory takes no appends. The returned future has the other errors.
+    /// When the log directory does not accept appends. All other errors are reported by the returned future.
     pub async fn queue_leader(
         &self,
         batches: impl Into<Incoming>,
@@ -334,7 +338,8 @@ impl PartitionLog {
         upto: Offset,
         at_least_one: bool,
     ) -> Result<StoredRecords, PartitionError> {
-        // Below this size, copying costs less than another hand-off to an I/O thread.
+        // Results up to this size are read into memory, because the copy is cheaper than a second hand-off to an I/O
+        // thread for `sendfile`.
         const READ_MAX: usize = 64 << 10;
         let place = self.place();
         place.admit(Access::Administer)?;
@@ -358,7 +363,7 @@ impl PartitionLog {
         .await
     }
 
-    /// The first record from `timestamp_ms` on.
+    /// Finds the first record whose timestamp is at least `timestamp_ms`.
     ///
     /// # Errors
     /// When the log cannot be read.
@@ -415,7 +420,8 @@ impl PartitionLog {
         self.write(Access::Administer, move |log| Ok::<_, LogError>(producers(log))).await
     }
 
-    /// Truncates the log so that it ends at `offset`, or at the batch before it.
+    /// Truncates the log to `offset`, or to the start of the batch that contains it, and returns the new log end
+    /// offset.
     ///
     /// # Errors
     /// When its directory is offline.

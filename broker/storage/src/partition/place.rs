@@ -1,4 +1,4 @@
-//! A log in its directory, as the directory's own threads use it.
+//! The blocking interface to a partition's log, used by the threads of its log directory.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -15,12 +15,12 @@ use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, PlacementGuard};
 use crate::log::{Log, LogReader, ReadError};
 
-/// A log in its current directory.
+/// A partition's log in one particular log directory. A move to another directory creates a new `Partition`.
 #[derive(Debug)]
 pub(crate) struct Partition {
     pub(crate) directory: Arc<LogDirectory>,
-    /// Counts this log in its log directory. Released on close rather than on drop, because handles may outlive
-    /// the log.
+    /// Keeps this log in its log directory's partition count, which guides the placement of new logs. It is released
+    /// on close rather than on drop, because handles may outlive the log.
     placement_guard: Mutex<Option<PlacementGuard>>,
     pub(super) reader: LogReader,
     /// The log's writer; `None` once the log is deleted, moved or closed. Only the log directory's threads lock
@@ -28,11 +28,12 @@ pub(crate) struct Partition {
     log: Mutex<Option<Log>>,
     pub(super) queue: Queue,
     pub(super) condition: Kept,
-    /// Set before the files are removed, so that a reader can tell why one is missing.
+    /// Whether the log was deleted, moved or closed. It is set before the files are removed, so that a reader does
+    /// not mistake a missing file for a disk failure.
     is_closed: AtomicBool,
     /// The log's producer count, cached so that it can be read without the log's lock.
     pub(super) producer_count: AtomicUsize,
-    /// The last stable offset while a transaction holds it back, and when that was first seen.
+    /// The first offset of the oldest open transaction, and the time at which it was first seen to be the oldest.
     held_back: Mutex<Option<(Offset, Instant)>>,
 }
 
@@ -134,7 +135,7 @@ impl Partition {
         if is_due { self.flush().map(drop) } else { Ok(()) }
     }
 
-    /// Reads the log on the current thread, which is one of its directory's.
+    /// Runs a read on the current thread, which must be one of the log directory's threads.
     pub(crate) fn read<T>(
         &self,
         work: impl Fn(&LogReader) -> Result<T, ReadError>,

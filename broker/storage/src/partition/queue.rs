@@ -12,8 +12,8 @@ use crate::log::Log;
 /// A queued operation. It is passed `None` if the log was deleted or moved before it ran.
 pub(super) type Task = Box<dyn FnOnce(&Partition, Option<&mut Log>) + Send>;
 
-/// Operations are queued per log rather than in the thread pool. That keeps their order, avoids contention
-/// for the log's lock, and lets one job run several.
+/// A log's queue of pending operations. Queuing per log instead of in the thread pool preserves their order, avoids
+/// contention for the log's lock, and lets one pool job run several operations.
 #[derive(Default)]
 pub(super) struct Queue(Mutex<State>);
 
@@ -60,8 +60,8 @@ impl Partition {
         let tasks = std::mem::take(&mut self.queue.lock().waiting);
         let mut log = self.log();
         for task in tasks {
-            // A panic inside the log is handled elsewhere. This catches one in a callback, which must not
-            // stall the queue.
+            // Catch a panic in the task's completion callback, so that it cannot stall the queue. A panic in the log
+            // operation itself has already been caught inside the task.
             let work = AssertUnwindSafe(|| task(self, log.as_mut()));
             if std::panic::catch_unwind(work).is_err() {
                 tracing::error!(path = %self.directory.path.display(), "the callback of a log operation panicked");

@@ -15,7 +15,8 @@ impl<T> Future for Queued<T> {
     type Output = Result<T, PartitionError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        // Queued work is dropped without running when its directory closes.
+        // Report `Closed` if the sender was dropped, which happens when the log directory closes before the work has
+        // run.
         Poll::Ready(ready!(Pin::new(&mut self.0).poll(context)).unwrap_or(Err(PartitionError::Closed)))
     }
 }

@@ -32,8 +32,9 @@ impl PartitionLog {
         self.at().reader.damage()
     }
 
-    /// The damaged ranges in repair order. The last range comes first if there is no room to copy a segment: the
-    /// segment must then be split after the hole, which later damage in it would prevent.
+    /// Returns the damaged ranges in the order in which to repair them. If the disk has no room to copy a segment,
+    /// the last range comes first. Such a repair must split the segment after the damaged range, which is impossible
+    /// while the rest of the segment has damage too.
     #[must_use]
     pub fn damage_in_repair_order(&self) -> Vec<Damage> {
         let mut damage = self.damage();
@@ -58,7 +59,7 @@ impl PartitionLog {
         self.at().reader.mark_unrepairable(offsets)
     }
 
-    /// Starts to repair the first hole in `offsets`; `None` once the range is intact.
+    /// Starts repairing the first damaged range in `offsets`. Returns `None` if no damage is left there.
     ///
     /// # Errors
     /// When the directory is offline, or has no room for a new file.
@@ -94,8 +95,9 @@ impl PartitionLog {
         self.write(Access::Administer, |log| Ok::<_, FileError>(log.first_unsynced_hole())).await
     }
 
-    /// Truncates the log at `first_unsynced_hole`, as Kafka does, for a replica that has no other copy and has not
-    /// led since the power loss. Transactions that had ended after the hole get a new marker in `epoch`.
+    /// Truncates the log at the first range that a power loss destroyed, as Kafka does. Use this only for a
+    /// partition's sole replica, before it has led again. Transactions whose markers are truncated get new markers in
+    /// leader epoch `epoch`.
     ///
     /// # Errors
     /// When the log cannot be truncated.
@@ -152,7 +154,7 @@ impl PartitionLog {
 }
 
 impl Repair {
-    /// The offsets that are still needed.
+    /// The offsets that still have to be fetched for this repair.
     #[must_use]
     pub fn wanted(&self) -> Range<Offset> {
         self.patch.as_ref().map(Patch::wanted).unwrap_or_default()
@@ -164,8 +166,8 @@ impl Repair {
         self.patch.as_ref()?.usable_from(batches, committed)
     }
 
-    /// Adds batches that a replica with the high watermark `committed` returned for the first wanted offset.
-    /// Those that are damaged or of another history are ignored.
+    /// Adds batches that were fetched from another replica, starting at the first offset still needed. `committed` is
+    /// that replica's high watermark. Batches that are corrupt or diverge from this log are ignored.
     ///
     /// # Errors
     /// When they cannot be written.
@@ -188,7 +190,8 @@ impl Repair {
         self.write(move |patch| patch.drop_until(offset)).await
     }
 
-    /// Makes the repair part of the log. False if it is too incomplete, or the log changed meanwhile.
+    /// Installs the repaired records in the log. Returns false if they do not cover enough of the damaged range, or
+    /// the log has changed since the repair began.
     ///
     /// # Errors
     /// When the new segment cannot be written, or there is no room for it.
@@ -227,7 +230,8 @@ impl Repair {
         .await
     }
 
-    /// Runs a step on its own thread: copying a segment would block one of the directory's for too long.
+    /// Runs a repair step on a dedicated thread, because copying a segment would occupy one of the log directory's
+    /// I/O threads for too long.
     async fn run<T: Send + 'static>(
         &mut self,
         work: impl FnOnce(&Partition, &mut Patch) -> Result<T, PartitionError> + Send + 'static,

@@ -42,7 +42,8 @@ pub enum RepairError {
     /// No source that responded has the records.
     #[error("no reachable copy has the records")]
     NoCopy,
-    /// The range has too few offsets to abort every transaction whose marker it may have held.
+    /// The damaged range cannot be dropped safely. It may have held the markers of several transactions, and has too
+    /// few offsets to write an abort marker for each. Holds the number of transactions that would get none.
     #[error(
         "the damaged records may include the marker of any of several transactions, and {0} could not be aborted"
     )]
@@ -67,7 +68,7 @@ pub struct Prepared {
     suppliers: BTreeSet<usize>,
     /// For each source checked so far, whether it has the same record as this log right after the damaged range.
     confirmed: BTreeMap<usize, bool>,
-    /// The highest high watermark of the suppliers.
+    /// The largest high watermark among the sources that supplied records.
     committed: Offset,
     /// Why only part of the damaged range could be repaired, if so.
     shortfall: Option<RepairError>,
@@ -78,8 +79,8 @@ impl Prepared {
     /// ranges to `dropped`.
     ///
     /// # Errors
-    /// When the log cannot be written, or the patch is incomplete. A part is installed anyway, because another
-    /// replica may need exactly that part.
+    /// When the log cannot be written, or only part of the damaged range was repaired. A partial repair is still
+    /// installed, because another replica may need those records for its own repair.
     pub async fn install(mut self, dropped: &mut Vec<Range<Offset>>) -> Result<(), RepairError> {
         if self.repair.install().await? {
             dropped.append(&mut self.dropped);
@@ -94,13 +95,13 @@ impl<'a, S: Sources> Repairer<'a, S> {
         Self { log, sources: TrackedSources::new(sources), unsupplied, dropped: Vec::new() }
     }
 
-    /// The ranges that were given up so far.
+    /// The damaged offset ranges that this repair has permanently dropped so far.
     #[must_use]
     pub fn dropped(&self) -> &[Range<Offset>] {
         &self.dropped
     }
 
-    /// The indexes of the sources that could not say which records they have.
+    /// The indexes of the sources that could not be reached, and so may still have the damaged records.
     #[must_use]
     pub const fn unreachable(&self) -> &BTreeSet<usize> {
         &self.sources.unreachable
@@ -247,8 +248,8 @@ impl<'a, S: Sources> Repairer<'a, S> {
         Ok(has_grown)
     }
 
-    /// Records in the patch whether the source has the record after the hole, which proves that the two logs have
-    /// not diverged before it.
+    /// Checks whether the source has the same leader epoch as this log at the first offset after the damaged range,
+    /// and stores the result in the repair. A match proves that the two logs have not diverged before that offset.
     async fn confirm(&mut self, prepared: &mut Prepared, source: usize) -> Result<(), PartitionError> {
         if !prepared.confirmed.contains_key(&source) {
             let mut is_confirmed = false;

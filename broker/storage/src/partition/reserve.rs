@@ -1,4 +1,4 @@
-//! The operations that a log supports while its directory is saturated.
+//! The operations that a log supports while its log directory is saturated (out of disk space).
 
 use bytes::Bytes;
 use wire::batch::Batches;
@@ -11,14 +11,14 @@ use crate::directory::{Access, ReserveUse, State};
 use crate::log::{Appended, Incoming, Log, Origin};
 
 impl PartitionLog {
-    /// Whether the log's directory is saturated.
+    /// Whether the log's directory is saturated (out of disk space).
     #[must_use]
     pub fn is_saturated(&self) -> bool {
         self.at().directory.state() == State::Saturated
     }
 
-    /// Why the log cannot be read, if it cannot. Unlike [`unavailable`](Self::unavailable), it is `None` for
-    /// a log whose only fault is a saturated directory.
+    /// Returns the reason why the log cannot be read, or `None` if it can. Unlike [`unavailable`](Self::unavailable),
+    /// this ignores a full log directory, which still serves reads.
     #[must_use]
     pub fn unreadable(&self) -> Option<DirectoryUnavailable> {
         let place = self.at();
@@ -31,8 +31,8 @@ impl PartitionLog {
         self.unless_stalled(self.write(Access::Administer, find)).await.ok()?.ok()?
     }
 
-    /// As [`append_follower`](Self::append_follower), but a saturated directory takes the batches into its
-    /// reserve.
+    /// Like [`append_follower`](Self::append_follower), but if the log directory is full, the append may use the
+    /// directory's reserved space.
     ///
     /// # Errors
     /// As [`append_follower`](Self::append_follower), and when the reserve has no room for them.

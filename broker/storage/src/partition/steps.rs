@@ -1,4 +1,5 @@
-//! Work on a log in steps, each of which fits into the reserve of a saturated directory.
+//! Runs segment splits and compactions in steps that are small enough to fit into the reserved space of a full log
+//! directory.
 
 use super::Partition;
 use crate::FileError;
@@ -7,8 +8,8 @@ use crate::directory::Access;
 use crate::log::{CompactionError, Log, Split};
 
 impl Partition {
-    /// Splits a segment. False if that would take too much space, and `None` if it was interrupted. Its completed
-    /// steps stay.
+    /// Splits a segment in steps. Returns `Some(false)` if the split would need too much disk space, and `None` if it
+    /// was interrupted. Completed steps are not rolled back.
     pub(crate) fn split(&self, mut split: Split) -> Option<bool> {
         let stop = &self.directory.is_closing;
         let budget = self.directory.split_budget();
@@ -54,9 +55,9 @@ impl Partition {
         installed?.then_some(())
     }
 
-    /// Reads the log and writes new segments beside it. `None` when the directory is unavailable, or the log
-    /// was deleted or moved meanwhile: its files are gone then, and no disk has failed. An error means that
-    /// the log is damaged.
+    /// Runs `work`, which reads the log and writes new segment files, without locking the log's writer. Returns
+    /// `None` if the log directory is unavailable, or if the log was deleted or moved in the meantime, in which case
+    /// missing files do not count as a disk failure. An error means that the log is damaged.
     pub(crate) fn beside_writer<T>(
         &self,
         access: Access,

@@ -13,7 +13,7 @@ use crate::log::{History, LocalSegment, Log, LogReader, Producers};
 pub struct ProducerSnapshot(Producers);
 
 impl ProducerSnapshot {
-    /// The state of a log that knows no producer.
+    /// Returns a snapshot with no producers.
     #[must_use]
     pub fn empty() -> Self {
         Self(Producers::default())
@@ -46,7 +46,8 @@ impl PartitionLog {
         self.at().reader.local_segments()
     }
 
-    /// The end of the segments, from the one that holds `from` on, whose records are all before `time_ms`.
+    /// Skips the segments whose records are all older than `time_ms`, starting with the segment that holds `from`.
+    /// Returns the end offset of the last segment skipped, or `from` if none was.
     ///
     /// # Errors
     /// When the log cannot be read.
@@ -71,8 +72,9 @@ impl PartitionLog {
         self.on_read_thread(LogReader::sync).await
     }
 
-    /// Deletes the local records before `offset`, of which remote storage must have a verified copy. Does
-    /// nothing unless the last of them is still of `epoch`. `at_once` overrides `file.delete.delay.ms`.
+    /// Deletes the local records before `offset`. The caller must have verified their copy in remote storage. Does
+    /// nothing if the record just before `offset` no longer has the leader epoch `epoch`. With `at_once`, the files
+    /// are removed without waiting for `file.delete.delay.ms`.
     ///
     /// # Errors
     /// When the log lacks files, or its directory is offline.

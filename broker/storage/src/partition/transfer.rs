@@ -12,7 +12,7 @@ use super::{PartitionError, PartitionLog};
 use crate::log::{SendError, Slice};
 use crate::{DirectoryUnavailable, FileError};
 
-/// A part of what is sent.
+/// One part of a response: either buffers in memory or a range of a segment file.
 #[derive(Debug)]
 pub enum Piece {
     /// In memory.
@@ -37,7 +37,7 @@ impl Piece {
     }
 }
 
-/// Pieces that are sent in order, as the socket takes them.
+/// A response that is being sent. Its pieces are written in order, as the socket becomes writable.
 #[derive(Clone, Debug)]
 pub struct Transfer {
     pieces: Arc<[Piece]>,
@@ -77,7 +77,8 @@ impl Transfer {
     /// one directory are sent in one job, because each job wakes two threads.
     ///
     /// # Errors
-    /// When a file cannot be read; the inner error, when the socket failed or a log was truncated.
+    /// The outer error means that a file could not be read. The inner error means that the socket failed or a log was
+    /// truncated.
     pub async fn go_on(&mut self, socket: &Arc<OwnedFd>) -> Result<Result<(), SendError>, PartitionError> {
         let rest = self.pieces.get(self.cursor.pieces..).unwrap_or_default();
         let Some(log) = rest.iter().find_map(Piece::log).cloned() else {
@@ -123,8 +124,8 @@ impl Transfer {
         }))
     }
 
-    /// Sends on the current thread. `send_stored` sends a slice from a given position, or defers it to
-    /// another thread.
+    /// Sends pieces on the current thread. For each file slice it calls `send_stored` with the number of bytes
+    /// already sent. That callback returns `None` if the slice must be sent from another thread.
     fn send(
         &mut self,
         socket: &OwnedFd,
@@ -239,7 +240,8 @@ mod tests {
         for partition in 0..6 {
             logs.push(stored(&manager, partition).await);
         }
-        // The logs alternate between two directories. The swap makes some adjacent ones share a directory.
+        // The logs alternate between two directories. Swap two of them, so that the test also covers consecutive
+        // slices from the same directory.
         logs.swap(1, 2);
 
         let mut pieces = Vec::new();

@@ -30,8 +30,8 @@ impl History {
         entry.map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch)
     }
 
-    /// Whether the log has the record before `end`, and `epoch` wrote it. A log of which this is true has
-    /// the same records up to `end` as any other such log.
+    /// Whether the log contains the record just before `end`, and that record has the leader epoch `epoch`. Two logs
+    /// that both pass this check have identical records up to `end`.
     #[must_use]
     pub fn ends_with(&self, end: Offset, epoch: LeaderEpoch) -> bool {
         end <= self.end && self.epoch_at(end.plus(-1)) == epoch
@@ -41,7 +41,7 @@ impl History {
 /// A segment on the local disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalSegment {
-    /// From its base offset to that of the next segment.
+    /// The range from this segment's base offset to the next segment's base offset.
     pub offsets: Range<Offset>,
     /// The size of its records.
     pub size_bytes: u64,
@@ -81,8 +81,8 @@ impl LogReader {
         segments
     }
 
-    /// Starting at the segment that holds `from`, the end offset of the run of segments whose records are all
-    /// older than `time_ms`.
+    /// Skips the segments whose records are all older than `time_ms`, starting with the segment that holds `from`.
+    /// Returns the end offset of the last segment skipped, or `from` if none was.
     pub(crate) fn older_until(&self, from: Offset, time_ms: i64) -> Result<Offset, ReadError> {
         let mut end = from;
         for view in self.0.views_from(from) {

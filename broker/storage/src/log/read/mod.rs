@@ -50,7 +50,7 @@ pub enum ReadError {
     /// The records are damaged in this replica.
     #[error(transparent)]
     Damaged(#[from] Damage),
-    /// A batch that must be decoded cannot be.
+    /// The records of a batch could not be decoded.
     #[error(transparent)]
     Records(#[from] RecordError),
 }
@@ -68,7 +68,8 @@ impl LogReader {
         Self(shared)
     }
 
-    /// Repeats a read during which a segment was split, since it may have missed the batches that moved.
+    /// Runs `read`, and retries it if a segment was split in the meantime, because the read may have missed the
+    /// batches that moved to the new segment.
     pub(crate) fn consistently<T>(&self, read: impl Fn(&Self) -> T) -> T {
         loop {
             let before = self.0.split_count.load(Ordering::Acquire);
@@ -107,8 +108,8 @@ impl LogReader {
         high_watermark
     }
 
-    /// The first offset of a transaction that is undecided, or the high watermark: readers of committed
-    /// records stop there.
+    /// The last stable offset, where `read_committed` consumers stop: the first offset of the oldest undecided
+    /// transaction, or else the high watermark.
     #[must_use]
     pub fn last_stable_offset(&self) -> Offset {
         let view = self.0.read();
@@ -156,20 +157,22 @@ impl LogReader {
         self.0.damage_count.load(Ordering::Relaxed)
     }
 
-    /// Whether the damage changed since the last call.
+    /// Whether the list of damaged ranges has changed since the last call.
     pub(crate) fn take_damage_change(&self) -> bool {
         let changed = &self.0.has_damage_changed;
         changed.load(Ordering::Relaxed) && changed.swap(false, Ordering::AcqRel)
     }
 
-    /// Notes that no replica could supply `offsets`. True if that is new.
+    /// Marks the damaged range that overlaps `offsets` as unrepairable, because no replica could supply its records.
+    /// Returns true if the range was newly marked.
     pub(crate) fn mark_unrepairable(&self, offsets: &Range<Offset>) -> bool {
         let mut view = self.0.write();
         let damage = view.damage.0.iter_mut().find(|damage| overlap(&damage.offsets, offsets));
         damage.is_some_and(|damage| !std::mem::replace(&mut damage.is_unrepairable, true))
     }
 
-    /// Tolerates gaps between segments until the topic's settings are known.
+    /// Treats the log as compacted until the topic's configuration is known, so that offset gaps between segments are
+    /// not reported as lost records.
     pub(crate) fn assume_compacted(&self) {
         self.0.write().may_be_compacted = true;
     }
@@ -208,7 +211,7 @@ impl LogReader {
     /// [flush](super::Log::flush) is short.
     ///
     /// # Errors
-    /// When a sync fails. It must not be tried again.
+    /// When a sync fails. Do not retry it, because a second sync can succeed even though the data was lost.
     pub fn sync(&self) -> Result<(), ReadError> {
         let unsynced = {
             let view = self.0.read();
@@ -221,8 +224,9 @@ impl LogReader {
         Ok(unsynced.iter().try_for_each(|segment| segment.log.get()?.sync())?)
     }
 
-    /// The batches from the one that holds `from` up to `upto`, which must be the offset after a batch. They
-    /// exceed `max_bytes` only if the first batch alone does. The batches are verified, and end before any damage.
+    /// Locates the batches from the one that holds `from` up to `upto`, which must be a batch boundary. The result
+    /// exceeds `max_bytes` only if the first batch alone does. It contains only verified batches, and stops before
+    /// any damaged range.
     ///
     /// # Errors
     /// When `from` is not in the log, or it cannot be read.
@@ -282,7 +286,8 @@ impl LogReader {
         }
     }
 
-    /// Like [`Self::find_verified`], but uses the result of `read` if another reader has begun it.
+    /// Like [`Self::find_verified`], but shares the work between readers: if another reader has already started the
+    /// same `read`, waits for its result instead of checking the CRCs again.
     fn find_shared(
         &self,
         view: &SegmentView,
@@ -358,7 +363,8 @@ impl LogReader {
         Ok(slice)
     }
 
-    /// The result of [`read`](Self::read) if it is in the tail cache, or else nothing. It never blocks.
+    /// Like [`read`](Self::read), but reads only from the in-memory tail cache, so it never blocks on I/O. Returns
+    /// nothing on a cache miss.
     #[must_use]
     pub fn read_recent(
         &self,
@@ -374,8 +380,8 @@ impl LogReader {
         view.tail_cache.read(from, max_bytes, upto, at_least_one)
     }
 
-    /// If `slice` has brought a consumer up to `upto`, tells the tail cache to keep the next appends in memory.
-    /// Only followers read above the high watermark.
+    /// If `slice` has brought a consumer up to `upto`, tells the tail cache to keep the next appends in memory. A
+    /// read whose `upto` is above the high watermark comes from a follower, and is ignored.
     pub(crate) fn note_fetched(&self, slice: &Slice, upto: Offset) {
         let view = self.0.read();
         if slice.next_offset == Some(upto) && upto <= view.high_watermark {
@@ -383,7 +389,8 @@ impl LogReader {
         }
     }
 
-    /// Evicts batches that the tail cache holds for consumers, in case those have stopped fetching.
+    /// Evicts the batches that the tail cache holds for consumers, so that the memory is freed even if the consumers
+    /// have stopped fetching.
     pub(crate) fn sweep_tail_cache(&self) {
         self.0.write().tail_cache.sweep();
     }
@@ -391,8 +398,8 @@ impl LogReader {
     /// The aborted transactions that have records from `from` up to `upto`.
     ///
     /// # Errors
-    /// When an index cannot be read, or a transaction there may have its marker in a damaged range. That damage
-    /// is then reported from the transaction's first record on.
+    /// When an index cannot be read, or the marker of a transaction in the range may be among damaged records. In the
+    /// latter case, the reported damage starts at the transaction's first record.
     pub fn aborted_transactions(
         &self,
         from: Offset,
@@ -402,8 +409,9 @@ impl LogReader {
     }
 }
 
-/// The header of the batch that holds `from`. `None` if the read is small enough to verify, or the search would
-/// begin before the position `trusted_start`.
+/// Finds the header of the batch that holds `from`, for a large read that skips the CRC check. Returns `None` if the
+/// CRCs should be checked after all: the read is small, or the search would start before `trusted_start`, the file
+/// position where the recently verified batches begin.
 fn first_of_large_read(
     view: &SegmentView,
     from: Offset,

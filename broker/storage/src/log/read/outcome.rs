@@ -19,14 +19,14 @@ use crate::log::state::producers::{Producer, Producers};
 /// An upper bound on the size of a transaction marker batch, even one with a delete horizon.
 const MARKER_BYTES_MAX: usize = 128;
 
-/// The fate of a transaction within some unreadable offsets.
+/// What happened to a transaction that was open at the start of an unreadable offset range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     /// The transaction's marker is not in the unreadable range.
     Continues,
     /// The transaction committed, in the unreadable range or after it.
     Committed,
-    /// Its abort marker had this offset.
+    /// The transaction was aborted by a marker at this offset.
     Aborted(Offset),
     /// The producer's first marker after the unreadable range is an abort, so consumers skip the records in any
     /// case.
@@ -34,7 +34,7 @@ pub(crate) enum Outcome {
     Unknown,
 }
 
-/// A transaction that is open where a hole begins.
+/// A transaction that is open at the start of a damaged range, so its marker may have been lost.
 #[derive(Clone, Debug)]
 pub(crate) struct Interrupted {
     pub(crate) id: ProducerId,
@@ -155,7 +155,8 @@ impl Later {
     }
 }
 
-/// Reads the hole that holds `offset`, and the batches up to the next hole or the end of the segment.
+/// Classifies the bytes of the damaged range that holds `offset`, and finds the next data batch and marker of each
+/// producer in `open`. The search stops at the next damaged range or at the end of the segment.
 fn examine(
     view: &SegmentView,
     file: &DiskFile,

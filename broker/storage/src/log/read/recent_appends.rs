@@ -9,7 +9,7 @@ use super::verified_reads::VerifiedReads;
 
 /// An append counts as recent, and skips the CRC check on reads, for one to two of these periods.
 const PERIOD: Duration = Duration::from_millis(100);
-/// The longest time after a CRC check in which a batch is sent without another one.
+/// How long after its CRC check a batch may be sent without being checked again.
 pub(crate) const TRUSTED: Duration = PERIOD.saturating_mul(2);
 
 /// The batches whose CRC was checked within [`TRUSTED`].

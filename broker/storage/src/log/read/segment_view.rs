@@ -12,7 +12,7 @@ use crate::log::segment::Segment;
 use crate::log::segment::batches::{Bounds, Entry, Fault, Hole, overlap};
 use crate::log::state::damage::Damage;
 
-/// An intact batch with its position, or damage.
+/// Either an intact batch with its file position, or a damaged range.
 pub(crate) type Verified = Result<(u64, Batch), Damage>;
 
 #[derive(Clone, Debug)]
@@ -20,7 +20,8 @@ pub(crate) struct SegmentView {
     pub(crate) segment: Arc<Segment>,
     pub(crate) bounds: Bounds,
     pub(crate) cuts: u64,
-    /// Whether compaction can explain that the file ends before the segment's last offset.
+    /// Whether the log may be compacted. If so, a file that ends before the segment's last offset has not necessarily
+    /// lost records.
     pub(crate) may_be_compacted: bool,
     /// The log's truncation count when this view was taken; `None` if a truncation was in progress.
     generation: Option<u64>,
@@ -43,7 +44,8 @@ impl View {
 }
 
 impl Shared {
-    /// The segment that `offset` is in and those after it, each as it is when the iteration reaches it.
+    /// Iterates over the segments, starting with the one that holds `offset`. Each segment's view is taken only when
+    /// the iterator reaches it.
     pub(crate) fn views_from(&self, mut offset: Offset) -> impl Iterator<Item = SegmentView> {
         std::iter::from_fn(move || {
             let view = self.read();
@@ -98,7 +100,7 @@ impl SegmentView {
         })?
     }
 
-    /// Registers `hole` as damage, unless no record is missing because of it.
+    /// Adds the unreadable range `hole` to the log's list of damaged ranges, unless it cost the log no records.
     fn report(&self, shared: &Shared, hole: &Hole) -> Result<Option<Damage>, FileError> {
         let (is_known, is_current, start_offset) = {
             let view = shared.read();

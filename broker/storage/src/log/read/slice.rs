@@ -20,13 +20,14 @@ pub struct Slice {
     pub(in crate::log) segment: Option<Arc<Segment>>,
     /// The segment's truncation count when this slice was created.
     pub(in crate::log) cuts: u64,
-    /// How often the segment file had been found replaced when this slice was created.
+    /// The number of external replacements of the segment file that had been detected when this slice was created.
     pub(in crate::log) replacements: u64,
     pub(in crate::log) position: u64,
     pub(in crate::log) size_bytes: usize,
-    /// No batch from this offset on is transactional; `None` if none is.
+    /// An exclusive upper bound on the offsets of the slice's transactional batches, or `None` if it has no
+    /// transactional batch.
     pub(crate) transactional_end: Option<Offset>,
-    /// The offset after the last batch, if they were verified.
+    /// The offset after the last batch. It is set only if the read checked the batches' CRCs.
     pub(in crate::log) next_offset: Option<Offset>,
     /// The CRC-verified read that produced this slice, if other readers can reuse it, and the reader's upper
     /// offset limit.
@@ -66,22 +67,26 @@ impl Slice {
         self.size_bytes
     }
 
-    /// Claims the read-ahead after this slice, and returns the arguments for that [read](super::LogReader::read).
-    /// `None` if no read-ahead is needed.
+    /// Gives the caller the job of prefetching the batches after this slice, and returns the arguments to pass to
+    /// [`read`](super::LogReader::read). Returns `None` if no prefetch is needed, or another caller already has the
+    /// job.
     pub(crate) fn claim_read_ahead(&self) -> Option<(Offset, usize, Offset)> {
         let (read, upto) = self.shared.as_ref()?;
         Some((read.claim_read_ahead()?, read.max_bytes, *upto))
     }
 
-    /// Whether the batches may be [sent](Self::send) from their file. Otherwise they must be read.
+    /// Returns true if the batches may be [sent](Self::send) directly from their file with `sendfile`. Otherwise the
+    /// caller must read them into memory.
     pub(crate) fn begin_sending(&self) -> bool {
         self.segment.as_ref().is_some_and(|segment| segment.sending.begin())
     }
 
-    /// Sends the bytes after the first `sent` until the socket would block, and returns their number.
+    /// Sends the slice to `socket`, skipping the `sent` bytes that were already sent, until the socket would block.
+    /// Returns the number of bytes sent by this call.
     ///
     /// # Errors
-    /// When the file cannot be read; the inner error, when the socket failed or the log was truncated.
+    /// The outer error means that the file could not be read. The inner error means that the socket failed or the log
+    /// was truncated.
     pub fn send(&self, socket: impl AsFd, sent: usize) -> Result<Result<usize, SendError>, FileError> {
         let Some(segment) = &self.segment else { return Ok(Ok(0)) };
         let file = segment.log.get()?;
@@ -133,7 +138,8 @@ impl Slice {
         Ok(Ok((at - self.position) as usize - sent))
     }
 
-    /// Reads the whole batches into memory. The result is empty if the log was truncated meanwhile.
+    /// Reads the slice into memory, omitting an incomplete last batch. The result is empty if the log has been
+    /// truncated since the slice was created.
     ///
     /// # Errors
     /// When the file cannot be read.

@@ -23,21 +23,24 @@ const KEPT_FOR_CONSUMERS_BYTES_MAX: usize = 4 << 20;
 
 static KEPT_BYTES: AtomicUsize = AtomicUsize::new(0);
 
-/// Lowers the limit on the memory in which all logs of the process keep their last records, which is 64 MiB at first.
+/// Lowers the limit on the total memory that the logs of this process use to cache their newest records. The initial
+/// limit is 64 MiB.
 pub fn limit_tail_caches(bytes: usize) {
     KEPT_BYTES_MAX.fetch_min(bytes, Ordering::Relaxed);
 }
 
-/// The appends that a reader may ask for next.
+/// An in-memory cache of a log's most recent appends, for followers and caught-up consumers.
 #[derive(Debug, Default)]
 pub(crate) struct TailCache {
     appends: VecDeque<Append>,
     /// The number of appends that are below the high watermark, and their size.
     committed: usize,
     committed_bytes: usize,
-    /// Set by a read above the high watermark, and cleared by an append that nobody has read.
+    /// Whether to cache appends for followers. It is set by a read above the high watermark, and cleared when the
+    /// high watermark passes a cached append that was never read.
     is_followed: AtomicBool,
-    /// Set by a consumer that has caught up, and cleared by [`release_committed`](Self::release_committed).
+    /// Whether to cache appends for consumers. It is set when a consumer catches up, and cleared by
+    /// [`release_committed`](Self::release_committed).
     is_consumed: AtomicBool,
     /// Whether a consumer has read since the last [`sweep`](Self::sweep).
     was_consumed_recently: AtomicBool,
@@ -62,7 +65,8 @@ impl Drop for Append {
 }
 
 impl Append {
-    /// Keeps the batches of a request whose buffer has `held_bytes`; `None` if that exceeds a limit.
+    /// Creates a cache entry for `batches`, which arrived in a request buffer of `held_bytes` bytes. Returns `None`
+    /// if caching them would exceed a size limit.
     pub(crate) fn new(batches: &[Batch], held_bytes: usize) -> Option<Self> {
         let size_bytes: usize = batches.iter().map(|batch| batch.bytes.len()).sum();
         let first = batches.first()?;
@@ -106,7 +110,7 @@ fn copy(batches: &[Batch], size_bytes: usize) -> Option<Bytes> {
 }
 
 impl TailCache {
-    /// Whether a reader is expected for the next append, which has `size_bytes`.
+    /// Whether an append of `size_bytes` is worth caching, because a follower or consumer is expected to fetch it.
     pub(crate) fn wants(&self, size_bytes: usize) -> bool {
         self.is_followed.load(Ordering::Relaxed) || self.keeps_committed(size_bytes)
     }

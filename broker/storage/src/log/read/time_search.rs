@@ -22,8 +22,9 @@ pub struct TimedOffset {
 }
 
 impl TimedOffset {
-    /// The first record of `batch` within `offsets` whose time is `wanted`. As in Kafka, markers count. The batch
-    /// is decompressed as a stream, and only if its latest time is wanted.
+    /// Finds the first record of `batch` within `offsets` whose timestamp satisfies `wanted`. As in Kafka,
+    /// transaction markers can match too. The batch is decompressed as a stream, and only if its max timestamp
+    /// satisfies `wanted`.
     ///
     /// # Errors
     /// When the records cannot be decoded.
@@ -67,7 +68,7 @@ impl TimedOffset {
 }
 
 impl LogReader {
-    /// The first record from `timestamp_ms` on.
+    /// Finds the first record whose timestamp is at least `timestamp_ms`.
     ///
     /// # Errors
     /// When the log cannot be read.
@@ -94,14 +95,14 @@ impl LogReader {
         Ok(None)
     }
 
-    /// Whether the segment may have lost trailing records at or after `timestamp_ms`, although all its remaining
-    /// batches are older.
+    /// Whether records lost from the end of this segment, if any, could have had a timestamp of `timestamp_ms` or
+    /// later. The next segment's largest timestamp serves as the upper bound.
     fn may_end_later(&self, view: &SegmentView, timestamp_ms: i64) -> Result<bool, FileError> {
         let Some(next) = self.0.views_from(view.bounds.offsets.end).next() else { return Ok(true) };
         Ok(next.segment.latest_time()?.is_none_or(|latest| latest.timestamp_ms >= timestamp_ms))
     }
 
-    /// The record with the latest time, the first if there are several.
+    /// Finds the record with the largest timestamp. If several records share it, returns the first.
     ///
     /// # Errors
     /// When the log cannot be read.
@@ -118,11 +119,12 @@ impl LogReader {
             }
         }
         let Some((segment, timestamp_ms)) = latest else { return Ok(None) };
-        // As in Kafka, the record may be before the log start offset.
+        // Search the whole segment. As in Kafka, this may return a record below the log start offset.
         self.search(&segment, segment.bounds.offsets.start, Offset(0), |time| time == timestamp_ms)
     }
 
-    /// The first record from `start_offset` on whose time is `wanted`, in the batch at `near` or after it.
+    /// Scans the segment from the batch that holds `near`, and returns the first record at or after `start_offset`
+    /// whose timestamp satisfies `wanted`.
     fn search(
         &self,
         view: &SegmentView,

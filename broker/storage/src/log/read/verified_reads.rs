@@ -28,13 +28,14 @@ pub(crate) struct Read {
     from: Offset,
     pub(crate) max_bytes: usize,
     began: Instant,
-    /// The result, set by the first reader while the others wait. `None` unless more batches follow those read.
+    /// The result, which the first reader sets while concurrent readers wait. It is `None` if it cannot be shared,
+    /// for example because the read reached the end of the available batches.
     pub(crate) found: OnceLock<Option<Found>>,
     /// Whether this read starts where a recent read ended, and no read-ahead has been started for it yet.
     may_read_ahead: AtomicBool,
 }
 
-/// The batches of a read.
+/// The location in the segment file of the batches that a read returned.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Found {
     pub(crate) position: u64,

@@ -16,17 +16,17 @@ use crate::log::state::transactions::Transactions;
 /// A log's checkpointed offsets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Offsets {
-    /// Everything before it survives a crash: `recovery-point-offset-checkpoint`.
+    /// The offset up to which the log is synced to disk, as stored in `recovery-point-offset-checkpoint`.
     pub recovery_point: Offset,
     /// The first record that can be read: `log-start-offset-checkpoint`.
     pub start: Offset,
-    /// The end of what every in-sync replica has: `replication-offset-checkpoint`.
+    /// The offset up to which every in-sync replica has the log, as stored in `replication-offset-checkpoint`.
     pub high_watermark: Offset,
     /// The offset up to which the log is compacted: `cleaner-offset-checkpoint`.
     pub first_dirty: Offset,
 }
 
-/// The view and its lock, which is never held during I/O.
+/// The state that a log's writer shares with its readers. The lock on `view` is never held during I/O.
 #[derive(Debug)]
 pub(crate) struct Shared {
     view: RwLock<View>,
@@ -34,7 +34,8 @@ pub(crate) struct Shared {
     pub(crate) has_damage_changed: AtomicBool,
     /// The number of damaged ranges found since the log was opened.
     pub(crate) damage_count: AtomicU64,
-    /// The number of times that batches moved to a new segment.
+    /// The number of segment splits, each of which moves batches to a new segment. A reader retries if it changes
+    /// during a read.
     pub(crate) split_count: AtomicU64,
     /// The number of copies of this log in progress. While nonzero, compaction keeps tombstones and transaction
     /// markers.
@@ -65,10 +66,11 @@ pub(crate) struct View {
     pub(crate) may_be_compacted: bool,
     /// Up to this offset, gaps between segments are intentional and do not count as lost records.
     pub(crate) gaps_until: Offset,
-    /// Counts truncations, so that a reader can tell a concurrent one from damage.
+    /// The number of truncations so far. Readers check it to avoid mistaking a concurrent truncation for corruption.
     pub(crate) generation: u64,
     pub(crate) is_truncating: bool,
-    /// Whether the producer snapshot that follows the remote records may be missing, as on a full disk.
+    /// Whether the producer snapshot at the local log start offset of a tiered log may be missing, for example
+    /// because the disk was too full to write it.
     pub(crate) lacks_start_snapshot: bool,
 }
 
@@ -84,7 +86,8 @@ impl Shared {
         }
     }
 
-    /// Registers damage and logs it if it is new. Returns it with the state of its repair.
+    /// Adds `damage` to the list of damaged ranges, and logs it if it is new. Returns the range with its current
+    /// repair status.
     pub(crate) fn report(&self, damage: Damage) -> Damage {
         if self.write().damage.add(damage.clone()) {
             damage.log();
@@ -103,7 +106,7 @@ impl Shared {
         self.view.read()
     }
 
-    /// Takes over the view of `other`.
+    /// Swaps in the state of `other`. Reads in progress treat the swap as a truncation.
     pub(crate) fn replace(&self, other: &Self) {
         let mut view = self.write();
         let mut other = other.write();

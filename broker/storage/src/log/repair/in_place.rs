@@ -1,5 +1,5 @@
-//! Installs a patch (the replacement for a hole, or damaged range) when there is no room to copy its whole
-//! segment.
+//! Installs a patch (the batches that replace a hole, which is a damaged range) when the disk has no room for a copy
+//! of the whole segment.
 //!
 //! A split moves the batches after the hole into new segments, so that the hole ends its file. The patch then
 //! becomes a segment of its own, and the old file is truncated where the hole begins.

@@ -22,8 +22,8 @@ use crate::log::state::producers::{Producers, SMALL_SNAPSHOT_BYTES};
 use crate::log::{Log, io};
 
 impl Log {
-    /// Starts a patch for the first unreadable range in `offsets`. If there is none, `offsets` no longer counts as
-    /// damaged.
+    /// Starts a patch (a file of replacement batches) for the first unreadable range in `offsets`. If all of
+    /// `offsets` is readable, removes it from the damage list instead.
     pub(crate) fn begin_patch(
         &mut self,
         offsets: &Range<Offset>,
@@ -72,7 +72,8 @@ impl Log {
         })
     }
 
-    /// Puts a finished patch into the log. False if the log changed meanwhile, and nothing was done.
+    /// Installs the finished replacement batches in the log. Returns false, and does nothing, if the log has changed
+    /// since the patch was started.
     pub(crate) fn install_patch(&mut self, patch: &mut Patch) -> Result<bool, FileError> {
         self.check_writable()?;
         let is_current = {
@@ -132,7 +133,7 @@ impl Log {
         }
         new.transactions.insert_into_file(&patch.aborted)?;
         new.sync_indexes()?;
-        // This also syncs the directory.
+        // Saving the leader epochs also syncs the directory, which makes the file changes above durable.
         self.save_epochs()
     }
 
@@ -213,7 +214,7 @@ impl Log {
     }
 }
 
-/// The base offset of the first batch from `from` on, unless a hole comes first.
+/// The base offset of the first batch from `from` on, or `None` if a damaged range comes first.
 fn first_batch(shared: &Shared, from: Offset) -> Result<Option<Offset>, FileError> {
     for view in shared.views_from(from) {
         let found = view.visit(shared, from, |verified| {

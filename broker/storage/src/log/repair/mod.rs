@@ -59,7 +59,7 @@ pub(crate) struct Patch {
     next_offset: Offset,
     runs: EpochRuns,
     records: u64,
-    /// The transactions that new markers abort.
+    /// The transactions aborted by the replacement markers that this repair wrote.
     aborted: Vec<AbortedTransaction>,
     /// Whether the batches fetched from the source replica have offset gaps between them.
     has_gap: bool,
@@ -71,7 +71,7 @@ pub(crate) struct Patch {
     has_transactional_batch: bool,
     /// False if the patch only rewrites a segment, and leaves its damaged ranges as they are.
     repairs: bool,
-    /// Set once the file is complete and synced.
+    /// The index entries of the new segment file. They are set once the file is complete and synced.
     indexer: Option<Indexer>,
 }
 
@@ -88,7 +88,8 @@ fn retain(batch: &Batch, keeps: impl Fn(KeyedRecord<'_>) -> bool) -> Option<Byte
 }
 
 impl Patch {
-    /// The offsets that are still needed. A hole at the end of a file is patched one segment at a time.
+    /// The offsets that still have to be fetched for this repair. If the damage is at the end of a file, the range is
+    /// empty once the patch reaches its size limit, and a later patch repairs the rest.
     pub(crate) fn wanted(&self) -> Range<Offset> {
         let from = self.next_offset.max(self.shared.read().start_offset);
         let has_many_keys = self.old.may_be_compacted && self.records >= RECORDS_MAX;
@@ -96,15 +97,15 @@ impl Patch {
         from..if is_full { from } else { self.hole.offsets.end }
     }
 
-    /// Whether the patch covers the whole damaged range. A partial patch suffices at the end of a file, where the
-    /// remaining offsets are still detected as missing.
+    /// Whether the patch has enough batches to be installed. It must cover the whole damaged range, unless that range
+    /// is at the end of a file, where the remaining offsets are still detected as missing.
     pub(crate) fn is_installable(&self) -> bool {
         self.next_offset == self.hole.offsets.end
             || self.next_offset > self.hole.offsets.start && self.hole.bytes.end == self.old.bounds.size_bytes
     }
 
-    /// Adds the batches that another replica returned for [`wanted`](Self::wanted), as far as they belong
-    /// here.
+    /// Appends the batches that another replica returned for the [`wanted`](Self::wanted) range. Stops at the first
+    /// batch that is corrupt, lies outside that range, or diverges from this log.
     pub(crate) fn add(&mut self, batches: Bytes, committed: Offset) -> Result<(), FileError> {
         for batch in Batches::new(batches).map_while(Result::ok) {
             let header = &batch.header;
@@ -156,14 +157,15 @@ impl Patch {
         self.old.may_be_compacted || self.is_source_confirmed && was_unsynced()
     }
 
-    /// The base offset of the first of `batches`, if it is intact and of this log's history.
+    /// Returns the base offset of the first of `batches`, if that batch passes its CRC check and does not diverge
+    /// from this log.
     pub(crate) fn usable_from(&self, mut batches: Bytes, committed: Offset) -> Option<Offset> {
         let batch = Batch::split_from(&mut batches).ok()?;
         (batch.verify_crc().is_ok() && self.is_ours(&batch.header, committed))
             .then_some(batch.header.base_offset)
     }
 
-    /// The free space that the copy of the old segment takes.
+    /// The free disk space needed to copy the old segment.
     pub(crate) fn needed_bytes(&self) -> u64 {
         if self.hole.bytes.is_empty() { 0 } else { self.old.bounds.size_bytes }
     }
@@ -223,8 +225,9 @@ impl Patch {
         self.shared.read().transactions.open().collect()
     }
 
-    /// The number of transactions of unknown outcome that [`drop_until`](Self::drop_until) could not abort. With
-    /// `may_stay_open`, those that no later marker ends do not count.
+    /// Counts the transactions of unknown outcome that [`drop_until`](Self::drop_until) could not abort, because the
+    /// dropped range has no offset left for their markers. With `may_stay_open`, transactions that are still open at
+    /// the end of the log are not counted.
     pub(crate) fn undecidable(&self, offset: Offset, may_stay_open: bool) -> Result<usize, FileError> {
         let open = if may_stay_open { self.open_at_end() } else { Vec::new() };
         Ok(self
@@ -235,14 +238,15 @@ impl Patch {
             .count())
     }
 
-    /// Drops the records before `offset`. Transactions that may have ended among them get a new marker.
+    /// Gives up on the damaged records before `offset`, and covers their offsets with empty batches. A transaction
+    /// whose marker may have been among those records gets a new marker.
     pub(crate) fn drop_until(&mut self, offset: Offset) -> Result<(), FileError> {
         self.has_dropped |= offset.0 - self.next_offset.0 > 1;
         self.write_markers(self.plan_markers(offset)?)?;
         self.fill(offset.min(self.hole.offsets.end), NO_TIMESTAMP)
     }
 
-    /// Writes the markers, and drops the records before each marker.
+    /// Writes the replacement transaction markers, and covers the offsets before each marker with empty batches.
     fn write_markers(&mut self, markers: Markers) -> Result<(), FileError> {
         for (last_offset, (transaction, commits)) in markers.by_offset {
             self.fill(last_offset, NO_TIMESTAMP)?;
@@ -293,7 +297,8 @@ impl Patch {
         for_each_batch(&self.file, self.prefix_bytes()..self.position, self.hole.offsets.start, work)
     }
 
-    /// Rewrites the batches so far with `change`, which returns `None` to keep a batch unchanged.
+    /// Rewrites the patch by passing each of its batches to `change`, which returns a replacement, or `None` to keep
+    /// the batch.
     fn rewrite(&mut self, change: impl Fn(&Self, &Batch) -> Option<Bytes>) -> Result<(), FileError> {
         let new = temporary_file(self.old.segment.log.folder(), self.base_offset)?;
         let old = std::mem::replace(&mut self.file, new);
@@ -373,7 +378,8 @@ impl Patch {
     }
 }
 
-/// Visits the batches that a patch has written to `bytes` of its file, which begin at `offset` or later.
+/// Calls `work` on each batch in the byte range `bytes` of a patch file. The first batch must start at or after
+/// `offset`.
 fn for_each_batch(
     file: &DiskFile,
     bytes: Range<u64>,

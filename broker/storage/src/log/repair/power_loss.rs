@@ -1,4 +1,5 @@
-//! Detects unsynced ranges that a power loss destroyed, and truncates a partition's only replica at the first one.
+//! Detects unsynced records that a power loss destroyed. If this is the partition's only replica, the log is
+//! truncated at the first destroyed range.
 
 use std::collections::HashMap;
 use std::io::IoSlice;
@@ -25,11 +26,12 @@ const COPY_BYTES: usize = 1 << 20;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Truncated {
-    /// Its offsets, which new records will reuse.
+    /// The offsets that were removed. New records will reuse them.
     pub offsets: Range<Offset>,
-    /// The file that keeps its bytes, if there was room for one.
+    /// The file in which the removed bytes were saved, if the disk had room for it.
     pub kept_in: Option<PathBuf>,
-    /// The markers that were appended afterwards: each one's producer, and whether it commits.
+    /// The transaction markers that were appended after the truncation, as pairs of producer id and whether the
+    /// marker is a commit.
     pub markers: Vec<(ProducerId, bool)>,
 }
 
@@ -96,8 +98,8 @@ impl Log {
         Ok(Some(Truncated { offsets: end..old_end, kept_in, markers }))
     }
 
-    /// The transactions that are open before the hole at `offset` and may have ended since, and whether each is
-    /// known to have committed.
+    /// Returns the transactions whose markers a truncation at the damaged `offset` may remove. Each is paired with
+    /// true if it is known to have committed.
     fn ended_from(&self, offset: Offset) -> Result<Vec<(Interrupted, bool)>, FileError> {
         let view = self.shared.read().view_at(offset);
         let Some(hole) = self.shared.read().damage.find(&(offset..offset.plus(1))).cloned() else {
@@ -107,7 +109,8 @@ impl Log {
         let aborts = aborted::recorded(&self.shared, &view)?;
         let open = outcome::interrupted(&self.shared, &view, &hole.offsets, &producers, &aborts)?;
 
-        // Each producer's next marker, and whether it commits with no other hole before it.
+        // Find each producer's first marker after the damaged range. Count it as a commit only if no further damaged
+        // range precedes it, because that range could hide an abort.
         let mut next = HashMap::new();
         let mut is_contiguous = hole.offsets.end < view.bounds.offsets.end;
         for view in self.shared.views_from(offset).take_while(|_| !open.is_empty()) {

@@ -1,9 +1,9 @@
 //! Before a damaged range is repaired from another replica, removes the earlier records that this other replica
 //! has compacted away.
 //!
-//! A replica that compacts earlier has dropped tombstones and markers that older records here still need.
-//! Those records are removed first, segment by segment from the log's start, so that the log is sound after
-//! each step.
+//! If the other replica is further ahead in compaction, it may have dropped tombstones and transaction markers that
+//! still apply to older records in this log. Those older records are removed before the repair, one segment at a time
+//! from the start of the log, so that the log is consistent after each step.
 
 use std::collections::HashSet;
 use std::ops::{ControlFlow, Range};
@@ -20,13 +20,13 @@ use crate::log::segment::batches::{BatchIter, Entry, Fault, Hole};
 use crate::log::segment::records::INFLATED_BYTES_MAX;
 use crate::log::write::filler;
 
-/// The records that another replica has, or may have, among some offsets of one segment.
+/// Tracks which records in an offset range of one local segment have survived compaction on another replica.
 #[derive(Clone, Debug)]
 pub(crate) struct Remaining {
     pub(crate) offsets: Range<Offset>,
-    /// Ordered and disjoint.
+    /// The offset ranges to keep, sorted and disjoint.
     kept: Vec<Range<Offset>>,
-    /// The base offsets of its transactional batches without records.
+    /// The base offsets of the other replica's transactional batches that compaction has emptied.
     emptied: HashSet<Offset>,
 }
 
@@ -52,7 +52,8 @@ impl Remaining {
         self.keep(header.base_offset..header.next_offset());
     }
 
-    /// Marks the next offsets as retained: the replica has them, or their state there is unknown.
+    /// Marks `offsets` as to be kept, because the other replica still has those records or may have them. Ranges must
+    /// be added in ascending order.
     pub(crate) fn keep(&mut self, offsets: Range<Offset>) {
         match self.kept.last_mut() {
             Some(last) if last.end >= offsets.start => last.end = last.end.max(offsets.end),
@@ -65,8 +66,9 @@ impl Remaining {
         !self.offsets.contains(&offset) || next.is_some_and(|kept| kept.start <= offset)
     }
 
-    /// The batch without the records that are gone; `None` if it stays as it is. Markers and plain tombstones
-    /// stay, since the records that they apply to may be in a range whose state on the replica is unknown.
+    /// Returns the batch without the records that the other replica has compacted away, or `None` if nothing changes.
+    /// Transaction markers and non-transactional tombstones are always kept, because this log may still hold records
+    /// that they apply to.
     fn apply(&self, batch: &Batch) -> Option<Bytes> {
         let header: &BatchHeader = &batch.header;
         let is_transactional = header.attributes.is_transactional();
@@ -138,7 +140,8 @@ impl Patch {
         clipped.take_while(|offsets| !offsets.is_empty()).collect()
     }
 
-    /// Copies the segment without the records that are not `remaining`. Its holes are copied as they are.
+    /// Copies the segment, keeping only the records that the other replica still has according to `remaining`.
+    /// Damaged ranges are copied unchanged.
     pub(crate) fn prune(&mut self, remaining: &Remaining) -> Result<(), FileError> {
         let old = self.old.clone();
         let records = old.segment.log.get()?;

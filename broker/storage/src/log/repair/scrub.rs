@@ -14,13 +14,13 @@ use crate::log::segment::indexer::Indexer;
 use crate::log::state::producers::Producers;
 use crate::log::{Log, LogConfig};
 
-/// A segment that was read to its end.
+/// The result of scrubbing (reading and verifying) one segment.
 #[derive(Debug)]
 pub(crate) struct Scrubbed {
     view: SegmentView,
-    /// The right indexes, if the stored ones are wrong.
+    /// The rebuilt index entries, if the index files on disk are wrong.
     indexer: Option<Indexer>,
-    /// The producer state at its end; `None` if the scrub was interrupted.
+    /// The producer state at the end of the segment, or `None` if the scrub was interrupted.
     producers: Option<Producers>,
 }
 
@@ -66,8 +66,8 @@ impl LogReader {
 }
 
 impl Log {
-    /// Rewrites the derived files that a scrub found wrong. A damaged log keeps its files, since they show what
-    /// was lost.
+    /// Rewrites the indexes and other derived files that a scrub found to be wrong. In a damaged log they are left
+    /// unchanged, because they are the evidence of which records were lost.
     pub(crate) fn rebuild_derived(&mut self, scrubbed: &mut Scrubbed) -> Result<(), FileError> {
         let segment = &scrubbed.view.segment;
         let end_offset = scrubbed.end_offset();

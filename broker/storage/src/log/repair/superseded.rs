@@ -1,9 +1,9 @@
 //! Filters the batches fetched for a repair (the patch), removing records that this log had already compacted
 //! away.
 //!
-//! A replica that compacts later still has records whose tombstones or abort markers are gone here. Copying
-//! them would resurrect them permanently. So the patch is compacted against the records that follow it, here
-//! and at its source, up to the offset that compaction has reached here.
+//! If the source replica is behind in compaction, it may still have records whose tombstones or abort markers this
+//! log has already dropped. Copying those records would resurrect them permanently. The fetched batches are therefore
+//! compacted against the later records of both replicas, up to the offset to which this log is compacted.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
@@ -21,11 +21,13 @@ use crate::log::write::filler;
 /// Tracks which of the records fetched for a repair are superseded by later records with the same key.
 #[derive(Debug)]
 pub(crate) struct Superseded {
-    /// The patch's keys, each with the latest offset that has it.
+    /// The keys of the records fetched for the repair, each with the latest offset at which it was seen.
     keys: Keys,
-    /// Only committed records before this offset supersede others.
+    /// The offset up to which this log is compacted. A record supersedes earlier ones only if it is committed and
+    /// lies before this offset.
     cleaned_end: Offset,
-    /// The keys of open transactions in the batches that are being read, with their offsets.
+    /// The keys and offsets written by each producer's open transaction. They supersede earlier records only once the
+    /// commit marker is read.
     uncommitted: HashMap<ProducerId, Vec<(Bytes, Offset)>>,
     /// The base offsets of the patch's transactional batches whose marker was not read yet.
     undecided: HashMap<ProducerId, Vec<Offset>>,
@@ -79,8 +81,9 @@ impl Superseded {
 }
 
 impl Patch {
-    /// Starts the search for superseded records in the patch, by scanning this log. `None` if this log cannot have
-    /// compacted any of the patch's records. Records before `committed` are committed.
+    /// Scans this log for records that supersede the records fetched for the repair. Returns `None` if local
+    /// compaction has not reached the damaged range. `committed` is an offset up to which the partition is known to
+    /// be committed.
     pub(crate) fn find_superseded(&self, committed: Offset) -> Result<Option<Superseded>, FileError> {
         let cleaned_end = self.cleaned_end(committed)?;
         if cleaned_end <= self.hole.offsets.start {
@@ -127,7 +130,7 @@ impl Patch {
         })
     }
 
-    /// Writes the patch again without the records that were `found`.
+    /// Rewrites the fetched batches without the records that `found` lists as superseded.
     pub(crate) fn remove_superseded(&mut self, found: &Superseded) -> Result<(), FileError> {
         self.rewrite(|patch, batch| {
             let header = &batch.header;
@@ -153,7 +156,8 @@ impl Patch {
         is_readable && offset < found.cleaned_end && !found.own_markers.contains(&offset)
     }
 
-    /// The offset up to which this log was compacted, or copied from one that was.
+    /// The offset up to which this log is compacted. This includes compaction that another replica did before this
+    /// log replicated its batches.
     fn cleaned_end(&self, committed: Offset) -> Result<Offset, FileError> {
         let (first_dirty, gaps_until, committed) = {
             let view = self.shared.read();
@@ -168,7 +172,8 @@ impl Patch {
         self.visit_rest(|batch| {
             let Some(Batch { header, .. }) = batch else { return next_offset = None };
             let follows_gap = next_offset.is_some_and(|next| next < header.base_offset);
-            // An offset gap at a segment boundary does not prove that the log was compacted.
+            // Unless the topic is compacted, ignore an offset gap at a segment boundary, because it can have causes
+            // other than compaction.
             let begins_segment =
                 || self.shared.read().segment_at(header.base_offset).0.base_offset == header.base_offset;
             if filler::is_compacted(header) || header.delete_horizon_ms().is_some() {
@@ -181,7 +186,8 @@ impl Patch {
         Ok(end.min(committed).max(first_dirty))
     }
 
-    /// Visits this log's batches after the hole, and `None` for each damaged range.
+    /// Calls `visitor` with each of this log's batches after the range under repair, and with `None` for each further
+    /// damaged range.
     fn visit_rest(&self, mut visitor: impl FnMut(Option<&Batch>)) -> Result<(), FileError> {
         let from = self.hole.offsets.end;
         for view in self.shared.views_from(from) {

@@ -19,8 +19,8 @@ pub struct Reclaimed {
 }
 
 impl Log {
-    /// Records that the segments before `offset` are being deleted. If they were offloaded, the log's start
-    /// stays.
+    /// Persists the log start offset before the segments below `offset` are deleted. If those segments were moved to
+    /// remote storage, the log start offset does not advance.
     fn save_first_kept(&mut self, offset: Offset) -> Result<(), FileError> {
         let view = self.shared.read();
         let start_offset = if offset > view.start_offset { offset } else { view.log_start() };
@@ -77,8 +77,8 @@ impl Log {
                 self.epochs_changed = true;
                 let saved = self.save_producers(end_offset).and_then(|()| self.sync_local_start());
                 if let Err(error) = saved.and_then(|()| self.save_epochs()) {
-                    // The write is retried at the next roll. Producer sequence numbers are lost only if the broker
-                    // crashes before then.
+                    // Only log the error, because the next roll retries the write. Producer sequence numbers are lost
+                    // only if the broker crashes before that roll.
                     tracing::warn!(%error, "cannot write the producer snapshot or the leader epoch checkpoint");
                 }
                 return Ok(reclaimed);

@@ -1,5 +1,5 @@
-//! Segments whose files were removed while the log had them open. Their space stays allocated, and they can
-//! be restored, until retention or an operator gives them up.
+//! Handles segment files that were deleted externally while the log had them open. Such a file still uses disk space
+//! and can be restored from its descriptor, until retention or an operator discards it.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -62,8 +62,9 @@ impl Log {
         Ok(Reclaimed { segments, bytes: size_bytes.saturating_sub(self.reader().size_bytes()) })
     }
 
-    /// Gives up the `missing` segments, none of which may be [replaced](Missing::first_replaced). The log
-    /// starts after the leading ones. The others become damage, which another replica can repair.
+    /// Stops trying to restore the `missing` segments. If they are at the start of the log, the log start offset
+    /// advances past them. Any others are marked as damaged, so that they can be repaired from another replica. The
+    /// caller must check that none was [replaced](Missing::first_replaced) by another file.
     ///
     /// A tiered log keeps its log start offset. Remote storage has its records before `copied_end`, so missing
     /// leading segments in that range count as offloaded, and all others as damaged.
@@ -109,7 +110,8 @@ impl Log {
         Ok(Released { bytes, start_offset: self.shared.read().log_start(), lost })
     }
 
-    /// Moves only the local start past the leading `missing` segments, if older records are in remote storage.
+    /// If older records are in remote storage, advances the local log start offset past the leading `missing`
+    /// segments. The log start offset is unchanged, so the remote records stay readable.
     fn keep_remote_records(&mut self, missing: &Missing) -> Result<(), FileError> {
         let view = self.shared.read();
         let first_kept = view.segments().find(|segment| !missing.contains(segment));

@@ -10,7 +10,8 @@ use crate::log::{Log, io};
 use crate::{FileError, LogUsage, OldestSegment, SegmentUsage};
 
 impl Log {
-    /// Measures the blocks of the log's files. A file with another hard link frees nothing.
+    /// Measures the disk space that deleting the log's files would free. A file that has another hard link is not
+    /// counted.
     pub(crate) fn usage(&self) -> Result<LogUsage, FileError> {
         let names = match io::list(&self.dir) {
             Err(error) if io::is_not_found(&error) => Vec::new(),
@@ -66,7 +67,7 @@ impl Log {
         Ok(segment.find(offset)?.map_or_else(|| segment.size_bytes(), |found| found.position))
     }
 
-    /// The first segment, if it is closed and all its records are committed and decided.
+    /// Returns the oldest segment, if it is not the active one and lies entirely below the last stable offset.
     pub(crate) fn oldest_segment(&self) -> Result<Option<OldestSegment>, FileError> {
         let stable_offset = self.reader().last_stable_offset();
         let first_two: Vec<_> = self.shared.read().segments().take(2).cloned().collect();

@@ -1,4 +1,5 @@
-//! Verifying iteration over a segment file. It continues past damage, so that intact batches stay reachable.
+//! Iterates over the batches of a segment file and verifies each one. Iteration continues past damaged bytes, so that
+//! the intact batches after them stay readable.
 //!
 //! The CRC does not cover a batch's base offset, length and leader epoch. A wrong length fails the CRC, and
 //! the other two are checked against the neighbouring batches.
@@ -30,12 +31,13 @@ pub(crate) enum Fault {
     Offset(Offset),
     #[error("leader epoch {0} does not fit the neighbouring batches")]
     Epoch(LeaderEpoch),
-    /// The file ends before the segment's last offset, which compaction also causes.
+    /// The file ends before the segment's last offset. In a compacted log, this does not necessarily mean data loss.
     #[error("a segment file is missing or truncated")]
     Missing,
 }
 
-/// Unusable bytes between two intact batches, and the offsets that belong there.
+/// A damaged part of a segment file: the unreadable bytes between two intact batches, and the offsets that they
+/// should hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Hole {
     pub(crate) bytes: Range<u64>,
@@ -50,12 +52,12 @@ pub(crate) enum Entry {
     Hole(Hole),
 }
 
-/// The facts that a segment's batches are checked against.
+/// The expected offset range, file size and leader epochs of a segment, against which its batches are validated.
 #[derive(Clone, Debug)]
 pub(crate) struct Bounds {
     pub(crate) offsets: Range<Offset>,
     pub(crate) size_bytes: u64,
-    /// Empty while the epochs are not known.
+    /// The log's leader epochs, or an empty list if they are not known yet.
     pub(crate) epochs: Epochs,
     /// An offset at which a batch is known to end.
     pub(crate) boundary: Option<Offset>,
@@ -69,7 +71,7 @@ impl Bounds {
     }
 }
 
-/// The intact batches and the holes of a segment, in order.
+/// An iterator over a segment's intact batches and damaged ranges, in file order.
 #[derive(Debug)]
 pub(crate) struct BatchIter<'a> {
     window: ReadBuffer<'a>,
@@ -95,8 +97,8 @@ impl<'a> BatchIter<'a> {
         Ok(BatchHeader::parse(&self.window.get(position, HEADER_BYTES)?))
     }
 
-    /// Skips to the batch that holds `offset` by headers alone. False unless all offsets up to it are
-    /// consecutive.
+    /// Skips to the batch that holds `offset`, reading only batch headers. Returns false if it meets an offset gap or
+    /// an invalid header first.
     pub(crate) fn skip_to(&mut self, offset: Offset) -> Result<bool, FileError> {
         while let Ok(header) = self.header_at(self.position)?
             && header.base_offset == self.next_offset
@@ -154,7 +156,8 @@ impl<'a> BatchIter<'a> {
             && header.next_offset() <= self.bounds.offsets.end
     }
 
-    /// Checks the fields outside the CRC of the batch at the current position.
+    /// Validates the base offset and leader epoch of the batch at the current position, since the CRC does not cover
+    /// them.
     fn misplacement(&mut self, header: &BatchHeader) -> Result<Option<Fault>, FileError> {
         if !self.is_within(header) {
             return Ok(Some(Fault::Offset(header.base_offset)));

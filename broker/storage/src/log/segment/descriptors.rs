@@ -1,4 +1,5 @@
-//! Keeps the open segment files within half of the process's limit, by closing those that were not used recently.
+//! Limits the open segment files to half of the process's file descriptor limit, by closing those that were not used
+//! recently.
 //!
 //! Each log directory has a pool of its own, so that no thread waits for another directory's disk.
 
@@ -182,7 +183,7 @@ impl Slot {
         self.state.lock().file.clone()
     }
 
-    /// As [`Self::peek`], and counts as a use.
+    /// Like [`Self::peek`], but also marks the file as recently used, which delays its eviction.
     pub(super) fn get(&self) -> Option<Arc<DiskFile>> {
         let mut state = self.state.lock();
         state.was_used = true;
@@ -203,7 +204,8 @@ impl Slot {
         self.replacements.load(Ordering::Acquire)
     }
 
-    /// Counts a replacement if the reopened file's inode, size or mtime has changed since it was closed.
+    /// Increments the replacement counter if the reopened file's inode, size or mtime has changed since it was
+    /// closed.
     pub(super) fn compare(&self, opened: &DiskFile) {
         let Some(closed_as) = self.state.lock().closed_as else { return };
         let stamp = Stamp::of(opened);
@@ -232,7 +234,7 @@ impl Slot {
         opened
     }
 
-    /// Closes the files beyond the pool's budget, and at least `count` if it can.
+    /// Tries to close enough files to bring the pool within its descriptor budget, and at least `count` files.
     pub(super) fn close_others(&self, count: usize) {
         self.pool.close_some(self.pool.excess().max(count));
     }
@@ -241,7 +243,7 @@ impl Slot {
         self.state.lock().closed_as.is_some()
     }
 
-    /// Whether `path` names the file that the pool has closed, unchanged.
+    /// Whether the pool has closed this slot's file, and the same file is still at `path`, unmodified.
     pub(super) fn was_closed_at(&self, path: &Path) -> bool {
         let closed_as = self.state.lock().closed_as.filter(|_| self.replacements() == 0);
         closed_as.is_some_and(|stamp| rustix::fs::stat(path).map(Stamp::from) == Ok(stamp))
@@ -272,7 +274,8 @@ impl Slot {
         }
     }
 
-    /// Closes the file of a slot that was taken from the queue, or puts the slot back.
+    /// Tries to close the file of a slot taken from the eviction queue, and returns whether it did. A file that was
+    /// used recently or cannot safely be closed is queued again.
     fn try_close(self: &Arc<Self>) -> bool {
         let mut state = self.state.lock();
         state.is_queued = false;

@@ -58,7 +58,7 @@ impl SegmentFile {
         self.slot.get()?.peek()
     }
 
-    /// Uses the file that `other` has open, if any.
+    /// Duplicates the descriptor of `other`, if it is open, so that both refer to the same file.
     pub(crate) fn share(&self, other: &Self) -> Result<(), FileError> {
         if let Some(file) = other.opened() {
             self.slot().insert(Arc::new(file.duplicate()?));
@@ -66,7 +66,7 @@ impl SegmentFile {
         Ok(())
     }
 
-    /// The open file. It is not closed while the caller has it.
+    /// Returns the file, opening it if necessary. The pool does not close it while the caller holds the `Arc`.
     pub(crate) fn get(&self) -> Result<Arc<DiskFile>, FileError> {
         match self.slot().get() {
             Some(file) => Ok(file),
@@ -121,8 +121,8 @@ impl SegmentFile {
         Ok(Arc::new(opened))
     }
 
-    /// Call after accessing the file by path, since the writer may have replaced it concurrently. Returns the
-    /// original file if it is open. Fails if the original was removed from the log and closed.
+    /// Guards against the writer having replaced the file while the caller accessed it by path. Returns the original
+    /// file if it is open, for the caller to use instead. Fails if the original was removed from the log and closed.
     fn after_rename(&self) -> Result<Option<Arc<DiskFile>>, FileError> {
         let file = self.opened();
         if file.is_none() && self.is_removed() {
@@ -150,7 +150,7 @@ impl SegmentFile {
         self.slot.get().is_some_and(|slot| slot.name() == Name::Removed)
     }
 
-    /// Whether the pool has closed the file, and it is unchanged at its path.
+    /// Whether the descriptor pool has closed the file, and the same file is still at its path, unmodified.
     pub(crate) fn is_closed_in_place(&self) -> bool {
         self.slot.get().is_some_and(|slot| slot.was_closed_at(&self.path()))
     }

@@ -16,7 +16,7 @@ use crate::log::names::Kind;
 
 /// One entry of an index.
 pub(crate) trait Entry: Copy + PartialEq + std::fmt::Debug {
-    /// Which file holds it.
+    /// The kind of index file that stores this type of entry.
     const KIND: Kind;
     const SIZE_BYTES: usize;
     /// The sort key.
@@ -79,10 +79,11 @@ impl Entry for TimeEntry {
     }
 }
 
-/// The size of one read. A search near the end, as for a tailing consumer, needs only one.
+/// The number of bytes that an index search reads at a time. A lookup near the end of the index, as for a caught-up
+/// consumer, needs only one read.
 const WINDOW_BYTES: usize = 8192;
 
-/// The entry count before it is computed from the file size.
+/// A sentinel for an entry count that has not been computed from the file size yet.
 const UNKNOWN: u32 = u32::MAX;
 
 /// The maximum number of index entries buffered before a write. Batching pays off: an 8-byte write costs half as
@@ -99,7 +100,7 @@ pub(crate) struct Index<E> {
 }
 
 impl<E: Entry> Index<E> {
-    /// An existing index.
+    /// Creates a handle to an existing index file, without opening it.
     pub(crate) const fn new(dir: Arc<Path>, base_offset: Offset) -> Self {
         let file = SegmentFile::new(dir, base_offset, E::KIND);
         Self { file, written: AtomicU32::new(UNKNOWN), pending: RwLock::new(Vec::new()) }
@@ -115,8 +116,8 @@ impl<E: Entry> Index<E> {
         &self.file
     }
 
-    /// The number of written entries, and the buffered ones. Only the log's writer changes them, and it never
-    /// holds the lock during I/O.
+    /// Returns the number of entries in the file, and a read lock on the entries buffered in memory. Only the log's
+    /// writer changes either, and it never holds the lock during I/O.
     fn pending(&self) -> Result<(u32, RwLockReadGuard<'_, Vec<E>>), FileError> {
         self.count()?;
         let pending = self.pending.read();
@@ -157,7 +158,7 @@ impl<E: Entry> Index<E> {
         Ok(u64::from(self.len()?) * E::SIZE_BYTES as u64)
     }
 
-    /// Adds entries at the end; after an error [`truncate`](Self::truncate) removes a partial write.
+    /// Appends entries to the index. After an error, call [`truncate`](Self::truncate) to remove any partial write.
     pub(crate) fn append(&self, entries: &[E]) -> Result<(), FileError> {
         if entries.is_empty() {
             return Ok(());
@@ -258,7 +259,7 @@ impl<E: Entry> Index<E> {
         Ok(self.read(number, 1)?.first().copied())
     }
 
-    /// The number of entries at the front for which `before` holds; the others follow them.
+    /// Returns the number of leading entries that satisfy `before`, like [`slice::partition_point`].
     fn partition_point(&self, before: impl Fn(E) -> bool) -> Result<u32, FileError> {
         let (written, pending) = self.pending()?;
         if pending.first().is_some_and(|first| before(*first)) {
@@ -352,7 +353,8 @@ mod tests {
             let entries: Vec<_> =
                 (0..count).map(|i| OffsetEntry { relative_offset: i * 3 + 3, position: i }).collect();
             index.append(&entries).unwrap();
-            // The first pass may have buffered entries. In the second, all are written.
+            // Search twice: first while some entries may still be buffered in memory, then with all of them in the
+            // file.
             for _ in 0..2 {
                 for key in
                     (0..20).chain(3060..3090).chain(i64::from(count) * 3 - 10..i64::from(count) * 3 + 10)

@@ -8,7 +8,8 @@ use wire::ids::Offset;
 use super::index::{OffsetEntry, TimeEntry};
 use crate::log::names::Kind;
 
-/// The index entries that have not been matched to a batch yet.
+/// Checks a segment's indexes against its batches. It holds the index entries that have not been matched to a batch
+/// yet.
 #[derive(Debug)]
 pub(crate) struct IndexCheck {
     base_offset: Offset,

@@ -50,8 +50,8 @@ impl Indexer {
     }
 
     pub(crate) fn write(&mut self, segment: &Segment) -> Result<(), FileError> {
-        // A closed segment's time index ends with its largest timestamp. The entry is harmless in the active
-        // segment.
+        // Add a final entry for the largest timestamp, which a closed segment's time index must end with. The extra
+        // entry is harmless in the active segment.
         self.times.extend(self.tail.time_entry());
         segment.offsets.rewrite(&self.offsets)?;
         segment.times.rewrite(&self.times)

@@ -73,7 +73,8 @@ impl Listing {
         self.others.iter().any(|name| name.ends_with(SWAP))
     }
 
-    /// The base offsets of indexes with entries whose segment file is gone although it was not being deleted.
+    /// Returns the base offsets of lost segments: those that have a non-empty index, but neither a `.log` file nor a
+    /// `.log.deleted` file.
     pub(crate) fn orphans(&self, dir: &Path) -> Result<BTreeSet<Offset>, FileError> {
         let mut orphans = BTreeSet::new();
         for &(offset, kind) in self.indexes.iter().filter(|(offset, _)| !self.segments.contains(offset)) {

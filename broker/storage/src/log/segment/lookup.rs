@@ -51,7 +51,8 @@ impl Segment {
         Ok(None)
     }
 
-    /// Moves `walk` to the batch of `entry`, if it is there and does not lie past `offset`.
+    /// Moves `walk` to the position in the index `entry`. Returns true if the batch there matches the entry and ends
+    /// at or before `offset`.
     fn jump(&self, walk: &mut BatchIter<'_>, entry: OffsetEntry, offset: Offset) -> Result<bool, FileError> {
         let position = entry.position.into();
         let last_offset = self.absolute(entry.relative_offset);
@@ -83,7 +84,8 @@ impl Segment {
         })
     }
 
-    /// The offset of a time index entry, or the segment's base offset if the batch there contradicts it.
+    /// Returns the offset that a time index entry points to. Falls back to the segment's base offset if there is no
+    /// entry, or the entry does not match the batch at that offset.
     pub(crate) fn offset_of(&self, entry: Option<TimeEntry>) -> Result<Offset, FileError> {
         let Some(entry) = entry else { return Ok(self.base_offset) };
         let offset = self.absolute(entry.relative_offset);
@@ -132,7 +134,8 @@ impl Segment {
     }
 }
 
-/// Whether the last entry of either index is in `hole`. Entries of zeros are Kafka's preallocation.
+/// Whether the last entry of the offset index or the time index points into the damaged range `hole`. All-zero
+/// entries are ignored, because Kafka preallocates index files with zeros.
 pub(crate) fn names_batch_in(
     hole: &Hole,
     base_offset: Offset,

@@ -37,7 +37,8 @@ use index::{Index, OffsetEntry, TimeEntry};
 use sendfile::Sending;
 use transaction_index::TransactionIndex;
 
-/// One segment. The log's writer changes it, readers see what [`size_bytes`](Self::size_bytes) covers.
+/// A log segment. Only the log's writer modifies it, and readers see only its first [`size_bytes`](Self::size_bytes)
+/// bytes.
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) base_offset: Offset,
@@ -47,13 +48,14 @@ pub(super) struct Segment {
     pub(super) transactions: TransactionIndex,
     pub(super) sending: Sending,
     size_bytes: AtomicU64,
-    /// The number of truncations. A position found before one may now hold other records.
+    /// The number of times that the segment was truncated. Readers check it because a truncation invalidates the file
+    /// positions that they looked up earlier.
     cuts: AtomicU64,
     /// Held by readers of a slice. Truncation waits for them.
     reading: RwLock<()>,
     /// The cached largest timestamp and its offset. The outer `None` means not read yet.
     latest: Mutex<Option<Option<TimeEntry>>>,
-    /// The bytes that a restore has already moved to the new file.
+    /// The number of bytes already moved to the new file, while an externally deleted segment file is being restored.
     moved_bytes: AtomicU64,
     has_transactional_appends: AtomicBool,
 }
@@ -137,7 +139,7 @@ impl Segment {
         })
     }
 
-    /// The bytes that readers may see: whole batches.
+    /// The size that is visible to readers. It always ends on a batch boundary.
     pub(super) fn size_bytes(&self) -> u64 {
         self.size_bytes.load(Ordering::Acquire)
     }
@@ -154,8 +156,8 @@ impl Segment {
         drop(self.reading.write());
     }
 
-    /// The truncation count. Read it before [`size_bytes`](Self::size_bytes), for
-    /// [`unless_cut`](Self::unless_cut).
+    /// The number of times that the segment was truncated, to be passed to [`unless_cut`](Self::unless_cut). Read it
+    /// before [`size_bytes`](Self::size_bytes), so that a truncation between the two calls is detected.
     pub(super) fn cuts(&self) -> u64 {
         self.cuts.load(Ordering::Acquire)
     }
@@ -201,8 +203,8 @@ impl Segment {
         Ok(None)
     }
 
-    /// The last index entry up to `offset` whose batch readers may see: a writer indexes a batch before it
-    /// publishes it.
+    /// Returns the last offset index entry at or before `offset`. It skips entries beyond the size visible to
+    /// readers, because the writer indexes a batch before making it visible.
     pub(super) fn entry_up_to(&self, offset: Offset) -> Result<Option<OffsetEntry>, FileError> {
         let shown_bytes = self.size_bytes();
         let mut relative = offset.0.saturating_sub(self.base_offset.0);

@@ -1,4 +1,4 @@
-//! A new segment, written beside the old ones as `.cleaned`.
+//! Writes a new segment next to the ones that it will replace, in files with the suffix `.cleaned`.
 
 use std::io::IoSlice;
 use std::path::Path;
@@ -85,7 +85,7 @@ impl Output {
         Ok(())
     }
 
-    /// Syncs the segment and its indexes. True when there are aborted transactions.
+    /// Writes out and syncs the segment and its indexes. Returns true if the segment has aborted transactions.
     pub(crate) fn finish(mut self) -> Result<bool, FileError> {
         self.write_pending()?;
         self.log.sync()?;

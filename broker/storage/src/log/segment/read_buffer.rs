@@ -45,7 +45,8 @@ impl<'a> ReadBuffer<'a> {
         Ok(self.bytes.slice(from..(from + length).min(self.bytes.len())))
     }
 
-    /// The CRC of a batch with this header if it occupied `extent`, computed in bounded memory.
+    /// Computes the CRC of the batch with `header`, assuming that it occupies the byte range `extent`. The file is
+    /// read in chunks to bound memory use.
     pub(crate) fn crc(&mut self, header: &BatchHeader, extent: Range<u64>) -> Result<u32, FileError> {
         let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
         digest.update(header.to_bytes().get(CRC_FROM..).unwrap_or_default());

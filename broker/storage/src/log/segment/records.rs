@@ -2,8 +2,8 @@
 
 use wire::batch::{Batch, KeyedRecord, Marker, RecordError};
 
-/// The limit on a batch's decompressed size. A producer's larger batch is refused, and a stored one is left
-/// unchanged.
+/// The limit on a batch's decompressed size. A larger batch is rejected on produce. If one is already in the log, it
+/// is never rewritten.
 pub(crate) const INFLATED_BYTES_MAX: usize = 128 << 20;
 
 /// Visits a batch's records in bounded memory, up to the first one that cannot be decoded.

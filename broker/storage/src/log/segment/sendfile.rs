@@ -1,4 +1,4 @@
-//! Whether sockets may still refer to a segment's pages.
+//! Tracks whether sockets may still reference a segment's page cache pages after a `sendfile`.
 //!
 //! `sendfile` queues references to page cache pages in a socket, and truncating a file zeroes the rest of its last
 //! page. So a segment with committed records is truncated only after `sendfile` has been disabled long enough for
@@ -31,7 +31,8 @@ impl Sending {
         !state.is_stopped
     }
 
-    /// Disables `sendfile` for the segment. True once the last slice has had time to be received.
+    /// Disables `sendfile` for the segment. Returns true once [`DRAIN`] has passed since the last `sendfile`, so that
+    /// the file can safely be truncated.
     pub(crate) fn stop(&self) -> bool {
         let mut state = self.0.lock();
         state.is_stopped = true;

@@ -1,4 +1,4 @@
-//! The writer's state of the active segment, which decides when index entries are due.
+//! The state that the writer keeps for the active segment, to decide when to add index entries.
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 
@@ -10,7 +10,7 @@ use super::index::{OffsetEntry, TimeEntry};
 use crate::FileError;
 use crate::log::LogConfig;
 
-/// The writer's state of the active segment.
+/// The state that the writer keeps for the active segment, to decide when to add index entries and when to roll.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tail {
     /// The bytes since the last entry of the offset index.

@@ -26,7 +26,8 @@ pub struct AbortedTransaction {
     pub first_offset: Offset,
     /// The offset of its abort marker.
     pub last_offset: Offset,
-    /// The last stable offset after the abort. No later segment aborts a transaction that began before it.
+    /// The last stable offset after the abort. All transactions that began before this offset have ended, so a search
+    /// for them can stop at this entry.
     pub last_stable_offset: Offset,
 }
 
@@ -46,11 +47,12 @@ pub(crate) struct TransactionIndex {
 /// of the `.txnindex` file.
 #[derive(Clone, Debug)]
 struct Known {
-    /// In the order of their markers.
+    /// The aborted transactions, sorted by the offset of their abort marker.
     entries: Vec<AbortedTransaction>,
-    /// Every abort marker from this offset on has its entry.
+    /// The offset from which `entries` includes every abort marker.
     from: Offset,
-    /// No transaction that began before this offset ends in a later segment.
+    /// A lower bound on the last stable offset at the end of the segment: no transaction that began before it ends in
+    /// a later segment.
     stable: Offset,
     /// False if `entries` may miss abort markers that are in damaged ranges.
     is_complete: bool,
@@ -97,7 +99,7 @@ impl TransactionIndex {
         self.known().from <= offset
     }
 
-    /// The entries, if none from `offset` on is missing.
+    /// Returns the cached aborted transactions, or `None` if the cache may lack an abort marker at or after `offset`.
     pub(crate) fn complete_from(&self, offset: Offset) -> Option<Vec<AbortedTransaction>> {
         let known = self.known();
         (known.from <= offset && known.is_complete).then(|| known.entries.clone())
@@ -109,7 +111,8 @@ impl TransactionIndex {
         Aborts { entries: known.entries.clone(), is_complete: known.is_complete && known.from == Offset(0) }
     }
 
-    /// Drops the cached entries, so that their next use derives them again.
+    /// Marks the cached aborted transactions as stale, so that they are derived from the batches again on their next
+    /// use.
     pub(crate) fn invalidate(&self) {
         let mut known = self.known();
         *known = Known { entries: std::mem::take(&mut known.entries), ..Known::NOTHING };
@@ -141,7 +144,8 @@ impl TransactionIndex {
         known.undecided.iter().filter(|it| overlap(it, offsets)).min_by_key(|it| it.start).cloned()
     }
 
-    /// Adds the transactions with records from `from` up to `upto`. True if no later segment can have any.
+    /// Adds to `found` the aborted transactions that overlap `from..upto`. Returns true if later segments need not be
+    /// searched.
     pub(crate) fn collect(&self, from: Offset, upto: Offset, found: &mut Vec<AbortedTransaction>) -> bool {
         let known = self.known();
         let first = known.entries.partition_point(|entry| entry.last_offset < from);
@@ -177,7 +181,8 @@ impl TransactionIndex {
         }
     }
 
-    /// Adds transactions at the end; after an error [`truncate`](Self::truncate) removes a partial write.
+    /// Appends aborted transactions to the index. After an error, call [`truncate`](Self::truncate) to remove any
+    /// partial write.
     pub(crate) fn append(&self, transactions: &[AbortedTransaction]) -> Result<(), FileError> {
         self.write(transactions)?;
         self.known().entries.extend(transactions);
@@ -283,13 +288,14 @@ pub(crate) fn decode(content: &[u8]) -> Vec<AbortedTransaction> {
 /// The aborts that were recorded for a segment.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Aborts {
-    /// In the order of their markers.
+    /// The aborted transactions, sorted by the offset of their abort marker.
     pub(crate) entries: Vec<AbortedTransaction>,
     /// Whether `entries` is known to include every abort whose marker is in a damaged range.
     pub(crate) is_complete: bool,
 }
 
-/// Completes the entries of a damaged segment from its index file, the only record of markers in the damage.
+/// Merges the aborted transactions `derived` from a damaged segment's readable batches with those `stored` in its
+/// `.txnindex` file. The file is the only record of the abort markers in the damaged ranges.
 pub(crate) fn merge(
     derived: Vec<AbortedTransaction>,
     stored: Vec<AbortedTransaction>,

@@ -15,7 +15,8 @@ pub(crate) fn finish_split(dir: &Path, base_offset: Offset, offset: Offset) -> R
     position_from(&segment, offset)?.map_or(Ok(()), |position| truncate_segment(&segment, position, offset))
 }
 
-/// The position of the first batch or hole from `offset` on, unless a batch spans that offset.
+/// The file position of the first batch or damaged range at or after `offset`. Returns `None` if `offset` is in the
+/// middle of a batch.
 fn position_from(segment: &Segment, offset: Offset) -> Result<Option<u64>, FileError> {
     let bounds = segment.bounds();
     // Start one batch earlier, so that a damaged range beginning at `offset` is not skipped.

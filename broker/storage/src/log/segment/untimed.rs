@@ -1,5 +1,5 @@
-//! The age of batches whose header has no largest timestamp. Earlier releases stored them as producers sent
-//! them, so the time index does not know their records.
+//! Determines the age of batches whose header has no max timestamp. Earlier releases stored such batches without
+//! filling in the field, so the time index does not cover their records.
 
 use wire::batch::{Batch, NO_TIMESTAMP};
 

@@ -48,7 +48,7 @@ impl Damage {
         Self { path, position, offsets, reason, batch_error, is_unrepairable: false, taints_producers: false }
     }
 
-    /// The loss of the whole segment that held `offsets`.
+    /// Creates the damage entry for a missing segment file that held `offsets`.
     pub(in crate::log) fn missing(dir: &Path, offsets: Range<Offset>) -> Self {
         let path = Kind::Log.path(dir, offsets.start);
         Self::new(path, &Hole { bytes: 0..0, offsets, fault: Fault::Missing })
@@ -104,12 +104,13 @@ impl DamageList {
             .fold(offset, |end, damage| if damage.offsets.contains(&end) { damage.offsets.end } else { end })
     }
 
-    /// Whether producer state was computed without some records among `offsets`.
+    /// Whether `offsets` overlaps a damaged range that was skipped when the producer state was computed.
     pub(crate) fn taints(&self, offsets: &Range<Offset>) -> bool {
         self.0.iter().any(|damage| damage.taints_producers && overlap(&damage.offsets, offsets))
     }
 
-    /// Merges `damage` with the ranges that it overlaps. True if it adds offsets.
+    /// Adds `damage` to the list, merging it with any ranges that it overlaps. Returns true if it includes offsets
+    /// that were not yet known to be damaged.
     pub(crate) fn add(&mut self, mut damage: Damage) -> bool {
         let offsets = damage.offsets.clone();
         let mut is_new = true;

@@ -37,7 +37,8 @@ impl EpochRuns {
         self.0.last().map(|run| run.epoch)
     }
 
-    /// Corrects `epochs`. A single batch whose epoch is out of order is damaged: it is ignored and returned.
+    /// Updates `epochs` to match the leader epochs seen in the batches. A lone batch whose epoch is out of order is
+    /// treated as corrupt and skipped. Returns the offsets and epochs of the skipped batches.
     pub(crate) fn apply(&self, epochs: &mut Epochs) -> Vec<(Range<Offset>, LeaderEpoch)> {
         let mut damaged = Vec::new();
         let mut before = self.0.first().and_then(|run| epochs.epoch_at(run.offsets.start.plus(-1)));

@@ -5,7 +5,7 @@
 pub enum Origin {
     /// A client's produce request.
     Client,
-    /// A group or transaction coordinator, or the markers that it has written.
+    /// Records or transaction markers written by a group or transaction coordinator.
     Coordinator,
     /// A transaction marker that bumps the producer epoch (KIP-890).
     NextEpoch,

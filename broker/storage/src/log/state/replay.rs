@@ -48,7 +48,8 @@ impl State {
             return None;
         }
         let mut staged = self.producers.stage();
-        // Replay accepts every batch that a leader accepted, and ignores an unreadable marker.
+        // Ignore the result: the leader has already validated the batch, so replay must not reject it. A marker that
+        // cannot be decoded is skipped.
         let _ = staged.add(&batch.header, marker(batch).ok().flatten(), Origin::Replication);
         let (changes, ended) = staged.finish();
         changes.open_transactions().for_each(|first_offset| self.transactions.begin(first_offset));

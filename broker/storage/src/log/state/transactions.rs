@@ -35,7 +35,8 @@ impl Transactions {
         self.0.iter().filter(|(_, marker)| marker.is_none()).map(|(first_offset, _)| *first_offset)
     }
 
-    /// The first offset of a transaction whose marker is not replicated yet, at most the high watermark.
+    /// The first offset of the oldest transaction whose marker is written but not yet replicated, capped at the high
+    /// watermark.
     pub(crate) fn first_unreplicated(&self, high_watermark: Offset) -> Offset {
         let unreplicated =
             self.0.iter().find(|(_, marker)| marker.is_some_and(|marker| marker >= high_watermark));

@@ -73,7 +73,7 @@ fn a_truncation_invalidates_slices() {
     let mut log = create(&dir, LogConfig::default());
     let cuts: [fn(&mut Log); 2] = [
         |log| assert_eq!(log.truncate_to(Offset(1), NOW_MS).unwrap(), Offset(1)),
-        // Restarting at the same base offset reuses the active segment's files.
+        // Also test a full truncation to the same base offset, because it reuses the active segment's files.
         |log| log.truncate_fully_and_start_at(Offset(0), NOW_MS).unwrap(),
     ];
     for cut in cuts {

@@ -2,7 +2,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::*;
 
-/// Reads all there is, again and again, and checks that offsets rise and values are those of their offsets.
+/// Reads the whole log repeatedly until `stop` is set. Checks that offsets increase and that each record has the
+/// value expected for its offset.
 fn read_until(reader: &LogReader, stop: &AtomicBool) -> usize {
     let mut found = 0;
     while !stop.load(Ordering::Relaxed) {

@@ -73,7 +73,8 @@ impl Original {
         Replica { home, last_stop: LastStop { clean: true, offsets: self.log.reader().offsets() } }
     }
 
-    /// The offsets that `log` reports as damaged. It must serve all others exactly as the original does.
+    /// Returns the offsets that `log` reports as damaged, and asserts that every other offset reads the same as in
+    /// the original log.
     pub(super) fn unreadable(&self, log: &Log) -> Vec<i64> {
         let end = self.log.reader().end_offset();
         assert_eq!((log.reader().start_offset(), log.reader().end_offset()), (Offset(0), end));
@@ -119,7 +120,8 @@ impl Replica {
         Self { last_stop: LastStop::default(), ..self }
     }
 
-    /// Edits the file that holds the batch at `offset`, given that batch's extent.
+    /// Calls `edit` with the content of the segment file that holds `offset` and the byte range of that offset's
+    /// batch, and writes the result back.
     pub(super) fn edit(
         &self,
         original: &Original,

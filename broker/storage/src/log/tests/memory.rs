@@ -1,4 +1,4 @@
-//! The memory that a highly compressed batch takes.
+//! Tests that processing a highly compressed batch uses little memory.
 
 use std::sync::atomic::AtomicBool;
 

@@ -1,4 +1,4 @@
-//! Tests of a whole log. [`faults`] fails each system call.
+//! Tests of a whole log. The [`faults`] module injects an error into each system call in turn.
 
 mod basics;
 mod cached_reads;
@@ -31,7 +31,7 @@ const EPOCH: LeaderEpoch = LeaderEpoch(1);
 const NOW_MS: i64 = 1_700_000_000_000;
 const TOPIC: TopicId = TopicId(uuid::Uuid::from_u128(0x1234_5678_9abc));
 
-/// The key of a value in these tests: its last letter.
+/// Derives a test record's key from its value, by taking the last byte.
 fn key(value: &str) -> Option<&[u8]> {
     value.as_bytes().last().map(std::slice::from_ref)
 }

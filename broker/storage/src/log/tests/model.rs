@@ -1,4 +1,4 @@
-//! Runs a log beside a model of it: a list of records.
+//! Applies the same operations to a real log and to an in-memory model (a list of records), and compares the two.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ pub(super) enum Step {
         producer: i64,
         committed: bool,
     },
-    /// The same batch again, as after a lost response.
+    /// Resends the producer's last batch, as a client does after a lost response.
     Repeat {
         producer: i64,
     },
@@ -72,7 +72,7 @@ pub(super) fn config() -> LogConfig {
     LogConfig { index_interval_bytes: 100, ..limits }
 }
 
-/// A producer's writes.
+/// The model's state for one producer.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Writer {
     next_sequence: i32,
@@ -194,7 +194,7 @@ impl Model {
                 assert_eq!(reader.last_stable_offset(), unstable.unwrap_or(end).max(self.start));
             }
             Step::Truncate { back } => {
-                // A leader's truncation never reaches below what was acknowledged.
+                // Never truncate acknowledged records, since a real leader would not ask for that.
                 let offset = end.plus(-back).max(self.acknowledged).max(self.start);
                 // The offset may be inside a batch, in which case a few earlier records are truncated too.
                 self.uncertain = offset.plus(-4);
@@ -306,8 +306,8 @@ impl Model {
         }
         for (id, writer) in &self.producers {
             let Some(producer) = log.producers.get(ProducerId(*id)) else {
-                // The log may forget a producer only if all its records were deleted, which happens when the disk
-                // is too full for a snapshot.
+                // The log may forget a producer only if all of that producer's records were deleted. It does so when
+                // the disk is too full to write a producer snapshot.
                 assert!(writer.last_offset < self.start, "{id}: {writer:?}");
                 continue;
             };

@@ -32,7 +32,7 @@ fn offloaded(dir: &TempDir, offset: i64) -> Log {
     log
 }
 
-/// Opens the log as after a kill, with the checkpoints of an earlier time.
+/// Reopens the log as if the broker had been killed, with the stale checkpointed `offsets`.
 fn recover(log: Log, offsets: Offsets) -> Log {
     let dir = log.folder().to_owned();
     let config = log.config().clone();

@@ -223,7 +223,8 @@ fn a_skipped_segment_keeps_the_tombstones_that_apply_to_it() {
     super::compaction::settle(&mut log);
     let before = table(&log);
 
-    // The second round is past the delete horizon that the first has set.
+    // Compact twice. The second round runs after the delete horizon set by the first, so it is allowed to remove
+    // tombstones.
     for now_ms in [NOW_MS, NOW_MS + 10_000] {
         let mut steps = log.plan_compaction(now_ms).unwrap().unwrap().into_steps(1 << 20, &RUN).unwrap();
         loop {

@@ -29,7 +29,7 @@ fn plain(offset_delta: i64) -> Vec<u8> {
     record(offset_delta, 0, Some(b"k"), b"v")
 }
 
-/// A batch with a correct length and CRC around any content.
+/// Builds a batch with a valid length and CRC, whose records are the arbitrary bytes `content`.
 fn sealed(count: i32, content: &[u8], change: impl FnOnce(&mut BatchHeader)) -> Bytes {
     let mut header = BatchHeader::parse(&batch(&["a"])).unwrap();
     (header.record_count, header.last_offset_delta) = (count, count - 1);

@@ -10,7 +10,7 @@ use super::*;
 use crate::log::io::fault::{self, Fault};
 use crate::log::read::recent_appends::TRUSTED;
 
-/// Three batches fit into a read.
+/// A read size that fits three of the test's batches.
 const READ_BYTES: usize = 350_000;
 const END: Offset = Offset(12);
 

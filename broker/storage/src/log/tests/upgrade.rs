@@ -1,4 +1,4 @@
-//! Logs that were begun before Kafka 0.11.
+//! Tests logs that contain messages in the formats used before Kafka 0.11.
 
 use bytes::{BufMut as _, BytesMut};
 use wire::batch::Compression;
@@ -37,7 +37,7 @@ fn old_messages_are_read_at_their_offsets() {
         for name in io::list(&path).unwrap().iter().filter(|name| *name != names::PARTITION_METADATA) {
             io::remove(&path.join(name)).unwrap();
         }
-        // The log of a broker that was upgraded during its second segment.
+        // Write the log of a broker that switched to the v2 message format partway through its second segment.
         let plain = |offsets: std::ops::Range<i64>| {
             offsets.map(|offset| message(offset, Compression::None, b"plain")).collect::<Vec<_>>().concat()
         };

@@ -19,7 +19,7 @@ fn record(timestamp_ms: i64, key: Option<&[u8]>) -> Bytes {
     builder.build()
 }
 
-/// A batch whose header is changed, with the right CRC.
+/// Builds a batch, applies `change` to its bytes, and recomputes the CRC.
 fn changed(change: impl FnOnce(&mut [u8])) -> Bytes {
     let mut bytes = batch(&["a"]).to_vec();
     change(&mut bytes);
@@ -94,7 +94,7 @@ fn offsets_are_found_by_time_and_epoch() {
     let dir = in_memory();
     let config = LogConfig { segment_bytes: 300, index_interval_bytes: 100, ..LogConfig::default() };
     let mut log = create(&dir, config);
-    // Times rise by 10, but every third record is late.
+    // Timestamps increase by 10 ms per record, but every third record has an older, out-of-order timestamp.
     let time = |i: i64| if i % 3 == 2 { 10 * i - 25 } else { 10 * i };
     for i in 0..30 {
         log.append_leader(record(time(i), None), LeaderEpoch(i as i32 / 10), Origin::Client, 300).unwrap();

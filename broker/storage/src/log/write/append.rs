@@ -69,7 +69,7 @@ pub enum AppendError {
     /// A batch breaks a rule of the protocol or of the topic.
     #[error("invalid batch: {0}")]
     Invalid(&'static str),
-    /// Records without a key, for a compacted topic: their indexes in the batch.
+    /// Records without a key were sent to a compacted topic. Holds their indexes within the batch.
     #[error("a compacted topic does not accept records without a key")]
     Keyless(Vec<i32>),
     /// The records cannot be decoded.
@@ -123,7 +123,7 @@ impl Log {
     /// Appends a client's or a coordinator's batches: checks them, gives them offsets and stamps `epoch`.
     ///
     /// # Errors
-    /// When a batch is refused or cannot be written. Then nothing of it is in the log.
+    /// When a batch is rejected or cannot be written. No part of that batch is left in the log.
     pub fn append_leader(
         &mut self,
         incoming: impl Into<Incoming>,
@@ -177,8 +177,8 @@ impl Log {
     /// leader.
     ///
     /// # Errors
-    /// When a batch is damaged or does not follow the log, or cannot be written. Then nothing of it is in the
-    /// log, nor of those that come after it.
+    /// When a batch is corrupt, starts before the log end offset, or cannot be written. Neither that batch nor any
+    /// later one is appended.
     pub fn append_follower(
         &mut self,
         mut batches: Bytes,
@@ -304,8 +304,8 @@ impl Log {
         let (changes, ended) = staged.finish();
         let mut transactions = self.shared.read().transactions.clone();
         changes.open_transactions().for_each(|first_offset| transactions.begin(first_offset));
-        // A transaction that begins and ends within these batches still holds back the last stable offset of
-        // those that end earlier.
+        // Register all of these transactions as open before ending any. Even one that begins and ends within this
+        // append must hold back the last stable offset recorded for an abort in between.
         ended.iter().for_each(|ended| transactions.begin(ended.first_offset));
         let aborted = ended.iter().filter_map(|ended: &Ended| transactions.end(ended)).collect();
         debug_assert!(
@@ -315,8 +315,8 @@ impl Log {
         Ok(Staged { changes, transactions, aborted })
     }
 
-    /// Writes batches and their index entries, and returns the segment's new size; after an error none of it
-    /// is left.
+    /// Writes batches and their index entries, and returns the segment's new size. On an error, any partial write is
+    /// rolled back.
     fn write(&mut self, batches: &[Batch], aborted: &[AbortedTransaction]) -> Result<u64, FileError> {
         let segment = self.shared.read().active.clone();
         let position = segment.size_bytes();

@@ -1,4 +1,4 @@
-//! Finds a producer's retry without appending it.
+//! Detects that a batch is a producer's retry of an earlier append, without writing anything.
 
 use wire::batch::BatchHeader;
 

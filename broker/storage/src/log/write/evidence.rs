@@ -1,4 +1,4 @@
-//! Writes the files from which recovery tells lost records from intended gaps and truncations.
+//! Writes the marker files that let recovery distinguish lost records from intentional offset gaps and truncations.
 
 use std::ops::Range;
 
@@ -11,7 +11,7 @@ use crate::log::names::{HOLES, ROLLED, TRUNCATED};
 use crate::log::state::damage::Damage;
 
 impl Log {
-    /// Writes the list of damaged ranges if it changed. A full disk postpones that.
+    /// Persists the list of damaged ranges if it has changed. If the disk is full, the write is left to a later call.
     pub(in crate::log) fn save_damage(&mut self) -> Result<(), FileError> {
         let damage = self.shared.read().current_damage();
         if damage != self.saved_damage {
@@ -34,7 +34,8 @@ impl Log {
         Ok(())
     }
 
-    /// Records that this empty log replaces one that held `offsets` and is gone.
+    /// Marks `offsets` as damaged in this new, empty log, because they belonged to an earlier log of the partition
+    /// whose files were lost.
     pub(crate) fn declare_lost(&mut self, offsets: Range<Offset>, now_ms: i64) -> Result<(), FileError> {
         if self.shared.read().end_offset > Offset(0) {
             return Ok(());
@@ -50,7 +51,8 @@ impl Log {
         self.flush().map(drop)
     }
 
-    /// Records that gaps between segments are intended up to `offset`, whatever the topic's settings become.
+    /// Records that offset gaps between segments before `offset` are intentional, so that they are not reported as
+    /// data loss even if `cleanup.policy` changes later.
     pub(in crate::log) fn allow_gaps_until(&self, offset: Offset) -> Result<(), FileError> {
         if offset > self.shared.read().gaps_until {
             io::unless_full(self.save_gaps_until(offset))?;

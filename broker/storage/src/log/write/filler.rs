@@ -9,13 +9,13 @@ use wire::ids::Offset;
 
 use crate::log::read::outcome::{Interrupted, Outcome};
 
-/// A batch without records that covers `offsets` offsets. One that stands for compacted records has a
-/// timestamp, and one for dropped records has none.
+/// Builds an empty placeholder batch that spans `offsets` offsets. Pass a real timestamp if it replaces compacted
+/// records, and `NO_TIMESTAMP` if it replaces damaged records that were dropped.
 pub(crate) fn empty(offsets: i32, timestamp_ms: i64) -> Bytes {
     BatchBuilder::like(&header(offsets, timestamp_ms)).build()
 }
 
-/// A batch in place of one that compaction would have removed.
+/// Builds an empty, non-transactional placeholder for the batch `old`, whose records compaction would have removed.
 pub(crate) fn compacted(old: &BatchHeader) -> Bytes {
     let new = header(old.last_offset_delta.saturating_add(1), old.max_timestamp_ms.max(0));
     BatchBuilder::like(&BatchHeader { base_offset: old.base_offset, leader_epoch: old.leader_epoch, ..new })
@@ -59,8 +59,9 @@ impl Interrupted {
     }
 }
 
-/// The markers that end transactions within dropped offsets. Without them, the remaining records would share the
-/// outcome of their producer's next transaction.
+/// Replacement markers for the transactions whose original markers may have been in a damaged range that is being
+/// dropped. Without a marker, a transaction's surviving records would take the outcome of the producer's next
+/// transaction.
 #[derive(Debug, Default)]
 pub(crate) struct Markers {
     /// Each transaction and whether it commits, by the offset of its marker.
@@ -74,8 +75,8 @@ impl Markers {
     /// take the last offsets, so that a follower whose log ends within the range fetches them too. `open` has the
     /// first offsets of the transactions that no later marker ends.
     pub(crate) fn plan(mut transactions: Vec<Interrupted>, open: &[Offset], dropped: &Range<Offset>) -> Self {
-        // There may be too few offsets for all markers, so sort last the transactions for which a missing
-        // marker exposes no record wrongly.
+        // The range may have too few offsets for all markers, so sort by priority. A transaction goes last if
+        // omitting its marker cannot expose aborted records to consumers.
         transactions.sort_by_key(|it| match it.outcome {
             Outcome::Unknown if open.contains(&it.first_offset) => 2,
             Outcome::Unknown => 1,

@@ -20,7 +20,8 @@ impl Log {
         unsynced >= self.config.flush_messages || self.has_timed_flush() && is_late
     }
 
-    /// Whether a flush can become due by the passing of time alone.
+    /// Whether `flush.ms` is set and there are unsynced records, so that a flush will become due even without further
+    /// appends.
     pub(crate) fn has_timed_flush(&self) -> bool {
         self.config.flush_ms < i64::MAX && self.unsynced_records() > 0
     }
@@ -103,7 +104,7 @@ impl Log {
         Ok(end_offset)
     }
 
-    /// Writes the epochs' checkpoint if they changed.
+    /// Writes `leader-epoch-checkpoint` if the leader epochs have changed.
     pub(in crate::log) fn save_epochs(&mut self) -> Result<(), FileError> {
         if self.epochs_changed {
             let epochs = self.shared.read().epochs.clone();
@@ -113,8 +114,8 @@ impl Log {
         Ok(())
     }
 
-    /// As [`save_epochs`](Self::save_epochs), but on a full disk it removes the outdated file. A missing one
-    /// is rebuilt.
+    /// Like [`save_epochs`](Self::save_epochs), but if the disk is full, deletes the outdated checkpoint file
+    /// instead. Opening the log rebuilds a missing checkpoint from the batches.
     pub(in crate::log) fn save_or_remove_epochs(&mut self) -> Result<(), FileError> {
         if let Err(error) = self.save_epochs() {
             io::unless_full(Err(error))?;

@@ -7,7 +7,7 @@ use wire::batch::BatchHeader;
 
 use super::validate::RejectedRecord;
 
-/// Batches of a client or a coordinator, and what the log must know of the request that they came in.
+/// The batches that a client or coordinator wants to append, with the details of their request that the log needs.
 #[derive(Clone, Debug)]
 pub struct Incoming {
     pub(in crate::log) batches: Bytes,
@@ -36,14 +36,15 @@ impl Incoming {
         }
     }
 
-    /// Sets the number of batches in the request, which share its limit on decompression.
+    /// Sets the number of batches in the whole request. The request's limit on decompressed bytes is divided among
+    /// them.
     #[must_use]
     pub const fn one_of(mut self, request_batches: usize) -> Self {
         self.request_batches = request_batches;
         self
     }
 
-    /// Refuses a base sequence above `sequence` from a producer that the log has no state of.
+    /// Sets the highest base sequence to accept from a producer that has no state in the log.
     #[must_use]
     pub const fn starting_by(mut self, sequence: i32) -> Self {
         self.first_sequence_max = Some(sequence);
@@ -66,7 +67,7 @@ impl Incoming {
     }
 }
 
-/// Batches that do not share their buffer.
+/// Wraps batches that have their own buffer, as opposed to being a slice of a larger request.
 impl From<Bytes> for Incoming {
     fn from(batches: Bytes) -> Self {
         let held_bytes = batches.len();

@@ -1,4 +1,5 @@
-//! A log's invariants. Debug builds check them where segments, offsets or producers change as a whole.
+//! Assertions on a log's invariants. Debug builds check them after operations that restructure the segments, offsets
+//! or producer state.
 
 use std::collections::BTreeSet;
 

@@ -12,7 +12,8 @@ use crate::log::segment::tail::Tail;
 use crate::log::state::producers::SMALL_SNAPSHOT_BYTES;
 
 impl Log {
-    /// Whether batches of `size_bytes`, the last with this header, belong into a new segment.
+    /// Whether the log must roll before appending batches that total `size_bytes`. `last` is the header of the final
+    /// batch.
     pub(in crate::log) fn must_roll(
         &self,
         size_bytes: u64,
@@ -49,7 +50,8 @@ impl Log {
         self.begin_segment(end_offset, self.producers.snapshot_bytes() <= SMALL_SNAPSHOT_BYTES, now_ms)
     }
 
-    /// As [`roll`](Self::roll), with a gap up to `base_offset`, where the log continues.
+    /// Like [`roll`](Self::roll), but starts the new segment at `base_offset`, which may leave an offset gap after
+    /// the current log end.
     pub(in crate::log) fn roll_at(&mut self, base_offset: Offset, now_ms: i64) -> Result<(), FileError> {
         self.begin_segment(base_offset, true, now_ms)
     }
@@ -114,7 +116,8 @@ impl Log {
         Ok(())
     }
 
-    /// Skips ahead so that offsets are never reused, even if the last records were lost.
+    /// Advances the log end offset to `end_offset`, so that the offsets of records lost from the end of the log are
+    /// not reused.
     pub(in crate::log) fn skip_to_offset(
         &mut self,
         end_offset: Offset,

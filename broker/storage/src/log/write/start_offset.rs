@@ -22,8 +22,8 @@ impl Log {
         start_offset
     }
 
-    /// As [`set_start_offset`](Self::set_start_offset), and writes the epochs, which confirm the start after
-    /// a crash.
+    /// Like [`set_start_offset`](Self::set_start_offset), but also writes the leader epoch checkpoint, which recovery
+    /// uses to confirm the log start offset after a crash.
     pub(crate) fn save_start_offset(&mut self, offset: Offset) -> Result<Offset, FileError> {
         let start_offset = self.set_start_offset(offset);
         self.save_or_remove_epochs()?;
@@ -31,7 +31,7 @@ impl Log {
         Ok(start_offset)
     }
 
-    /// Moves the local start up to `offset`, and leaves the log's start where it is.
+    /// Advances the local log start offset of a tiered log to `offset`, without changing the log start offset.
     pub(in crate::log) fn move_local_start(&mut self, offset: Offset) -> Result<(), FileError> {
         self.may_have_local_start = true;
         write_local_start(&self.dir, Some(offset))?;

@@ -18,9 +18,9 @@ use crate::log::state::transactions::Transactions;
 use crate::log::{Log, io};
 
 impl Log {
-    /// Truncates the log so that it ends at `offset`, or before it where `offset` lies inside of a batch;
-    /// returns the end. Needs no free space, unless committed records directly before `offset` are damaged:
-    /// those stay damage.
+    /// Truncates the log to `offset`, or to the start of the batch that contains it, and returns the new log end
+    /// offset. If committed records just before `offset` are damaged, they remain listed as damaged. Only that case
+    /// needs free disk space.
     ///
     /// # Errors
     /// When a file cannot be truncated. The log then takes no more writes until it is opened again.
@@ -114,8 +114,8 @@ impl Log {
         Ok(end_offset)
     }
 
-    /// Drops all records and their derived state, and continues at `offset`. Needs no free space. If `offset`
-    /// is among the remote records, those before it stay.
+    /// Deletes all records and their derived state, and restarts the log at `offset`. This needs no free disk space.
+    /// If `offset` lies in the range held by remote storage, the remote records before it remain part of the log.
     ///
     /// # Errors
     /// When a file cannot be renamed or truncated. The log then takes no more writes until it is opened
@@ -159,8 +159,8 @@ impl Log {
         self.drop_segments_keeping(None, offset, now_ms).inspect_err(|error| self.poison_after(error))
     }
 
-    /// Like `drop_segments`, but keeps the producer snapshot at `snapshot`, if given. After an error the caller
-    /// must poison the log.
+    /// Like `drop_segments`, but keeps the producer snapshot at `snapshot`, if given. After an error the caller must
+    /// call `poison_after`, so that the log rejects further writes.
     pub(in crate::log) fn drop_segments_keeping(
         &mut self,
         snapshot: Option<Offset>,

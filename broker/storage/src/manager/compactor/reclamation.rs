@@ -1,4 +1,5 @@
-//! Frees space in a saturated directory, in steps that fit into its reserve.
+//! Frees space in a saturated (full) log directory, by splitting and compacting segments in steps small enough to fit
+//! into the directory's reserved space.
 
 use std::collections::HashMap;
 use std::panic::AssertUnwindSafe;
@@ -16,7 +17,7 @@ use crate::partition::Partition;
 /// The minimum backoff before an interrupted split or compaction of a log is retried.
 const RETRY: Duration = Duration::from_secs(2);
 
-/// The logs that are skipped, each until the given time.
+/// The logs to skip when freeing space, each with the time at which its backoff ends.
 pub(super) type Deferred = HashMap<TopicPartition, Instant>;
 
 impl Compactor {
@@ -35,8 +36,8 @@ impl Compactor {
         }
     }
 
-    /// Frees space in `logs`, or with `only_one` in the first that has any work. Returns whether it stopped
-    /// early.
+    /// Frees space in each of `logs`. With `only_one`, stops after the first log that had anything to split or
+    /// compact. Returns whether it stopped early.
     fn reclaim_from<'a>(
         &self,
         logs: &mut impl Iterator<Item = &'a PartitionLog>,

@@ -22,7 +22,8 @@ pub enum Pace {
 }
 
 impl Pace {
-    /// Whether the next chunk may be copied, when the last one had `bytes` and began at `began`.
+    /// Whether the next chunk may be copied now, given that the previous chunk had `bytes` bytes and was started at
+    /// `began`.
     pub(super) fn allows(self, bytes: usize, began: Instant) -> bool {
         match self {
             Self::Unlimited => true,

@@ -29,7 +29,8 @@ pub(super) fn no_room(directory: &LogDirectory, needed_bytes: u64) -> DirectoryU
 }
 
 impl Partition {
-    /// Splits the patch's segment if a copy of it does not fit. False if the log has changed meanwhile.
+    /// Splits the segment under repair if the disk has no room for a copy of it. Returns false if the log has changed
+    /// since the repair began.
     pub(super) fn make_room_for(&self, patch: &mut Patch) -> Result<bool, PartitionError> {
         if !patch.is_installable() {
             return Ok(true);

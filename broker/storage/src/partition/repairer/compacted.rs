@@ -67,7 +67,8 @@ impl<S: Sources> Repairer<'_, S> {
             return Ok(());
         };
         pruning.write(move |patch| patch.prune(&remaining)).await?;
-        // If the segment has changed meanwhile, the next attempt compares it again.
+        // Fail this repair attempt if the segment has changed in the meantime. The next attempt compares it with the
+        // source again.
         if pruning.install().await? { Ok(()) } else { Err(crate::PartitionError::Closed.into()) }
     }
 

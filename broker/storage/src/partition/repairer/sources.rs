@@ -1,4 +1,4 @@
-//! The other copies of a log, as a repair reads them.
+//! The sources from which a repair fetches records: other replicas and remote storage.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -12,7 +12,7 @@ use crate::ProducerSnapshot;
 /// value, and at least 1.
 const STEP_DIVISOR: i64 = 64;
 
-/// The response of a source.
+/// The result of fetching from a repair source (another replica or remote storage).
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Supply {
@@ -29,7 +29,8 @@ pub trait Sources {
     /// The number of sources. Each is identified by its index.
     fn count(&self) -> usize;
 
-    /// Reads at least one batch of a source, and otherwise at most `max_bytes`.
+    /// Fetches up to `max_bytes` from a source, starting at offset `from`. The first batch is returned even if it is
+    /// larger.
     fn fetch(&mut self, source: usize, from: Offset, max_bytes: usize) -> impl Future<Output = Supply>;
 
     /// The producer state after the records before `offset`, if remote storage has a segment that ends there.
@@ -90,7 +91,8 @@ impl<S: Sources> TrackedSources<S> {
             let fetched = self.fetch(source, probe, 1).await;
             match fetched.and_then(|(batches, committed)| usable_from(batches, committed)) {
                 Some(base) if start < base && base < available => available = base,
-                // The source's log start offset is inside this batch.
+                // The batch includes `start`, which the source did not serve, so the source's log start offset must
+                // be inside the batch. Count only the offsets from `probe` on as available.
                 Some(base) if base <= start => available = probe,
                 _ => lacking = probe,
             }

@@ -73,7 +73,7 @@ impl Producer {
         }
     }
 
-    /// The batch that `header` repeats.
+    /// Finds the recently appended batch of which `header` is a retry.
     fn duplicate_of(&self, header: &BatchHeader) -> Option<Written> {
         let same = |batch: &&Written| {
             batch.last_sequence == header.last_sequence() && batch.first_sequence() == header.base_sequence
@@ -109,7 +109,7 @@ pub enum ProducerError {
         /// The batch's base sequence.
         found: i32,
     },
-    /// The producer has a newer epoch.
+    /// The batch's producer epoch has been fenced by a newer one.
     #[error("producer {id} is fenced: the current epoch is {current}, the batch has {found}")]
     OldEpoch {
         /// The producer id.
@@ -119,7 +119,7 @@ pub enum ProducerError {
         /// The batch's producer epoch.
         found: ProducerEpoch,
     },
-    /// A batch outside of the producer's open transaction.
+    /// The producer sent a non-transactional batch while it has an open transaction.
     #[error("producer {0} has an open transaction, and the batch is not in it")]
     OutsideTransaction(ProducerId),
     /// A marker from a fenced coordinator.
@@ -180,7 +180,8 @@ impl Producers {
         batch.map_or(NO_TIMESTAMP, |batch| batch.timestamp_ms)
     }
 
-    /// Refuses an unknown producer's batch that overtook an earlier one, which would then be lost.
+    /// Rejects a batch from a producer with no state in this log if its base sequence exceeds `sequence_max`. Such a
+    /// batch has overtaken an earlier one, which could no longer be appended if this one were accepted.
     pub(in crate::log) fn check_first_sequence(
         &self,
         header: &BatchHeader,

@@ -138,7 +138,8 @@ fn transcode(
     transcoded.map_err(RecordError::from)?.ok_or(too_large)
 }
 
-/// The batch with consecutive offset deltas, uncompressed. Consumers take a record's offset from its delta.
+/// Re-encodes the batch, uncompressed, with consecutive offset deltas. This is needed because consumers compute each
+/// record's offset from its delta.
 fn renumber(batch: &Batch, inflated_bytes: usize) -> Result<Batch, AppendError> {
     if inflated_bytes > RENUMBERED_BYTES_MAX {
         return Err(AppendError::Invalid("the offset deltas are not consecutive, in a batch above 16 MiB"));
