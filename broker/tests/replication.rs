@@ -67,7 +67,8 @@ async fn a_throttled_replica_catches_up_once_it_may() {
     cluster.stop().await;
 }
 
-/// Broker sessions last an hour here, so the controller must detect that the broker's port is closed.
+/// A dead broker is replaced without waiting for its session to expire. Sessions last an hour here, so the test
+/// passes only if the controller detects that the broker's port is closed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_broker_is_replaced_before_its_session_ends() {
     let hour = || vec![("broker.session.timeout.ms", "3600000".to_owned())];
@@ -83,7 +84,7 @@ async fn a_dead_broker_is_replaced_before_its_session_ends() {
     cluster.stop().await;
 }
 
-/// The established TCP connections to a listener on 127.0.0.1.
+/// Counts the established TCP connections to a listener on 127.0.0.1.
 fn connections_to(address: std::net::SocketAddr) -> usize {
     let local = format!("0100007F:{:04X}", address.port());
     let table = std::fs::read_to_string("/proc/net/tcp").unwrap();
@@ -118,8 +119,8 @@ async fn a_follower_fetches_over_num_replica_fetchers_connections() {
     cluster.stop().await;
 }
 
-/// A broker restored from a backup into another cluster may still fetch from the original leader, with a broker
-/// epoch that the original cluster never registered.
+/// A fetch with a follower's broker id but an unregistered broker epoch must not push the real follower out of the
+/// ISR. A broker that was restored from a backup into another cluster may send such fetches to its original leader.
 #[tokio::test(flavor = "multi_thread")]
 async fn fetches_with_an_unregistered_epoch_do_not_displace_the_follower() {
     let cluster = Cluster::start(2).await;

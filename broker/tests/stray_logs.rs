@@ -1,5 +1,5 @@
-//! A log is deleted only if the metadata proves that it should be. Any other unassigned log is kept as a stray,
-//! which an operator can adopt or delete.
+//! Tests that a broker deletes a log only if the metadata proves that the log is obsolete. Any other log that is not
+//! assigned to the broker is kept as a stray log, which an operator can adopt as a topic or delete.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -12,10 +12,10 @@ use storage::MetaProperties;
 use tempfile::TempDir;
 use wire::ids::random_uuid;
 
-/// The broker that gets the requests. It is configured with controller 1 only.
+/// The id of the broker to which the tests send their requests. Its configuration lists only controller 1.
 const VIA: i32 = 2;
 
-/// A controller that waits to be added.
+/// A running controller that is not a voter yet, with the request that adds it to the quorum.
 struct Newcomer {
     node: Node,
     request: AddRaftVoterRequest,

@@ -1,4 +1,5 @@
-//! A consumer group's committed offset, and a share group's delivery state.
+//! Writes and verifies the group data of a fixture: a consumer group's committed offset and a share group's delivery
+//! state.
 
 use kafka_protocol::messages::*;
 use uuid::Uuid;
@@ -106,7 +107,7 @@ impl<'a> ShareMember<'a> {
         .await
     }
 
-    /// Acknowledges the records from offset 0 on.
+    /// Acknowledges one record for each entry of `types`, starting at offset 0, and closes the share session.
     async fn acknowledge_and_close(self, types: &[i8]) {
         use share_acknowledge_request::{AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch};
         let batch = AcknowledgementBatch::default()

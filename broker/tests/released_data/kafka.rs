@@ -280,7 +280,8 @@ async fn a_running_node_is_left_alone() {
     server.stop(Signal::TERM).await;
 }
 
-/// Simulates a power loss at each change that `command` makes, and repeats the command.
+/// Runs `plimsoll migrate <command>` with a simulated power loss at its first filesystem change, then at its second,
+/// and so on. After each power loss, checks that running the command again completes it without losing data.
 fn interrupt(command: &str, prepare: fn(&KafkaNode), survives: fn(u64) -> Survives) {
     use Operation::{Create, Fdatasync, Fsync, Fsyncdir, Mkdir, Rename, Rmdir, Unlink};
     let summary = |data: &Path| {

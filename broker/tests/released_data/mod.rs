@@ -19,7 +19,7 @@ use server::Server;
 
 const CURRENT: &str = env!("CARGO_BIN_EXE_plimsoll");
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
-/// The data directories of a fixture, each with the signal that ended its writer.
+/// The names of a fixture's data directories, each with the signal that stopped the server that wrote it.
 const ENDINGS: [(&str, Signal); 2] = [("stopped", Signal::TERM), ("killed", Signal::KILL)];
 
 fn unpack(fixture: &Path, root: &Path) {
@@ -80,7 +80,8 @@ async fn data_written_by_released_versions_is_served() {
     }
 }
 
-/// `ci/lib/write-fixture` runs this test with another binary as the writer, and keeps the directories.
+/// Writes the fixture data and checks that the current binary serves it. `ci/lib/write-fixture` creates fixtures by
+/// running this test with another binary as the writer and keeping the directories.
 #[tokio::test]
 async fn newly_written_data_is_served() {
     let writer = std::env::var_os("FIXTURE_WRITER").unwrap_or_else(|| CURRENT.into());

@@ -11,7 +11,8 @@ use wire::ids::Offset;
 use super::server::until;
 use crate::one_node::text;
 
-/// A batch with one record. Its topic must use `LogAppendTime` or keep records forever.
+/// Builds a batch with one record. The topic must use `LogAppendTime` or unlimited retention, so that an old
+/// `timestamp_ms` does not make the record expire.
 pub(crate) fn batch(timestamp_ms: i64, value: &str) -> BatchBuilder {
     let mut batch = BatchBuilder::new(Offset(0));
     batch.append(timestamp_ms, Some(b"key"), Some(value.as_bytes()));

@@ -1,4 +1,5 @@
-//! Topics, configs, a log of several segments, and a metadata snapshot with entries after it.
+//! Writes and verifies the topic data of a fixture: topics, configs, a log of several segments, and a metadata
+//! snapshot followed by more metadata records.
 
 use kafka_protocol::messages::*;
 use wire::batch::Compression;

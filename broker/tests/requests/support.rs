@@ -23,7 +23,8 @@ pub(crate) struct Setup {
 pub(crate) type Producer = (i64, i16);
 
 impl Setup {
-    /// Starts a node whose topic `t` has one record, and whose transaction coordinator is known.
+    /// Starts a node, produces one record to the new topic `t`, and waits until the transaction coordinator can be
+    /// found.
     pub(crate) async fn start() -> Self {
         Self::start_with(&[]).await
     }

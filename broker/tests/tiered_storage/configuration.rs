@@ -1,4 +1,4 @@
-//! Settings of tiered storage that are refused.
+//! Tests that invalid tiered storage settings are rejected.
 
 use std::process::Command;
 

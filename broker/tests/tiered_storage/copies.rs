@@ -1,4 +1,4 @@
-//! When segments are copied, and when their local files are deleted.
+//! Tests when segments are uploaded to remote storage, and when their local files are deleted.
 
 use quotafs::fault::{Effect, Operation};
 

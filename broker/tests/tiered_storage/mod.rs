@@ -1,4 +1,5 @@
-//! Tiered storage in a directory on quotafs. The scenarios named `tiering-*` test it under load and with S3.
+//! Tests of tiered storage, with a directory on quotafs as the remote store. The test runner's `tiering-*` scenarios
+//! cover tiered storage under load and with S3.
 
 mod configuration;
 mod copies;

@@ -8,7 +8,8 @@ use super::tiered::*;
 use crate::cluster::{Cluster, fetch, until};
 use crate::disk_pressure::support::*;
 
-/// Fetches the start of several topics as a `read_committed` consumer, and returns the size for each.
+/// Fetches `topics` from the beginning as a `read_committed` consumer, and returns the number of bytes fetched from
+/// each.
 async fn fetch_sizes(cluster: &Cluster, topics: &[&str], max_bytes: i32, max_wait_ms: i32) -> Vec<usize> {
     let topic = |name: &&str| {
         let partition =

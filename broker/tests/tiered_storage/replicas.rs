@@ -1,4 +1,4 @@
-//! Remote records when replicas diverge, move, or lose files.
+//! Tests what happens to records in remote storage when replicas diverge, are reassigned, or lose files.
 
 use std::time::Duration;
 

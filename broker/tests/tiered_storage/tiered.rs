@@ -101,14 +101,15 @@ pub(crate) async fn alter(cluster: &Cluster, topic: &str, configs: &[(&str, &str
     if response.error_code == 0 { Ok(()) } else { Err(response.error_message.unwrap().to_string()) }
 }
 
-/// Writes records whose keys are their offsets. Four fill a segment.
+/// Produces one record for each of `offsets`, with the offset as its key. Four records fill a segment.
 pub(crate) async fn append(cluster: &Cluster, topic: &str, offsets: Range<usize>) {
     for offset in offsets {
         cluster.produce_until_accepted(topic, &offset.to_string(), RECORD_BYTES).await;
     }
 }
 
-/// Creates a topic of `count` segments, and waits until all its replicas keep only the last one.
+/// Creates a tiered topic with `count` segments, and waits until every replica has only the last segment on its local
+/// disk.
 pub(crate) async fn write_offloaded(cluster: &Cluster, topic: &str, replicas: &[i32], count: usize) {
     write(cluster, topic, replicas, count).await;
     alter(cluster, topic, &OFFLOAD).await.unwrap();

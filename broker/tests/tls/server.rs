@@ -32,7 +32,7 @@ log.dir.ballast.bytes=4096
 ssl.keystore.location=node.pem
 ssl.truststore.location=ca.pem
 ";
-/// PLAIN with the users `alice` and `bob`.
+/// Properties that enable SASL/PLAIN with the users `alice` and `bob`.
 pub(crate) const PLAIN: &str = r#"
 sasl.enabled.mechanisms=PLAIN
 sasl.mechanism.inter.broker.protocol=PLAIN

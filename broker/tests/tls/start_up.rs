@@ -1,4 +1,4 @@
-//! Security settings that cannot be enforced stop start-up.
+//! Tests that a node refuses to start with security settings that it cannot enforce.
 
 use super::authority::Authority;
 use super::listeners::SSL;

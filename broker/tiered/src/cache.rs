@@ -59,7 +59,7 @@ pub(crate) enum Need {
 
 #[derive(Debug)]
 pub(crate) struct BlockCache {
-    /// The least recently used first.
+    /// The cache entries, ordered from least to most recently used.
     entries: Mutex<Vec<Entry>>,
     bytes_max: AtomicU64,
 }
@@ -75,8 +75,8 @@ impl BlockCache {
         self.bytes_max.fetch_min(bytes, Ordering::Relaxed);
     }
 
-    /// Returns the cached run that contains a block. On a miss, calls `download` to fetch `blocks`, if their
-    /// `bytes` fit into the cache.
+    /// Returns the cached download that contains the first of `blocks`. On a miss, calls `download` to fetch all of
+    /// `blocks`, whose total size is `bytes`. Returns `None` if they do not fit into the cache.
     pub(crate) fn get_or_download(
         &self,
         segment: UploadId,

@@ -1,7 +1,7 @@
 //! The remote segments of one partition, and the parts of them that belong to a given log. No I/O.
 //!
-//! Segments may overlap, and may come from leaders whose records were truncated later. A remote record is
-//! valid for a log if the same leader epoch wrote that offset in both.
+//! Segments may overlap, and may come from leaders whose records were truncated later. A remote record is valid for a
+//! local log only if its offset has the same leader epoch in the remote segment and in that log.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Range;
@@ -14,11 +14,13 @@ use crate::layout::{Segment, UploadId};
 #[derive(Debug, Default)]
 pub(crate) struct Catalog {
     segments: BTreeSet<Segment>,
-    /// An index of the segments by offset count, rounded up to a [power of two](length_class). This bounds lookups
-    /// by offset: one long segment does not widen the search among the short ones.
+    /// The segments, grouped by the number of offsets that they cover, rounded up to a [power of two](length_class).
+    /// A lookup by offset searches each group only as far as a segment of that length can reach, so one long segment
+    /// does not slow down the search among the short ones.
     by_length: BTreeMap<u32, BTreeSet<Segment>>,
     size_bytes: u64,
-    /// The leader epochs, read from their manifests, of segments that may partly diverge from the local log.
+    /// The leader epochs of each segment that may partly diverge from the local log. They are read from the segment's
+    /// manifest.
     epochs: HashMap<UploadId, Vec<(LeaderEpoch, Offset)>>,
     /// Segments with an object missing from the store. Their records do not count as uploaded.
     broken: HashSet<UploadId>,
@@ -47,7 +49,7 @@ fn length_class(segment: &Segment) -> u32 {
     u64::BITS - segment.end.0.abs_diff(segment.base.0).leading_zeros()
 }
 
-/// The maximum end offset of a segment in length class `class` that starts at or before `base`.
+/// The highest possible end offset of a segment that starts at or before `base` and covers at most `2^class` offsets.
 fn last_end(base: Offset, class: u32) -> Offset {
     Offset(base.0.saturating_add(2_i64.saturating_pow(class)))
 }
@@ -183,7 +185,7 @@ impl Catalog {
             .take_while(move |span| std::mem::replace(&mut from, span.offsets.end) == span.offsets.start)
     }
 
-    /// The first offset from `from` on that has no intact copy.
+    /// Returns the first offset at or after `from` that is not in an intact remote segment.
     pub(crate) fn copied_end(&self, from: Offset, history: &History) -> Offset {
         self.contiguous(from, history).last().map_or(from, |span| span.offsets.end)
     }

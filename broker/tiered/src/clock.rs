@@ -1,4 +1,4 @@
-//! The monotonic clock behind the intervals of listings, uploads and cleanups.
+//! The monotonic clock used to schedule listings, uploads and cleanups.
 
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};

@@ -6,11 +6,11 @@ use kafka_protocol::ResponseError;
 use storage::PartitionError;
 use wire::ids::Offset;
 
-/// Why records were not copied, read or deleted.
+/// An error from uploading, reading or deleting records in remote storage.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RemoteError {
-    /// The store did not carry out a request. The text has the cause.
+    /// A request to the object store failed. The string describes the cause.
     #[error("{0}")]
     Unavailable(String),
     /// An object that should exist does not.
@@ -19,7 +19,7 @@ pub enum RemoteError {
     /// An object does not have the content that was written.
     #[error("the remote object {path} is damaged: {reason}")]
     Damaged {
-        /// The object.
+        /// The path of the damaged object.
         path: String,
         /// The check that failed.
         reason: String,
@@ -36,7 +36,7 @@ pub enum RemoteError {
     /// The offset is before the log's start.
     #[error("offset {0} was deleted")]
     Deleted(Offset),
-    /// The log was truncated during a copy.
+    /// The local log was truncated while its records were being uploaded.
     #[error("the log was truncated while it was copied")]
     Truncated,
     /// The local log failed.

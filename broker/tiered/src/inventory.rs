@@ -19,14 +19,14 @@ pub struct StoredPartition {
     pub topic: String,
     /// The offsets and leader epochs of a log that consists of only the remote records.
     pub history: History,
-    /// The offsets that the store has segments for. There are several ranges only if some are lost.
+    /// The offset ranges that the remote segments cover. There is more than one range only if segments were lost.
     pub offsets: Vec<Range<Offset>>,
     /// The highest leader epoch of any record or upload.
     pub last_epoch: LeaderEpoch,
 }
 
 impl Tier {
-    /// The partitions of a topic that have objects in the store, in rising order.
+    /// Lists the partitions of a topic that have objects in the store, in ascending order.
     ///
     /// # Errors
     /// When the store fails.

@@ -22,7 +22,7 @@ pub(crate) struct UploadId {
 pub(crate) struct Segment {
     pub(crate) end: Offset,
     pub(crate) base: Offset,
-    /// The epoch of the offset before `end`.
+    /// The leader epoch of the segment's last offset, `end - 1`.
     pub(crate) last_epoch: LeaderEpoch,
     /// The segment's max timestamp. Records without a timestamp count as having the upload time.
     pub(crate) latest_ms: i64,

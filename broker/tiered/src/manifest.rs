@@ -62,7 +62,7 @@ impl Manifest {
         first..first + self.blocks.iter().skip(first).take_while(|block| Some(block.part) == part).count()
     }
 
-    /// The number and size of each part.
+    /// Returns the part number and the size in bytes of each of the segment's data objects.
     pub(crate) fn parts(&self) -> impl Iterator<Item = (u32, u64)> {
         let last_blocks = self.blocks.chunk_by(|a, b| a.part == b.part).filter_map(<[Block]>::last);
         last_blocks.map(|block| (block.part, block.range().end))

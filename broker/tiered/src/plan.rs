@@ -83,8 +83,8 @@ impl Local {
         (if is_saturated { Some(limit) } else { boundary() }).filter(|end| *end > self.history.local_start)
     }
 
-    /// The log start offset that retention allows. Only remote records are expired here; a log without any
-    /// applies retention itself.
+    /// Returns the log start offset after applying retention to the remote records. A log that has no remote records
+    /// is handled by the ordinary local retention instead.
     pub(crate) fn retained_start(
         &self,
         catalog: &Catalog,
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
     use crate::catalog::tests::{catalog, history, segment};
 
-    /// Local segments of 10 bytes a record between these offsets.
+    /// Builds a local log with segment boundaries at `offsets` and 10 bytes per record.
     fn local(offsets: &[i64], stable: i64) -> Local {
         let segment = |pair: &[i64]| LocalSegment {
             offsets: Offset(pair[0])..Offset(pair[1]),

@@ -2,13 +2,13 @@
 
 use wire::ids::LeaderEpoch;
 
-/// The use that a topic makes of remote storage (KIP-950).
+/// How a topic uses remote storage (KIP-950).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
-    /// Not enabled. Remote records from earlier stay readable.
+    /// Tiered storage is not enabled. Records that were uploaded earlier stay readable.
     #[default]
     Off,
-    /// Segments are copied.
+    /// Tiered storage is enabled, and segments are copied to remote storage.
     Copy,
     /// Enabled with `remote.log.copy.disable`: nothing more is copied.
     ReadOnly,
@@ -16,7 +16,7 @@ pub enum Mode {
     Delete,
 }
 
-/// A topic's settings. `None` is no limit.
+/// A topic's tiered storage settings. In each limit, `None` means unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Policy {
     /// Whether segments are uploaded, and whether remote segments are kept.
@@ -36,9 +36,10 @@ pub struct Policy {
 pub struct Situation {
     /// The partition's leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// Whether this replica leads.
+    /// Whether this replica is the partition's leader.
     pub is_leader: bool,
-    /// The number of replicas that should copy before this one does: 0 for the leader.
+    /// This replica's position in the order in which replicas try to upload a segment. The leader has rank 0, and a
+    /// replica with a higher rank waits longer before it uploads.
     pub rank: u32,
     /// Whether the replica's log directory is past the high disk watermark.
     pub is_short_of_space: bool,

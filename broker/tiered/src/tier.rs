@@ -27,11 +27,11 @@ pub struct Tier {
     pub(crate) store: Store,
     pub(crate) blocks: BlockCache,
     pub(crate) manifests: Cache<UploadId, Arc<Manifest>, ManifestWeight, std::hash::RandomState>,
-    /// One permit for each part that is being uploaded.
+    /// Limits concurrent uploads. Each segment part (data object) holds a permit while it is being uploaded.
     pub(crate) uploads: Arc<Semaphore>,
     /// The total number of permits of `uploads`, free or taken.
     upload_permits: Mutex<usize>,
-    /// One permit for each read that waits for the store.
+    /// Limits concurrent remote reads. Each read holds a permit while it waits for the object store.
     pub(crate) reads: Arc<Semaphore>,
     /// Whether the temporary files that health probes left before the last restart have been deleted.
     is_probe_clean: AtomicBool,
@@ -89,20 +89,20 @@ impl Tier {
         self.blocks.limit(bytes - manifest_bytes);
     }
 
-    /// The remote part of a replica's log.
+    /// Creates the [`RemoteLog`] that manages the remote segments of a replica's `log`.
     #[must_use]
     pub fn log(self: &Arc<Self>, log: PartitionLog) -> Arc<RemoteLog> {
         Arc::new(RemoteLog::new(Arc::clone(self), log))
     }
 
-    /// Saves a filesystem store's id in the local `directory`, so that an empty mount point is refused after a
-    /// restart too. It must be called before the first request.
+    /// Sets the local `directory` in which a filesystem store's id is saved. The saved id lets the broker tell the
+    /// store from an empty mount point even after a restart. This must be called before the first request.
     pub fn save_identity_in(&self, directory: PathBuf) {
         self.store.save_identity_in(directory);
     }
 
-    /// Sets whether any local log has remote-only records. If so, a directory without records is not accepted as a
-    /// new store.
+    /// Sets whether any local log has records that exist only in remote storage. If so, a filesystem store that holds
+    /// no records is rejected instead of being treated as a new store.
     pub fn expect_records(&self, are_expected: bool) {
         self.store.expect_records(are_expected);
     }
@@ -119,7 +119,7 @@ impl Tier {
         self.store.health.failure()
     }
 
-    /// The requests of one kind so far.
+    /// Returns the statistics for one kind of object store request since start-up.
     #[must_use]
     pub fn counts(&self, operation: Operation) -> OperationCounts {
         self.store.health.counts(operation)

@@ -1,4 +1,5 @@
-//! A client's end of one connection: many requests may be in flight, their responses come in order.
+//! The client side of a Kafka connection. Many requests may be in flight at once, and their responses arrive in
+//! request order.
 
 mod login;
 
@@ -71,7 +72,8 @@ pub struct Client {
     client_id: Option<StrBytes>,
     correlation_id: AtomicI32,
     connection: JoinHandle<()>,
-    /// See [`Client::close_after_timeout`].
+    /// How long a cancelled request may remain without a response before the connection is closed. Set by
+    /// [`Client::close_after_timeout`].
     grace: Arc<OnceLock<Duration>>,
     /// The SASL session, if it expires. Locked while queuing a request, so that no request is sent in the middle
     /// of re-authentication.
@@ -280,7 +282,8 @@ async fn read_responses(
     }
 }
 
-/// Moves the next in-flight request into `oldest`. Completes `grace` after that request is cancelled.
+/// Waits until the oldest in-flight request has been cancelled by its caller and `grace` has then elapsed. The
+/// request is taken from `awaited` and stored in `oldest`.
 async fn until_overdue(
     awaited: &mut mpsc::Receiver<oneshot::Sender<Bytes>>,
     oldest: &mut Option<oneshot::Sender<Bytes>>,

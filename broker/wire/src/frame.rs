@@ -6,11 +6,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-/// The read size while the next frame's length is unknown. Many small requests then cost one system call, and
-/// at most this much of a large one is copied.
+/// How many bytes to read while the next frame's length is unknown. The size lets one system call read many small
+/// requests, and limits how much of a large request must later be copied into its own buffer.
 const HEAD_BYTES: usize = 4 * 1024;
 
-/// The maximum size of one read, so that memory accounting can stop a frame in time.
+/// The maximum size of one socket read. The server checks its memory limit between reads, so this bounds how far a
+/// large frame can overshoot that limit.
 const READ_BYTES_MAX: usize = 1 << 20;
 
 /// The process-wide limit on memory preallocated for partly received frames, so that a few large length prefixes
@@ -43,7 +44,7 @@ pub enum FrameError {
     Length {
         /// The size that the peer announced.
         claimed_bytes: i32,
-        /// The limit.
+        /// The maximum allowed frame size.
         max_bytes: usize,
     },
     /// The connection broke, or ended inside a frame.

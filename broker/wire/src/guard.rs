@@ -1,11 +1,13 @@
 //! Memory protection for code that calls kafka-protocol's decoders directly.
 //!
-//! They allocate as many array elements as the peer claims. [`crate::request`] checks every length with
-//! [`crate::shape`] first, and needs nothing of this module. For other callers:
+//! The decoders of kafka-protocol allocate as many array elements as the peer claims to send. [`crate::request`] does
+//! not need this module, because it first checks every length with [`crate::shape`]. Other callers have two
+//! protections:
 //!
-//! - [`Allocator`], in force in every program that links this crate, serves huge blocks from address space
-//!   that is backed only when written. That fails under `RLIMIT_AS` and with `vm.overcommit_memory=2`.
-//! - [`Metered`] ends a message that has more fields than any client sends.
+//! - [`Allocator`], the global allocator of every program that links this crate, reserves only address space for a
+//!   huge allocation, so memory is used only as it is written. The reservation can still fail
+//!   under `RLIMIT_AS` and with `vm.overcommit_memory=2`.
+//! - [`Metered`] stops the decoding of a message that has more fields than any real client sends.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::ptr;
@@ -26,8 +28,8 @@ static ALLOCATOR: Allocator = Allocator;
 
 /// Limits glibc's malloc arenas to one per CPU. Call this before any thread is spawned.
 ///
-/// The default is up to eight per CPU, and arenas do not share free memory. A loaded broker then uses up to
-/// twice the memory and is no faster.
+/// By default, glibc creates up to eight arenas per CPU, and arenas do not share free memory. With that default, a
+/// loaded broker uses up to twice the memory and is no faster.
 pub fn share_heaps() {
     #[cfg(target_env = "gnu")]
     {
@@ -39,7 +41,8 @@ pub fn share_heaps() {
 }
 
 fn is_huge(layout: Layout) -> bool {
-    // A mapping is aligned to a page, which suffices for every type.
+    // `mmap` guarantees only page alignment, so leave any allocation with a stricter alignment to the system
+    // allocator.
     layout.size() >= HUGE_BYTES && layout.align() <= 4096
 }
 
@@ -63,7 +66,7 @@ unsafe impl GlobalAlloc for Allocator {
             // SAFETY: `alloc` mapped exactly this range, and the caller no longer uses it.
             let _ = unsafe { munmap(memory.cast(), layout.size()) };
         } else {
-            // SAFETY: `System` allocated it with this layout.
+            // SAFETY: `System` allocated `memory` with this layout.
             unsafe { System.dealloc(memory, layout) }
         }
     }
@@ -79,25 +82,29 @@ unsafe impl GlobalAlloc for Allocator {
     }
 
     unsafe fn realloc(&self, memory: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        // SAFETY: the caller promises that `size`, rounded up to the alignment, is a valid layout's.
+        // SAFETY: the caller guarantees that `size`, rounded up to the alignment, does not overflow `isize`. The
+        // alignment comes from a valid layout.
         let wanted = unsafe { Layout::from_size_align_unchecked(size, layout.align()) };
         if !is_huge(layout) && !is_huge(wanted) {
-            // SAFETY: `System` allocated it with this layout, and has the same contract as this method.
+            // SAFETY: `System` allocated `memory` with this layout, and has the same contract as this method.
             return unsafe { System.realloc(memory, layout, size) };
         }
         // SAFETY: `wanted` is valid and not empty, as the caller promises.
         let moved = unsafe { self.alloc(wanted) };
         if !moved.is_null() {
-            // SAFETY: both are valid for the smaller of the sizes, and two allocations never overlap.
+            // SAFETY: `memory` and `moved` are both valid for the smaller of their two sizes, and separate
+            // allocations never overlap.
             unsafe { ptr::copy_nonoverlapping(memory, moved, layout.size().min(size)) };
-            // SAFETY: it was allocated with this layout, and its content has moved.
+            // SAFETY: `memory` was allocated with `layout`, and is no longer used now that its content has been
+            // copied.
             unsafe { self.dealloc(memory, layout) };
         }
         moved
     }
 }
 
-/// The maximum number of fields in a message. A fetch of 100,000 partitions has a million.
+/// The maximum number of fields that one message may have. For comparison, a Fetch request for 100,000 partitions has
+/// about a million fields.
 const FIELDS_MAX: u32 = 4_000_000;
 
 /// A buffer that reports end of input once too many fields have been read.

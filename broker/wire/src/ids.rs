@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-/// The metadata log's directory. It has Kafka's name, so that Kafka's brokers do not mistake it for a
-/// replica.
+/// The name of the metadata log's directory. It is the same as in Apache Kafka, so that a Kafka broker started on
+/// this log directory does not mistake it for a topic partition.
 pub const QUORUM_DIRECTORY: &str = "__cluster_metadata-0";
 
 macro_rules! number {
@@ -36,7 +36,8 @@ number!(
     BrokerId(i32)
 );
 number!(
-    /// Given by the controller at each registration of a broker: the metadata offset of its record.
+    /// A broker's epoch, which the controller assigns each time the broker registers. It is the offset of the
+    /// registration record in the metadata log.
     BrokerEpoch(i64)
 );
 number!(
@@ -111,15 +112,16 @@ id!(
 );
 
 impl DirectoryId {
-    /// Not yet assigned by the broker.
+    /// The directory id of a replica that its broker has not yet assigned to a log directory.
     pub const UNASSIGNED: Self = Self(Uuid::from_u128(0));
-    /// Assigned to a directory that is offline.
+    /// The directory id of a replica whose log directory is offline.
     pub const LOST: Self = Self(Uuid::from_u128(1));
-    /// A replica made before directories had ids.
+    /// The directory id of a replica that was created before log directories had ids.
     pub const MIGRATING: Self = Self(Uuid::from_u128(2));
 
-    /// The placeholder that a broker registers while none of its directories accepts records. A registration
-    /// needs a directory, and each id can be in only one registration.
+    /// The placeholder directory id that a broker registers while none of its log directories accepts records,
+    /// because a registration must list at least one directory. It contains the broker id, because two brokers cannot
+    /// register the same directory id.
     #[must_use]
     pub const fn none_usable(broker: BrokerId) -> Self {
         const PREFIX: u128 = 0x7e9b_52c4_f30d_4a61_b8d7_1c5e << 32;
@@ -175,8 +177,8 @@ pub fn uuid_from_str(text: &str) -> Result<Uuid, ParseUuidError> {
         .ok_or_else(|| ParseUuidError(text.to_owned()))
 }
 
-/// Generates a random UUID, never below 100 (reserved) nor with a leading `-`, which command lines take for a
-/// flag.
+/// Generates a random UUID. Like Kafka, it avoids the reserved values below 100, and ids whose base64 form starts
+/// with `-`, which command-line tools would parse as a flag.
 #[must_use]
 pub fn random_uuid() -> Uuid {
     loop {

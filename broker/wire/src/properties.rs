@@ -51,7 +51,8 @@ pub fn entries(content: &[u8]) -> Vec<Entry> {
     entries
 }
 
-/// Decodes UTF-16 with a byte order mark, else UTF-8, else Latin-1, which is Java's encoding.
+/// Decodes `content` as UTF-16 if it starts with a UTF-16 byte order mark, and otherwise as UTF-8. Invalid UTF-8 is
+/// decoded as Latin-1, the encoding that Java uses for properties files.
 fn decode(content: &[u8]) -> String {
     let utf16 = |unit: fn([u8; 2]) -> u16| {
         let units: Vec<u16> = content.as_chunks().0.iter().copied().map(unit).collect();

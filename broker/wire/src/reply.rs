@@ -4,8 +4,8 @@ use tokio::sync::{mpsc, oneshot};
 
 /// Waits for `reply`. Returns `None` if the receiving task has dropped the request or its end of `queue`.
 ///
-/// `reply` alone could wait forever: a request that is queued while the task ends stays in the channel, with
-/// its reply's sender, for as long as `queue` exists.
+/// This also watches `queue`, because awaiting only `reply` could hang forever. A request that is queued just as the
+/// task exits stays in the channel for as long as `queue` exists, so its reply sender is never dropped.
 pub async fn receive<T, R>(mut reply: oneshot::Receiver<T>, queue: &mpsc::Sender<R>) -> Option<T> {
     tokio::select! {
         biased;

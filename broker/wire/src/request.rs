@@ -8,7 +8,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, Str
 use crate::shape;
 use crate::splice::Spliced;
 
-/// Why a message cannot be decoded or encoded. A server then closes the connection.
+/// An error from decoding or encoding a message. A server responds to it by closing the connection.
 #[derive(Debug, thiserror::Error)]
 pub enum CodecError {
     /// The bytes are not a valid message of this type and version.
@@ -18,7 +18,7 @@ pub enum CodecError {
         message: &'static str,
         /// The version it was read as.
         version: i16,
-        /// The problem.
+        /// A description of what is malformed.
         reason: String,
     },
     /// An API, or a version of it, that this node does not serve.
@@ -36,7 +36,7 @@ pub enum CodecError {
         message: &'static str,
         /// The version it was to be written as.
         version: i16,
-        /// The problem.
+        /// A description of why encoding failed.
         reason: String,
     },
 }
@@ -44,11 +44,11 @@ pub enum CodecError {
 /// The header of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestHeader {
-    /// Which API: `R::KEY` of a request type.
+    /// The API key, which equals `R::KEY` for the request type `R`.
     pub api_key: i16,
     /// The version of the request's body, and of the response.
     pub api_version: i16,
-    /// Returned with the response.
+    /// The id that the server echoes in its response.
     pub correlation_id: i32,
     /// `client.id`
     pub client_id: Option<StrBytes>,
@@ -84,10 +84,10 @@ impl RequestHeader {
     }
 }
 
-/// Reads the body of a request: what [`RequestHeader::take`] has left of the frame.
+/// Decodes the body of a request. `rest` is the remainder of the frame after [`RequestHeader::take`].
 ///
 /// # Errors
-/// When it is not a valid `R` of this version, or exceeds the limits of [`shape`].
+/// When the body is not a valid `R` of this version, or exceeds the limits of [`shape`].
 pub fn decode<R: Request>(mut rest: Bytes, version: i16) -> Result<R, CodecError> {
     if R::header_version(version) >= 2 {
         skip_tagged_fields(&mut rest)
@@ -108,10 +108,10 @@ pub fn count_elements(header: &RequestHeader, rest: &Bytes) -> usize {
     shape::check(header.api_key, true, version, &body).unwrap_or_default()
 }
 
-/// Writes a request as a frame, its length first.
+/// Encodes a request as a length-prefixed frame.
 ///
 /// # Errors
-/// When `version` cannot carry it.
+/// When the message cannot be represented in the requested version.
 pub fn encode<R: Request>(header: &RequestHeader, request: &R) -> Result<Bytes, CodecError> {
     let version = header.api_version;
     let kafka_header = KafkaRequestHeader::default()
@@ -122,10 +122,10 @@ pub fn encode<R: Request>(header: &RequestHeader, request: &R) -> Result<Bytes, 
     frame::<_, R>(&kafka_header, R::header_version(version), request, version)
 }
 
-/// Writes the response to a request `R` of `version` as a frame, its length first.
+/// Encodes the response to a request of type `R` as a length-prefixed frame, in the given `version`.
 ///
 /// # Errors
-/// When `version` cannot carry it.
+/// When the message cannot be represented in the requested version.
 pub fn encode_response<R: Request>(
     correlation_id: i32,
     version: i16,
@@ -138,7 +138,7 @@ pub fn encode_response<R: Request>(
 /// Reads the response to a request `R` of `version` from a frame.
 ///
 /// # Errors
-/// When it is malformed.
+/// When the response is malformed.
 pub fn decode_response<R: Request>(mut frame: Bytes, version: i16) -> Result<R::Response, CodecError> {
     let has_tags = R::Response::header_version(version) >= 1;
     if frame.try_get_i32().is_err() || (has_tags && skip_tagged_fields(&mut frame).is_none()) {
@@ -152,7 +152,7 @@ pub fn decode_response<R: Request>(mut frame: Bytes, version: i16) -> Result<R::
 /// bytes before each placeholder with the placeholder's length, and the bytes after the last one.
 ///
 /// # Errors
-/// When `version` cannot carry it.
+/// When the message cannot be represented in the requested version.
 pub fn encode_spliced<R: Request>(
     correlation_id: i32,
     version: i16,

@@ -12,15 +12,16 @@ use crate::guard::Metered;
 use crate::messages as declared;
 pub use crate::messages::ShareFetchResponse;
 
-/// Converts between two types for the same message, by way of version 1, which both know.
+/// Converts between two Rust types for the same message by encoding and decoding it as version 1, which both types
+/// support.
 fn convert<T: Decodable>(message: &impl Encodable) -> Result<T> {
     let mut bytes = BytesMut::new();
     message.encode(&mut bytes, 1)?;
     T::decode(&mut Metered::new(bytes.freeze()), 1)
 }
 
-/// Implements the message traits for each adapter. `a = b` maps its version 2 field `a` to the declared
-/// message's field `b`.
+/// Implements the message traits for each legacy wrapper type. `a = b` maps the wrapper's version 2 field `a` to
+/// field `b` of the corresponding type in `crate::messages`.
 macro_rules! adapters {
     ($($name:ident { $($field:ident = $declared:ident),* })*) => {$(
         impl $name {
@@ -82,7 +83,7 @@ impl FromField for i32 {
     }
 }
 
-/// Acquires records for a share group member, and acknowledges others.
+/// Acquires records for a share group member, and acknowledges records that the member acquired earlier.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ShareFetchRequest {
     /// The fields common to both versions.

@@ -1,7 +1,7 @@
 //! Zero-copy responses: record batches are sent separately instead of being copied into the message.
 //!
-//! A [`placeholder`] of the same length replaces them during encoding. It is never read: where the encoder
-//! would copy it, [`Spliced`] leaves a gap.
+//! During encoding, the record batches are replaced with a [`placeholder`] of the same length. The placeholder is
+//! never read: when the encoder tries to copy it, [`Spliced`] records a gap instead.
 
 use std::sync::LazyLock;
 
@@ -32,7 +32,8 @@ pub struct Spliced {
 }
 
 impl Spliced {
-    /// Returns the bytes before each gap with its length, and the bytes after the last.
+    /// Splits the message at its gaps. Returns, for each gap, the bytes before it and the gap's length, followed by
+    /// the bytes after the last gap.
     #[must_use]
     pub fn into_parts(self) -> (Vec<(Bytes, usize)>, Bytes) {
         (self.parts, self.tail.freeze())

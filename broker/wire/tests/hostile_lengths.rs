@@ -90,7 +90,7 @@ fn repeated_lengths_allocate_bounded_memory() {
     assert!(peak_bytes() < 512 << 20, "{} MiB", peak_bytes() >> 20);
 }
 
-/// Message-like bytes: small, huge and negative lengths, and text.
+/// Generates random bytes that resemble a message: a mix of text and small, huge or negative lengths.
 fn bytes() -> impl Strategy<Value = Bytes> {
     let part = prop_oneof![
         any::<u8>().prop_map(|byte| vec![byte]),

@@ -90,8 +90,8 @@ macro_rules! check_all {
 
 every_request!(check_all);
 
-/// Reads a coordinator's record and writes it again. A value is written in the lowest version that can
-/// represent it, so the bytes are compared only where the version is the same.
+/// Decodes a coordinator record and encodes it again. The value is encoded in the lowest version that can represent
+/// it, so callers must compare its bytes only if the version is unchanged.
 macro_rules! rewritten {
     ($record:ty, $key:expr, $value:expr) => {
         <$record>::decode($key, Some($value)).unwrap().map(|record| record.encode())

@@ -1,4 +1,4 @@
-//! The options of a disk, which `mount`, `run` and `trace` share.
+//! The options that configure the simulated disk. They are shared by `mount`, `run` and `trace`.
 
 use std::path::{Path, PathBuf};
 

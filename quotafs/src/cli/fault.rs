@@ -94,7 +94,8 @@ impl Fault {
         let mut target = Target::of(&self.mountpoint, control)?;
         let mut faults: Vec<RuleStatus> = target.request(&Request::ListFaults)?;
 
-        // Build the request, and narrow `faults` to the rules that the request removes.
+        // Build the request, and keep in `faults` only the rules that it removes, in order to warn about any of them
+        // that never fired.
         let request = match self.command {
             Command::List => return show::print(json, faults.as_slice(), show::faults),
             Command::Add(add) => {

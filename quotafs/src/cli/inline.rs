@@ -33,7 +33,7 @@ fn table(text: &str) -> Result<Table, String> {
         let (key, written) =
             pair.split_once('=').ok_or_else(|| format!("`{pair}` needs a value, as in nth=3"))?;
         let key = key.trim().trim_matches('"').replace('-', "_");
-        // TOML's dotted keys: `attributes.mode = 0o400`.
+        // Expand a dotted TOML key, such as `attributes.mode = 0o400`, into a nested table.
         let (key, value) = match key.split_once('.') {
             Some((outer, inner)) => {
                 (outer.to_owned(), Value::Table(self::table(&format!("{inner}={written}"))?))

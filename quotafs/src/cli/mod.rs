@@ -161,7 +161,7 @@ pub fn main() -> ExitCode {
 }
 
 fn warn(message: String) {
-    // A failure to write to standard error cannot be reported.
+    // Ignore a failure to write to standard error, because there is nowhere else to report it.
     let _ = writeln!(std::io::stderr(), "quotafs: {message}");
 }
 

@@ -128,7 +128,8 @@ fn start_detached() -> Result<(), Failure> {
     }
     if ready.is_empty() {
         let status = child.wait()?;
-        // The child has already printed its error.
+        // The child has already printed its error, so pass on only the kind of failure. Exit code 2 means invalid
+        // arguments.
         return Err(if status.code() == Some(2) {
             Failure::Usage("nothing was mounted".to_owned())
         } else {

@@ -27,7 +27,8 @@ impl IdentityMaps {
 
     /// Enters a new mount namespace, inside a new user namespace if unprivileged. Does not allocate.
     fn enter(&self) -> Result<(), Errno> {
-        // SAFETY: the descriptor table stays shared.
+        // SAFETY: `unshare` is unsafe only with `UnshareFlags::FILES`, which would give this thread its own
+        // descriptor table. That flag is never passed here.
         let unshare = |flags| unsafe { unshare_unsafe(flags) };
         let set = |file: &CStr, text: &str| {
             write(open(file, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?, text.as_bytes())
@@ -62,7 +63,8 @@ pub(super) fn bind_over(command: &mut Command, mountpoint: &Path, directory: &Pa
     let origin = name(&std::env::current_dir()?)?;
     let maps = IdentityMaps::new();
     let bind_over = move || {
-        // Only an errno reaches the parent, so use one that is distinct from those of `exec`.
+        // Report any failure as `BIND_FAILED`. The parent process receives only an errno, and must be able to tell
+        // this failure from a failed `exec`.
         maps.enter().and_then(|()| mount_bind(&*mountpoint, &*directory)).map_err(|_| BIND_FAILED)?;
         // Re-enter the working directory, because the new mount may cover it.
         Ok(chdir(&*origin)?)

@@ -1,4 +1,4 @@
-//! Relates a rule's path to the caller's working directory and mounts.
+//! Resolves the path of a fault rule against the caller's working directory and the mount point.
 
 use std::path::{Path, PathBuf};
 
@@ -12,8 +12,9 @@ fn split(path: &str) -> (&str, &str) {
     path.split_at(length)
 }
 
-/// Rewrites a rule's path relative to the mount's root, if it resolves to a place in the mount. Relative
-/// paths are resolved only with `is_from_command_line`, which marks a rule from the command line.
+/// Rewrites a fault rule's path to be relative to the mount's root, if it resolves to a location in the mount. This
+/// applies to absolute paths and, if `is_from_command_line` is set, to paths that start with `.` or `..`. Any other
+/// path is already relative to the mount's root.
 pub(super) fn locate(rule: &mut Rule, mountpoint: &Path, is_from_command_line: bool) -> Result<(), Failure> {
     let (literal, pattern) = split(&rule.path);
     let is_absolute = literal.starts_with('/');

@@ -169,7 +169,7 @@ fn wait(child: &mut Child, signals: &mut Signals, faults: &Faults) -> Result<u8,
 
 fn is_in_foreground() -> bool {
     let Ok(terminal) = std::fs::File::open("/dev/tty") else { return false };
-    // SAFETY: it takes no pointer, and the descriptor is open.
+    // SAFETY: `tcgetpgrp` takes no pointers, and `terminal` keeps the descriptor open.
     let group = unsafe { libc::tcgetpgrp(std::os::fd::AsRawFd::as_raw_fd(&terminal)) };
     group == getpgrp().as_raw_pid()
 }

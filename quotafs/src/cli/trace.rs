@@ -17,7 +17,7 @@ use crate::control::{ClientError, InternalRequest};
 use crate::fault::Operation;
 use crate::trace::Traced;
 
-/// The long-poll time of one read.
+/// How long each request for traced operations waits if there are none yet.
 const WAIT_MS: u64 = 50;
 
 #[derive(Debug, Args)]
@@ -39,7 +39,7 @@ pub(super) struct Trace {
     command: Vec<OsString>,
 }
 
-/// Writes operations, one a line.
+/// Prints traced operations, one per line.
 pub(super) struct Printer {
     output: Box<dyn Write + Send>,
     operations: Vec<Operation>,

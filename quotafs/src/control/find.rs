@@ -27,9 +27,10 @@ struct Entry {
     source: PathBuf,
 }
 
-/// Every path at which something is mounted, with the filesystem's type; the uppermost mount last.
+/// Lists every mount point with its filesystem type. If several mounts are stacked on one path, the visible one comes
+/// last.
 ///
-/// This reads the kernel's table and never touches a mount: one that hangs must still be found.
+/// This reads only the kernel's mount table and never accesses a mount, so it also works when a mount hangs.
 pub fn mounted() -> io::Result<Vec<(PathBuf, String)>> {
     Ok(table()?.into_iter().map(|entry| (entry.mountpoint, entry.kind)).collect())
 }
@@ -82,7 +83,7 @@ pub fn find(path: &Path) -> io::Result<Option<Found>> {
         .map(|(entry, inside)| Found { mountpoint: entry.mountpoint.clone(), inside: inside.to_owned() }))
 }
 
-/// The mount of quotafs that holds a resolved path, and the path in it.
+/// Returns the quotafs mount that contains the already resolved `path`, and `path` relative to that mount.
 fn containing_mount<'a>(table: &'a [Entry], path: &'a Path) -> Option<(&'a Entry, &'a Path)> {
     let holding = table.iter().filter(|entry| path.starts_with(&entry.mountpoint));
     let entry = holding.max_by_key(|entry| entry.mountpoint.components().count())?;

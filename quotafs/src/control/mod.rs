@@ -1,7 +1,7 @@
-//! Changing a mount while programs run on it.
+//! The control protocol, which inspects and reconfigures a mount while programs are using it.
 //!
-//! A mount listens on a Unix socket next to its mount point, which only its owner can use. A [`Request`] and
-//! its response are one line of JSON each. A change takes effect before the response is sent.
+//! Each mount listens on a Unix socket next to its mount point. Only the mount's owner can connect to the socket. A
+//! [`Request`] and its response are one line of JSON each. A change takes effect before the response is sent.
 
 mod client;
 mod find;
@@ -79,7 +79,8 @@ pub enum Request {
     },
 }
 
-/// Requests kept out of [`Request`], because new variants would break callers' exhaustive matches.
+/// Additional control requests. They are not variants of the public [`Request`] enum, because adding variants would
+/// break callers' exhaustive matches.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum InternalRequest {

@@ -43,11 +43,13 @@ pub struct Stop {
 /// A mount's socket; closed and removed on drop.
 #[derive(Debug)]
 pub struct Server {
-    /// `None` once the socket file is removed, because another mount may then reuse the path.
+    /// The path of the socket file. It is set to `None` once the file is removed, so that a socket that another mount
+    /// later creates at the same path is not removed too.
     path: Option<PathBuf>,
     shared: Arc<Shared>,
     listening: Option<JoinHandle<()>>,
-    /// Disconnects when the last connection thread has exited.
+    /// A channel used to wait for the connection threads. Each holds a sender, so the channel disconnects when the
+    /// last thread has exited.
     drained: Mutex<Receiver<Infallible>>,
 }
 
@@ -128,7 +130,7 @@ impl Shared {
         loop {
             let stream = match self.listener.accept() {
                 Ok((stream, _)) => stream,
-                // `accept` returns EINVAL once the socket is shut down.
+                // Stop listening: `accept` returns `EINVAL` once the socket is shut down.
                 Err(error) if error.raw_os_error() == Some(libc::EINVAL) => return,
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection to the control socket");
@@ -141,7 +143,7 @@ impl Shared {
             let alive = alive.clone();
             let handle = stream.try_clone();
             let serve = move || {
-                // An error only means that the client has disconnected.
+                // Ignore an error, because it only means that the client has disconnected.
                 let _ = shared.serve_connection(stream);
                 drop(alive);
             };

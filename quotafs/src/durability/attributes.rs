@@ -1,4 +1,5 @@
-//! Owners, permissions, times and extended attributes as they were when they were last synced.
+//! Saves the last synced owner, permissions, timestamps and extended attributes of each changed inode, so that a
+//! power loss can restore them.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -42,8 +43,8 @@ pub(crate) struct SavedAttributes {
 }
 
 impl Attributes {
-    /// Saves an inode's durable attributes before they change. Writing to a file or changing a directory's
-    /// entries also counts, because it updates timestamps.
+    /// Saves an inode's durable attributes before they change. It must also be called before writing to a file or
+    /// changing a directory's entries, because these update the timestamps.
     pub(crate) fn change(
         &self,
         id: InodeId,

@@ -1,6 +1,7 @@
 //! Lists a filesystem snapshot's unsynced changes. A simulated power loss keeps or loses each change.
 //!
-//! A crash state is a slice that says for each change whether it is lost.
+//! A crash state is one possible outcome of the power loss. It is represented as a slice of booleans, one per change,
+//! where `true` means that the change is lost.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsString;
@@ -32,8 +33,8 @@ struct Name {
 
 #[derive(Debug)]
 enum Change {
-    /// Directory entries that become durable atomically, like the two of a rename. Under ext4 this is the
-    /// whole journal transaction, which also holds all file lengths and attributes.
+    /// Directory entries that become durable atomically, such as the source and destination of a rename. In the ext4
+    /// model, this change stands for the whole journal transaction, which also holds all file lengths and attributes.
     Names { names: Vec<Name>, moves_directory: bool },
     /// The blocks of one write, split where an overlapping write begins or ends.
     Blocks { file: usize, blocks: Range<u64> },
@@ -79,11 +80,11 @@ impl FileOutcome {
 pub(super) struct State<'a> {
     /// The entries that revert to their previous inode, by directory.
     pub(super) names: HashMap<InodeNumber, Vec<(&'a OsString, Option<InodeNumber>)>>,
-    /// The files that lose anything.
+    /// The files that lose at least one unsynced change, and what each of them loses.
     pub(super) files: HashMap<InodeNumber, FileOutcome>,
 }
 
-/// A group of changes: all of one file, or one atomic change of directory entries.
+/// A group of unsynced changes: either all changes to one file, or one atomic change to directory entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ChangeGroup {
     pub(crate) changes: Range<usize>,
@@ -101,7 +102,8 @@ impl Changes {
         self.all.len()
     }
 
-    /// Adds an atomic change of directory entries. These must be added in order, and before any file.
+    /// Adds an atomic change to directory entries. Directory changes must be added in chronological order, and before
+    /// any changes to files.
     pub(super) fn add_names(
         &mut self,
         group: &[UnsyncedName],
@@ -176,8 +178,8 @@ impl Changes {
 
     /// Marks as lost the directory changes that depend on an already lost change:
     /// - a move into a directory whose creation is lost;
-    /// - the removal of a directory that gets an entry back;
-    /// - the move of a directory after a lost one, which could make a cycle.
+    /// - the removal of a directory that is no longer empty, because a lost change puts an entry back in it;
+    /// - a directory move that follows a lost directory move, because keeping it could create a cycle.
     pub(crate) fn lose_dependents(&self, lost: &mut [bool]) {
         let mut uncreated = HashSet::new();
         let mut refilled = HashSet::new();

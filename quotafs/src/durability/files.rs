@@ -73,7 +73,8 @@ impl Files {
         let file = unsynced.file.file()?;
         for block in within(&unsynced.allocated, blocks_of(bytes.start, end - bytes.start)).flatten() {
             if let Some(data) = marked_clean.as_mut().and_then(|file| file.blocks.remove(&block)) {
-                // Rewriting the block makes it dirty again, so the next sync can make it durable.
+                // A failed sync had marked this block clean. Rewriting it makes it dirty again, so track it as
+                // unsynced, which lets the next sync make it durable.
                 unsynced.blocks.insert(block, data);
             } else if let Entry::Vacant(unknown) = unsynced.blocks.entry(block) {
                 let mut data = vec![0; bytes_in(block, unsynced.size)];
@@ -107,7 +108,8 @@ impl Files {
         all.values_mut().for_each(Unsynced::commit_truncation);
     }
 
-    /// Makes the blocks with these bytes durable. Returns whether that changed the durable length.
+    /// Makes the blocks that overlap the range `bytes` durable. Returns whether that changed the file's durable
+    /// length.
     pub(super) fn sync_range(&self, id: InodeId, bytes: Range<u64>) -> Result<bool, Errno> {
         let mut all = self.unsynced.lock();
         let Some(unsynced) = all.get_mut(&id) else { return Ok(false) };
@@ -133,7 +135,8 @@ impl Files {
         self.marked_clean.lock().clear();
     }
 
-    /// Replaces `data`, read at `offset`, with its durable content. Bytes that had none become zeros.
+    /// Overwrites `data`, which was read at `offset`, with the file's last synced content. Bytes that did not exist
+    /// at the last sync become zeros.
     pub(crate) fn overlay(&self, id: InodeId, offset: u64, data: &mut [u8]) {
         let all = self.unsynced.lock();
         let Some(Unsynced { size, blocks, allocated, .. }) = all.get(&id) else { return };
@@ -260,7 +263,8 @@ impl Unsynced {
     }
 
     fn note_write(&mut self, bytes: &Range<u64>) {
-        // A truncation affects everything from the new length to the durable length.
+        // An end of `u64::MAX` stands for a truncation. Treat it as a write from the new length up to the last synced
+        // length.
         let end = if bytes.end == u64::MAX { self.size } else { bytes.end };
         if bytes.start < end {
             let blocks = blocks_of(bytes.start, end - bytes.start);

@@ -1,13 +1,14 @@
 //! Tracks the changes that a power loss would discard.
 //!
-//! Only mounts with durability tracking have a `Record`. Before each change it saves the durable state: a
-//! file's length and overwritten blocks (`files`), a directory entry's previous inode (`names`), and an
-//! inode's owner, mode, timestamps and extended attributes (`attributes`). A sync makes the current state
-//! durable, to the extent that the [`Model`] guarantees. A [crash](crate::volume::Volume::crash) restores the
-//! saved state (`undo`, `reboot`). A sweep instead takes a `snapshot`, and makes a copy of it for each subset
-//! of the `changes` that it tries.
+//! Only mounts with durability tracking have a `Record`. Before each change, the `Record` saves the durable state: a
+//! file's length and overwritten blocks (module `files`), a directory entry's previous inode (`names`), and an
+//! inode's owner, mode, timestamps and extended attributes (`attributes`). A sync makes the current state durable, to
+//! the extent that the [`Model`] guarantees. A [crash](crate::volume::Volume::crash) restores the saved state
+//! (`undo`, `reboot`). `quotafs sweep` tests many outcomes of one power loss, so it instead takes a `snapshot` and
+//! builds a copy of it for each subset of the unsynced `changes` that it tries.
 //!
-//! It costs one more read for each durable block that is overwritten, and the memory for these blocks.
+//! Durability tracking costs one extra read for each durable block that is overwritten, plus the memory to keep the
+//! block's old content.
 
 mod attributes;
 mod changes;
@@ -86,7 +87,8 @@ impl Record {
             return Err(errno);
         }
         let is_directory = kind == FileType::Directory;
-        // ext4 commits the transaction that last changed the inode, so an unchanged one commits nothing.
+        // Check whether the inode has changes in the running journal transaction. A sync on ext4 commits only the
+        // transaction that last changed the inode, so syncing an unchanged file commits nothing.
         let is_in_transaction = || match data_only {
             true => data.as_ref().is_some_and(files::Unsynced::is_resized) || self.names.is_new(id),
             false => data.is_some() || attributes.is_some() || self.names.has_new_name(id),
@@ -111,7 +113,7 @@ impl Record {
         Ok(())
     }
 
-    /// Commit ext4's running transaction.
+    /// Simulates a commit of ext4's running journal transaction.
     fn commit(&self) {
         self.names.sync_all();
         self.attributes.clear();
@@ -181,7 +183,8 @@ impl Record {
         let fate = |inode: &OwnedFd| self.model.fate(survivors, &path(inode));
         self.attributes.keep(|inode| fate(inode).keeps_inode())?;
         self.files.undo(fate, |_, _, undo| undo.apply())?;
-        // Restore attributes first, because recreating a deleted file copies its current ones.
+        // Restore attributes before directory entries, because recreating a deleted file copies the attributes that
+        // its inode has at that moment. Restore them again afterwards, because changing entries updates timestamps.
         self.attributes.restore()?;
         self.names.restore(root, self.model.names(survivors))?;
         self.attributes.restore()?;

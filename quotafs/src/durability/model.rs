@@ -129,7 +129,8 @@ impl Fate<'_> {
         matches!(self.data, Data::Survives(Survives::Everything) | Data::Except { blocks: [], .. })
     }
 
-    /// Whether the inode's unsynced changes survive. Without a journal, the inode is treated as a separate block.
+    /// Whether the inode's unsynced changes survive. Without a journal, the inode survives or is lost independently
+    /// of the file's data, as if it were one more block.
     pub(super) fn keeps_inode(self) -> bool {
         match (self.journal, self.data) {
             (Journal::None, Data::Except { is_inode_lost, .. }) => !is_inode_lost,

@@ -47,7 +47,8 @@ struct Changed {
     last: u64,
     /// The entries that this entry was renamed from or to. They all become durable atomically.
     partners: HashSet<Name>,
-    /// The entry's directory was synced, but the creation of that directory is not durable yet.
+    /// Whether the entry is waiting for its directory to become durable. The directory's entries were synced, but the
+    /// creation of the directory itself was not.
     awaits_directory: bool,
     /// Whether an injected fault prevents this change from ever becoming durable.
     is_lost: bool,
@@ -104,7 +105,7 @@ impl Names {
         all.sync(directory, |_| true);
     }
 
-    /// Makes all entries durable, except those that a fault excludes.
+    /// Makes all entries durable, except those that an injected fault prevents from ever becoming durable.
     pub(super) fn sync_all(&self) {
         let mut all = self.all.lock();
         let never = all.never_durable();
@@ -245,7 +246,7 @@ impl State {
         group.iter().any(|name| self.changed.get(name).is_some_and(|changed| changed.is_lost))
     }
 
-    /// Makes the directory's entries that `is_synced` selects durable.
+    /// Makes durable each entry of `directory` for which `is_synced` returns true.
     fn sync(&mut self, directory: InodeId, is_synced: fn(&Changed) -> bool) {
         let is_new = self.is_new(directory);
         let inside = |(name, changed): (&Name, &Changed)| {
@@ -258,8 +259,9 @@ impl State {
                 continue;
             }
             if is_new && group.iter().any(|(parent, _)| *parent != directory) {
-                // Defer the group until the directory itself is durable. Otherwise a power loss would lose a
-                // durable file that was moved into the directory.
+                // Keep a rename between this new directory and another one unsynced until the new directory itself is
+                // durable. Otherwise a power loss would remove the directory, and with it a durable file that was
+                // moved there.
                 for name in &group {
                     self.changed.entry(name.clone()).and_modify(|changed| changed.awaits_directory = true);
                 }
@@ -274,8 +276,9 @@ impl State {
         durable.into_iter().for_each(|directory| self.sync(directory, |changed| changed.awaits_directory));
     }
 
-    /// The sequence number of the last surviving change. Directory changes are journaled, so a prefix of them
-    /// survives. The cut must not fall between an entry's first and last change.
+    /// Returns the sequence number of the last directory change that survives a power loss. Directory changes are
+    /// journaled, so a prefix of them survives. That prefix never ends between an entry's first and last unsynced
+    /// change, because the entry's intermediate states are not saved.
     fn last_surviving_change(&self, survives: Survives, lost: &HashSet<Name>) -> u64 {
         let seed = match survives {
             Survives::Nothing => return 0,

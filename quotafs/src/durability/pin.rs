@@ -1,8 +1,8 @@
 //! Keeps any number of inodes alive without exhausting the process's descriptors.
 //!
-//! A deleted file can only be restored, and its inode number only stays unique, while a descriptor refers to
-//! it. `RLIMIT_NOFILE` applies to each descriptor table, so descriptors beyond a budget move to threads that
-//! have tables of their own, and are reopened through `/proc` when they are needed.
+//! quotafs must hold a descriptor to a deleted file in order to restore it, and to keep its inode number from being
+//! reused. `RLIMIT_NOFILE` applies to each descriptor table separately. Descriptors beyond a budget are therefore
+//! moved to helper threads that have their own tables, and are reopened through `/proc` when they are needed.
 
 use std::collections::HashMap;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
@@ -20,7 +20,7 @@ use crate::volume::{by_descriptor, reopen_as_owner};
 use crate::watchdog::close_descriptors;
 
 const PATH_ONLY: OFlags = OFlags::PATH.union(OFlags::CLOEXEC);
-/// The capacity of a table thread's message queue.
+/// The capacity of the message queue of each helper thread that holds descriptors (see `Table`).
 const QUEUE: usize = 1024;
 
 /// The number of pins in the process's main descriptor table.

@@ -82,7 +82,8 @@ fn exists(inode: &OwnedFd) -> bool {
     fstat(inode).is_ok_and(|stat| stat.st_nlink > 0)
 }
 
-/// The recreated inodes and their attributes, by the number of the deleted original.
+/// The inodes that were recreated after a power loss, with their attributes. The key is the id of the deleted inode
+/// that each one replaces.
 #[derive(Debug, Default)]
 struct Recreated(HashMap<InodeId, (Pin, SavedAttributes)>);
 

@@ -1,6 +1,7 @@
 //! Computes the changes that roll a file back to the state in which a power loss would leave it.
 //!
-//! A dry run measures an [`Undo`] and a crash applies it, so the two cannot disagree.
+//! A dry run reports the size of an [`Undo`], and a real crash applies the same `Undo`, so the report always matches
+//! what a crash would lose.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -28,7 +28,8 @@ pub(super) struct Active {
     is_read_only: AtomicBool,
     /// The processes affected by each power loss that this rule has triggered.
     pub(super) outages: Mutex<Vec<Outage>>,
-    /// The time at which the latest rate-limited call may complete.
+    /// The time at which the most recently throttled call may complete. The next throttled call is scheduled after
+    /// it.
     next: Mutex<Instant>,
     released: Mutex<bool>,
     release: Condvar,
@@ -74,7 +75,8 @@ impl Active {
         let only = &self.rule.only;
         let age_ms = u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX);
         let is_found = |regex: &Regex| paths.iter().any(|path| is_match(regex, path, roots));
-        // Do not shorten page cache I/O: the kernel treats a short read as EOF, and does not retry a short write.
+        // Exempt page cache I/O from injected short reads and writes, because the kernel treats a short read as EOF
+        // and does not retry a short write.
         let is_exempt = matches!(self.rule.effect, Effect::ShortBytes(_)) && subject.is_paging();
         if !self.rule.matches_operation(call.operation)
             || is_exempt

@@ -38,7 +38,7 @@ pub struct AttributeOverride {
     pub changed_s: Option<i64>,
 }
 
-/// The bits of a mode that are not the type.
+/// The mask of a mode's permission bits, which excludes the file type.
 const PERMISSIONS: u32 = 0o7777;
 
 impl AttributeOverride {

@@ -53,7 +53,7 @@ pub struct Only {
     /// The name of the caller's thread or process, as in `/proc/PID/comm`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub program: Option<String>,
-    /// Calls that overlap this half-open byte range.
+    /// Fires only on calls that overlap this half-open byte range.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "input::pair_of_bytes")]
     pub bytes: Option<(u64, u64)>,
     /// The minimum file size.

@@ -54,9 +54,9 @@ pub enum Effect {
     /// Simulates a power loss. The call fails with `EIO`, as do all calls on files that were open, and the
     /// program cannot change the disk again until the rule is removed. Requires durability tracking.
     PowerLoss(Survives),
-    /// From the first hit on, everything that would change something fails with `EROFS`.
+    /// Once the rule has fired, every call that would modify the filesystem fails with `EROFS`.
     ReadOnly,
-    /// There is no free space: whatever needs a new block fails with `ENOSPC`, and `statfs` says so.
+    /// Simulates a full disk: calls that need a new block fail with `ENOSPC`, and `statfs` reports no free space.
     Full,
     /// `statfs` reports this many free bytes.
     FreeBytes(#[serde(deserialize_with = "input::bytes")] u64),

@@ -19,15 +19,15 @@ pub struct Event {
     pub number: u64,
     /// The time of the hit, in milliseconds since 1970.
     pub time_ms: u64,
-    /// The rule.
+    /// The name of the rule that fired.
     pub rule: String,
     /// The operation.
     pub operation: Operation,
     /// The path in the mount.
     pub path: PathBuf,
-    /// The first byte, where the operation has a range.
+    /// The start of the call's byte range, if the operation has one.
     pub offset: u64,
-    /// The length of the range.
+    /// The length of the call's byte range.
     pub length: u64,
     /// The injected effect.
     pub effect: Effect,

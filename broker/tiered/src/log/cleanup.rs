@@ -21,7 +21,7 @@ const CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
 /// The delay before a new leader's second scan for abandoned uploads. The previous leader may start an upload
 /// before it learns that it was replaced.
 const SECOND_CLEANUP_DELAY: Duration = Duration::from_secs(10);
-/// An upload whose objects have not grown for so long counts as abandoned.
+/// An upload counts as abandoned once its objects have not grown for this long.
 const ABANDONED_AFTER: Duration = Duration::from_secs(10);
 const DELETIONS_AT_ONCE: usize = 8;
 
@@ -85,8 +85,9 @@ impl RemoteLog {
         Ok(intents)
     }
 
-    /// Lists the temporary files left by unfinished writes of intents (upload markers) and manifests, each with
-    /// its upload. Listing intents would miss some, because such a file can exist without an intent.
+    /// Lists the temporary files left by unfinished writes of intents (upload markers) and manifests, each with the
+    /// upload that it belongs to. These files must be listed directly, because one can exist for an upload that has
+    /// no intent.
     async fn staged_uploads(&self, situation: &Situation) -> Result<Vec<(Intent, StagedFile)>, RemoteError> {
         let mut uploads = Vec::new();
         for file in self.tier.store.list_staged(&self.paths.intents()).await? {
@@ -178,7 +179,8 @@ impl RemoteLog {
                 is_clean = false;
             }
         }
-        // Delete the `start` object's staging files only once it exists. Until then, a follower may be writing it.
+        // Delete the temporary files of the `start` object, which holds the log start offset, only if the object
+        // exists. Until it exists, a follower may still be writing one of those files.
         if self.catalog.read().recorded_start.is_some() {
             self.tier.store.delete_staged_of(&self.paths.start()).await?;
         }

@@ -9,7 +9,7 @@ use super::RemoteLog;
 use crate::RemoteError;
 
 impl RemoteLog {
-    /// Lists the segments again. Other replicas may have added some.
+    /// Lists the remote segments again, to discover any that other replicas have uploaded.
     ///
     /// # Errors
     /// When the store fails.

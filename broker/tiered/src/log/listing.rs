@@ -90,7 +90,8 @@ impl RemoteLog {
         Ok(())
     }
 
-    /// Takes the epochs of the remote records from a manifest, if `leader-epoch-checkpoint` has lost them.
+    /// Restores the leader epochs of the remote records from a segment's manifest, if they are missing from
+    /// `leader-epoch-checkpoint`.
     async fn restore_epochs(&self) -> Result<(), RemoteError> {
         let history = self.log.history();
         let known_from = history.epochs.first().map_or(history.end, |(_, start)| *start);
@@ -114,8 +115,8 @@ impl RemoteLog {
         Ok(())
     }
 
-    /// Advances the log start offset past records that remote storage marks as deleted, since a crash may have
-    /// lost that update. Reports any other offloaded offset without a remote copy as lost.
+    /// Advances the log start offset past records that remote storage marks as deleted, since a crash may have lost
+    /// the local update. Then reports data loss if any remaining offset is neither local nor in remote storage.
     async fn check_remote_records(&self) -> Result<(), RemoteError> {
         let history = self.log.history();
         let (start, copied_end) = {

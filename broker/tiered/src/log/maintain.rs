@@ -13,7 +13,8 @@ use crate::layout::{SNAPSHOT, Segment, UploadId, part_name};
 use crate::plan::Local;
 use crate::{Mode, Policy, RemoteError, Situation};
 
-/// Before it uploads a segment, a replica waits this long for each replica ranked ahead of it.
+/// The base time that a replica waits before uploading a segment, per replica that has priority over it. The leader
+/// has the highest priority. Staggering the replicas avoids duplicate uploads.
 const TURN: Duration = Duration::from_secs(3);
 /// The assumed upload rate, used to estimate how long to wait for another replica's upload.
 const EXPECTED_BYTES_PER_SECOND: u64 = 20 << 20;
@@ -25,9 +26,10 @@ const REFUSAL_PAUSES: Range<Duration> = Duration::from_secs(1)..Duration::from_s
 pub(super) struct Progress {
     /// The epoch in which this replica, as the leader, has listed all segments.
     listed_in: Option<LeaderEpoch>,
-    /// The offset that another replica is expected to copy, and since when.
+    /// The offset that this replica is waiting for another replica to upload, and the time at which the wait began.
     awaited: Option<(Offset, Instant)>,
-    /// When to look for abandoned uploads again; `None` while one may be left.
+    /// When to scan for abandoned uploads next. `None` means that a scan is due now, because an abandoned upload may
+    /// exist.
     pub(super) next_cleanup: Option<Instant>,
     /// The last epoch in which this replica, as the leader, found no abandoned upload left.
     pub(super) cleaned_in: Option<LeaderEpoch>,
@@ -58,8 +60,8 @@ impl Progress {
 }
 
 impl RemoteLog {
-    /// Moves the log's start past the remote records that retention no longer keeps. It makes no request, so
-    /// retention goes on while the store is down.
+    /// Advances the log start offset past the remote records that have exceeded retention. This sends no request to
+    /// the object store, so retention keeps working while the store is down.
     pub async fn expire(&self, mode: Mode) {
         let local = self.local();
         let Some(config) = self.log.config().filter(|_| local.history.start < local.history.local_start)
@@ -240,7 +242,8 @@ impl RemoteLog {
         if !may_copy || !progress.is_my_turn(copied_end, local.bytes_among(offsets.clone()), situation.rank) {
             return None;
         }
-        // Keep the original wait start, so that this replica uploads the next segment without waiting again.
+        // Carry the time already spent waiting for other replicas over to the next segment, so that this replica does
+        // not start a new wait before each upload.
         progress.awaited = progress.awaited.map(|(_, since)| (offsets.end, since));
         Some(offsets)
     }
@@ -249,8 +252,9 @@ impl RemoteLog {
     async fn offload(&self, unwanted_end: Offset, situation: &Situation) -> Result<(), RemoteError> {
         let local = self.local();
         let history = &local.history;
-        // Do not offload past damage: producer state after it may be wrong until the repair. A saturated directory
-        // cannot repair, so it offloads anyway.
+        // Keep the local records from the first corrupt range onward, because the producer state after it may be
+        // wrong until the log is repaired. A saturated (full) log directory has no space for a repair, so it offloads
+        // those records anyway.
         let damage = self.log.damage().first().filter(|_| !situation.is_saturated).map(|it| it.offsets.start);
         let unwanted_end = damage.map_or(unwanted_end, |start| start.min(unwanted_end));
         let end_with = |copied_end| local.offload_end(copied_end, unwanted_end, situation.is_saturated);

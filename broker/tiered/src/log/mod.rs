@@ -39,16 +39,16 @@ pub struct RemoteLog {
     is_listed: AtomicBool,
     /// When the last complete listing finished. Locked during a listing.
     listed_at: tokio::sync::Mutex<Option<Instant>>,
-    /// Locked during maintenance.
+    /// The state kept between maintenance rounds. A round holds the lock while it runs.
     progress: tokio::sync::Mutex<maintain::Progress>,
     pending: pending::PendingReads,
-    /// The error of the last maintenance.
+    /// The error of the last maintenance round, if it was specific to this partition.
     failure: Mutex<Option<RemoteError>>,
     /// The offset most recently found to be unreadable from remote storage, and the error.
     loss: Mutex<Option<(Offset, RemoteError)>>,
 }
 
-/// The state of a replica's remote part.
+/// The tiered storage status of one replica.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RemoteStatus {

@@ -22,8 +22,8 @@ type Reading = Shared<BoxFuture<'static, Result<RemoteRecords, RemoteError>>>;
 pub(super) struct PendingReads(Mutex<HashMap<Offset, Reading>>);
 
 impl RemoteLog {
-    /// As [`read`](Self::read) if the records are in memory. Otherwise the read goes on in the background, and
-    /// calls `wake` when the result is ready to be polled.
+    /// A non-blocking [`read`](Self::read). Returns the records if they are already in memory. Otherwise continues
+    /// the read in the background, and calls `wake` when the result is ready to be polled.
     pub fn poll_read(
         self: &Arc<Self>,
         from: Offset,

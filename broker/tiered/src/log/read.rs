@@ -17,7 +17,7 @@ use crate::catalog::Span;
 use crate::layout::Segment;
 use crate::manifest::{Block, Manifest};
 
-/// A read that finds no intact copy lists the segments again, at most this often.
+/// The minimum interval between full segment listings that are triggered by a read finding no intact remote copy.
 const RELIST_AFTER: Duration = Duration::from_secs(5);
 /// The polling interval of a read that is waiting for space in the block cache.
 const ROOM_CHECK: Duration = Duration::from_millis(5);
@@ -134,7 +134,8 @@ impl RemoteLog {
         })
     }
 
-    /// Returns block `first` with the following blocks of the same download, and the index of the next block.
+    /// Reads the block at index `first`. Returns its bytes together with those of any later blocks that were
+    /// downloaded in the same request, and the index of the first block not returned.
     pub(super) async fn read_blocks(
         &self,
         segment: &Segment,

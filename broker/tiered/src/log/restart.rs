@@ -8,7 +8,8 @@ use super::RemoteLog;
 use crate::RemoteError;
 use crate::layout::Segment;
 
-/// The arguments of [`PartitionLog::continue_after`](storage::PartitionLog::continue_after).
+/// The state from which a follower resumes fetching after the records in remote storage. It is passed to
+/// [`PartitionLog::continue_after`](storage::PartitionLog::continue_after).
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Restart {

@@ -15,7 +15,7 @@ impl RemoteLog {
     /// local log start offset.
     ///
     /// # Errors
-    /// When the store fails, or lacks records that may be the result.
+    /// When the store fails, or has lost a range of records that could contain the match.
     pub async fn offset_for_timestamp(
         &self,
         timestamp_ms: i64,

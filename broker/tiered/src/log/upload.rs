@@ -21,15 +21,16 @@ const BLOCK_BYTES: usize = 1 << 20;
 /// The target size of the parts into which a segment is split; a part may exceed it by one block. Parts are
 /// separate objects, because an interrupted multipart upload could not be listed and cleaned up.
 const PART_BYTES: usize = 7 << 19;
-/// The parts of one segment that are uploaded at the same time.
+/// The maximum number of a segment's parts (data objects) that are uploaded concurrently.
 const PARTS_AT_ONCE: usize = 4;
 /// An upload ends its segment early after this many aborted transactions, to bound the manifest's size.
 const ABORTED_MAX: usize = 10_000;
 
-/// Limits the rate of uploads. It is given a size, and completes when that much may be sent.
+/// A callback that throttles uploads. It takes a number of bytes, and returns a future that completes when they may
+/// be sent.
 pub type Pace<'a> = &'a (dyn Fn(usize) -> BoxFuture<'static, ()> + Sync);
 
-/// A segment while it is uploaded.
+/// The metadata collected so far for a segment that is being uploaded.
 #[derive(Debug, Default)]
 struct Draft {
     /// The next offset to copy.
@@ -130,8 +131,8 @@ impl RemoteLog {
         let (draft, snapshot_bytes) = match uploaded {
             Ok(uploaded) => uploaded,
             Err(error) => {
-                // The upload cannot complete, so delete its objects. If that fails, the leader's cleanup finds the
-                // intent and retries.
+                // The upload cannot complete, so delete its objects. If the deletion fails, the upload's marker
+                // object (`intent`) remains, and the leader's cleanup retries the deletion.
                 let _ = self.discard(&intent).await;
                 return Err(error);
             }

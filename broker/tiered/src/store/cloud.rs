@@ -38,8 +38,8 @@ impl StoreConfig {
         })
     }
 
-    /// Parses the options into the client's config keys. Implied options, such as the timeout, come before the
-    /// explicit ones.
+    /// Parses the options into the client's config keys. Derived options, such as the timeout, are listed first so
+    /// that explicitly configured options override them.
     pub(super) fn options<K: FromStr>(
         &self,
         kind: &'static str,

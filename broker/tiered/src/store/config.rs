@@ -35,7 +35,7 @@ pub enum StoreConfigError {
     /// The URL is malformed or has an unsupported scheme.
     #[error("s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or an absolute path is expected")]
     Url,
-    /// The URL would show a secret in logs.
+    /// The URL has a password, query or fragment. These are rejected because they could leak a secret into the logs.
     #[error("it must have no password, query or fragment. Credentials are options")]
     SecretInUrl,
     /// This kind of store has no option of that name.
@@ -43,7 +43,7 @@ pub enum StoreConfigError {
     UnknownOption {
         /// The kind of store.
         kind: &'static str,
-        /// The option.
+        /// The name of the unknown option.
         name: String,
     },
     /// The client refused the options.

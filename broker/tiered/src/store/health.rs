@@ -22,7 +22,7 @@ impl Operation {
     /// Every kind.
     pub const ALL: [Self; 4] = [Self::Get, Self::Put, Self::List, Self::Delete];
 
-    /// Its name in metrics and logs.
+    /// The operation's name in metrics and logs.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -34,7 +34,7 @@ impl Operation {
     }
 }
 
-/// The requests of one kind since start-up.
+/// Statistics for one kind of object store request since start-up.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct OperationCounts {
@@ -54,8 +54,8 @@ pub struct OperationCounts {
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     counts: Mutex<[OperationCounts; 4]>,
-    /// The errors of failed uploads that await a retry. Tracked separately, because a full store still accepts
-    /// small objects.
+    /// The errors of failed uploads that await a retry. They are tracked apart from `counts` because a full store
+    /// still accepts small objects, and such a successful write would clear the failure recorded there.
     refusals: Mutex<Vec<Weak<str>>>,
 }
 
@@ -111,7 +111,8 @@ impl Health {
     }
 }
 
-/// Explains a failed request. The clients report most causes only as the text of the response.
+/// Converts an `object_store` error into a `Failure` with a readable cause. It searches the error's text, because the
+/// cloud clients have no error variant for most causes.
 pub(super) fn explain(error: &object_store::Error) -> Failure {
     let mut text = error.to_string();
     let causes = std::iter::successors(std::error::Error::source(error), |cause| cause.source());
@@ -139,7 +140,7 @@ pub(super) fn explain(error: &object_store::Error) -> Failure {
     Failure::Other(format!("{summary} ({})", Vec::from_iter(text.split_whitespace()).join(" ")))
 }
 
-/// The reason why a request has no result.
+/// The reason why an object store request failed.
 #[derive(Debug)]
 pub(super) enum Failure {
     NotFound,

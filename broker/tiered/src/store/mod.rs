@@ -55,7 +55,7 @@ pub(crate) struct Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        // A thread that hangs in a system call must not delay a shutdown.
+        // Do not wait for the runtime's threads, so that a thread that hangs in a system call cannot delay shutdown.
         self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
     }
 }
@@ -218,7 +218,8 @@ impl Store {
         }
     }
 
-    /// Applies `parse` to the name and size of each object in a directory, or of each that sorts `after` a path.
+    /// Lists the objects in `directory`, applying `parse` to the name and size of each. If `after` is given, lists
+    /// only the objects whose paths sort after it.
     pub(crate) async fn list<T: Send + 'static>(
         &self,
         directory: &str,

@@ -1,11 +1,12 @@
 //! Checks that a filesystem store is still mounted. Otherwise uploads would go to the empty mount point.
 //!
-//! The store's identity is the name of an empty file in it. Brokers that find none at the same time each create
-//! one, so a store can have several. A broker remembers the first id that it sees by creating a local file named
-//! after it.
+//! A store is identified by an empty file in it, whose name contains an id. A store can have several id files,
+//! because brokers that find none at the same time each create one. A broker remembers the first id that it sees by
+//! creating a local file named after that id.
 //!
-//! A broker that starts without a known id may be looking at the empty mount point. So the id is provisional until
-//! the broker has seen or written records there: if a directory with records appears, the broker adopts its id.
+//! A broker that starts without a saved id cannot tell a new store from an empty mount point. It therefore treats the
+//! id as provisional until it has seen or written records in the store. If a directory that has records is mounted
+//! before then, the broker adopts that directory's id instead.
 
 use std::fs::File;
 use std::io;
@@ -31,7 +32,8 @@ pub(super) enum Use {
     Read,
     /// A health probe, which writes no records. It creates the store's id if there is none.
     Probe,
-    /// A write of records, or the deletion of their local copy. It also makes the id final.
+    /// A write of records to the store, or the deletion of their local copy. From then on, the broker accepts only a
+    /// store with the current id.
     Write,
 }
 
@@ -121,8 +123,8 @@ impl Mount {
         Ok(())
     }
 
-    /// Permanently accepts the currently mounted directory, which has records, as the store. Discards a
-    /// provisional id from another directory.
+    /// Permanently accepts the currently mounted directory as the store, after records were found in it. If the
+    /// broker had provisionally taken its store id from a different directory, that id is discarded.
     fn finalize(&self, known: Known) -> Result<Known, Failure> {
         let id = match known.id {
             Some(id) if self.id_file(&id).try_exists().map_err(unusable)? => id,
@@ -167,8 +169,8 @@ impl Mount {
         Ok(self.known.lock().get_or_insert(known).clone())
     }
 
-    /// Saves the store's id locally. A failure is left for the next write to retry, so as not to block the uploads
-    /// that free a full disk.
+    /// Saves the store's id in a local file. A failure is only logged, and the next write retries, because returning
+    /// an error would block the uploads that free a full local disk.
     fn save(&self, id: &str) {
         let Some(local) = self.local.get() else { return };
         let known = self.known.lock().clone().unwrap_or_default();

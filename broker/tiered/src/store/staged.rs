@@ -1,5 +1,5 @@
-//! The staging files of a store that is a directory. The client writes an object to `NAME#N` and then renames
-//! it, so a crash leaves that file behind. The client neither lists nor deletes such files.
+//! Finds and deletes the staging files of a filesystem store. The `object_store` crate writes an object to `NAME#N`
+//! and then renames it, so a crash can leave that file behind, and the crate neither lists nor deletes such files.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::{Failure, Operation, Store, within};
 use crate::RemoteError;
 
-/// A write that is under way or was interrupted.
+/// The temporary file of an object write that is in progress or was interrupted.
 #[derive(Debug)]
 pub(crate) struct StagedFile {
     /// The name that the object would have had.

@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::sequence::{Operation, operation_names};
 
-/// A state of some replica that lasts over several operations.
+/// A replica state that lasts for several operations, such as a paused compaction. Coverage is counted per state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Circumstance {
     Move,
@@ -36,7 +36,7 @@ pub(crate) struct Coverage {
     /// Whether each step is printed.
     is_tracing: bool,
     counts: BTreeMap<String, Counts>,
-    /// The number of sequences in which both operations took effect.
+    /// For each pair of operations, the number of sequences in which both took effect.
     pairs: BTreeMap<(String, String), usize>,
     /// The operations that have taken effect in the current sequence.
     effective: BTreeSet<String>,
@@ -77,7 +77,8 @@ impl Coverage {
         }
     }
 
-    /// The operations that never took effect, and the replica states (`Circumstance`) in which none did.
+    /// Lists the coverage gaps: operations that never took effect, and replica states (`Circumstance`) during which
+    /// no operation took effect.
     pub(crate) fn gaps(&self) -> Vec<String> {
         let is_unused = |name: &String| self.counts.get(name).is_none_or(|counts| counts.effective == 0);
         let is_unmet = |index: &usize| self.counts.values().all(|counts| counts.during[*index] == 0);

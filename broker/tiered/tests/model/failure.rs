@@ -1,23 +1,26 @@
-//! The ways in which a sequence fails.
+//! The invariant violations that make a run of the model test fail.
 
 use std::fmt;
 
-/// The invariant that was violated. A shrunk sequence must violate the same one.
+/// The invariant that was violated. When a failing sequence of operations is shrunk, the shorter sequence must
+/// violate the same invariant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
-    /// A record is gone although nothing in the sequence allows that.
+    /// A record is missing, and no deletion, compaction or injected fault explains it.
     RecordMissing,
-    /// An offset has another record than the one that was acknowledged there.
+    /// The record at an offset differs from the record that was acknowledged at that offset.
     RecordChanged,
     /// The log starts later than retention and deletions allow.
     StartTooHigh,
-    /// A leader's log ends before the committed records do, or after all that were written.
+    /// The leader's log end offset is too low to include all committed records, or is past the last record ever
+    /// written.
     WrongEnd,
-    /// A consumer ends with a value of a key that a tombstone has deleted.
+    /// The last record that a consumer reads for a key is a value, although a later tombstone deleted that key.
     DeletedKeyReturned,
     /// `read_committed` returns a record of an aborted transaction.
     AbortedVisible,
-    /// A consumer gets a record that is not committed, or `read_committed` one of an open transaction.
+    /// A consumer receives a record past the high watermark, or a `read_committed` consumer receives a record of an
+    /// open transaction.
     UndecidedVisible,
     /// `read_committed` skips a record of a committed transaction.
     CommittedHidden,

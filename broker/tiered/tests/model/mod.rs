@@ -1,5 +1,6 @@
-//! A model test of `storage` and `tiered`: random operations on the real code of up to three replicas and a
-//! store, checked against a plain record of what was written. `README.md` in this crate has the commands.
+//! A model-based test of `storage` and `tiered`. It runs random operations against the real code, with up to three
+//! replicas and an object store, and checks the results against an in-memory model of what was written. This crate's
+//! `README.md` explains how to run it.
 
 mod cluster;
 mod coverage;
@@ -65,7 +66,7 @@ fn fixed_seeds_pass() {
     assert_eq!(coverage.gaps(), [""; 0], "these never took effect, or were never met");
 }
 
-/// Shrinking requires runs to be deterministic.
+/// Checks that runs are deterministic, because shrinking a failing sequence depends on it.
 #[test]
 fn a_seed_does_the_same_in_every_run() {
     let run = || {
@@ -76,7 +77,8 @@ fn a_seed_does_the_same_in_every_run() {
     assert_eq!(run(), run());
 }
 
-/// If `MODEL_SEED` is set, runs only that seed, shrinks it if it fails, and prints the state after each operation.
+/// Runs many random seeds. If `MODEL_SEED` is set, runs only that seed, shrinks its sequence if it fails, and prints
+/// the state after each operation.
 #[test]
 fn soak_random_seeds_pass() {
     if let Some(seed) = variable("MODEL_SEED") {

@@ -132,7 +132,8 @@ impl BatchBuilder {
         (delta, timestamp_ms.wrapping_sub(header.base_timestamp_ms))
     }
 
-    /// The finished batch, for records that the caller has counted, encoded and compressed.
+    /// Builds the batch from records that the caller has already encoded and compressed. The caller must have called
+    /// `count_record` for each of them.
     pub(super) fn build_from(self, compressed: &[u8]) -> Bytes {
         debug_assert!(self.records.is_empty(), "appended records would be lost");
         if self.header.record_count == 0 { self.build() } else { self.header.seal(compressed).bytes }

@@ -14,7 +14,7 @@ pub enum Compression {
     None,
     /// gzip.
     Gzip,
-    /// Snappy: written in xerial's framing, as Java clients do; read with and without it.
+    /// Snappy. It is written with xerial framing, as Java clients do, and can be read with or without that framing.
     Snappy,
     /// LZ4 frames.
     Lz4,
@@ -31,7 +31,7 @@ pub enum CompressionError {
     /// The content would take more memory than allowed.
     #[error("the records decompress to more than {max_bytes} bytes")]
     TooLarge {
-        /// The limit.
+        /// The maximum decompressed size.
         max_bytes: usize,
     },
     /// The codec cannot read the content.

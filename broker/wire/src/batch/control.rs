@@ -55,7 +55,7 @@ impl ControlType {
 /// The end of a transaction in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Marker {
-    /// Committed, or aborted.
+    /// `true` if the transaction committed, `false` if it aborted.
     pub committed: bool,
     /// The transaction coordinator's epoch, which fences older coordinators.
     pub coordinator_epoch: i32,

@@ -53,7 +53,7 @@ impl Attributes {
         }
     }
 
-    /// Part of a transaction.
+    /// Whether the batch is part of a transaction.
     #[must_use]
     pub const fn is_transactional(self) -> bool {
         self.0 & Self::TRANSACTIONAL != 0
@@ -65,7 +65,8 @@ impl Attributes {
         self.0 & Self::CONTROL != 0
     }
 
-    /// The base timestamp is the time after which tombstones and markers may be dropped (KIP-534).
+    /// Whether the base timestamp field holds a delete horizon: the time after which compaction may drop the batch's
+    /// tombstones and markers (KIP-534).
     #[must_use]
     pub const fn has_delete_horizon(self) -> bool {
         self.0 & Self::DELETE_HORIZON != 0
@@ -109,7 +110,7 @@ impl Attributes {
 /// A parsed batch header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHeader {
-    /// The first record's offset; in a produce request 0, until the leader stamps it.
+    /// The first record's offset. It is 0 in a produce request, until the leader assigns the real offset.
     pub base_offset: Offset,
     /// The bytes after this field: from the leader epoch to the last record.
     pub length_bytes: i32,
@@ -131,7 +132,7 @@ pub struct BatchHeader {
     pub producer_epoch: ProducerEpoch,
     /// The first record's sequence number, or [`NO_SEQUENCE`].
     pub base_sequence: i32,
-    /// The number of records that are (still) in the batch.
+    /// The number of records in the batch, not counting any that compaction has removed.
     pub record_count: i32,
 }
 
@@ -224,7 +225,7 @@ impl BatchHeader {
     /// The whole batch's size: header and records.
     #[must_use]
     pub const fn size_bytes(&self) -> usize {
-        // `parse` has checked that the length is positive.
+        // The cast is safe, because `parse` has checked that the length is positive.
         self.length_bytes as usize + LENGTH_PREFIX_BYTES
     }
 
@@ -246,7 +247,7 @@ impl BatchHeader {
         self.producer_id.0 >= 0
     }
 
-    /// The last record's sequence number; they wrap to 0 after `i32::MAX`.
+    /// The last record's sequence number. Sequence numbers wrap to 0 after `i32::MAX`.
     #[must_use]
     pub const fn last_sequence(&self) -> i32 {
         if self.base_sequence == NO_SEQUENCE {
@@ -270,8 +271,8 @@ impl BatchHeader {
         if computed == self.crc { Ok(()) } else { Err(BatchError::Crc { stored: self.crc, computed }) }
     }
 
-    /// Assigns the base offset, the leader epoch and optionally the log append time. Of these the CRC covers
-    /// only the time, so only that needs a new CRC.
+    /// Assigns the base offset, the leader epoch and optionally the log append time. The CRC is recomputed only when
+    /// the time is set, because it does not cover the other two fields.
     pub(super) fn stamp(
         &mut self,
         records: &[u8],

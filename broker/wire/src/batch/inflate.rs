@@ -14,12 +14,13 @@ const WINDOW_BYTES: usize = 16 << 10;
 const KEPT_CONTEXT_BYTES_MAX: usize = 3 << 20;
 
 thread_local! {
-    /// A reused zstd context. Creating one executes CPUID, which traps in a VM, and costs a fifth as much as
-    /// decoding a batch.
+    /// This thread's cached zstd context. It is reused because creating a context costs a fifth as much as decoding a
+    /// batch: it executes the CPUID instruction, which traps in a VM.
     static ZSTD_CONTEXT: Cell<Option<DCtx<'static>>> = const { Cell::new(None) };
 }
 
-/// A size-limited stream of decompressed bytes. An error looks like the end of the stream.
+/// A size-limited stream of decompressed bytes. An error ends the stream early, so the caller must check `into_error`
+/// after reading.
 pub(super) struct Inflating<'a> {
     decoder: Box<dyn Read + 'a>,
     window: Vec<u8>,

@@ -6,10 +6,11 @@ use super::key_stream::{KeyStream, Retained};
 use super::{Batch, BatchBuilder, CompressionError, Record, RecordError, Records};
 use crate::ids::Offset;
 
-/// Records up to this size are decompressed once and held. Larger ones are decompressed again for each pass.
+/// The maximum decompressed size of a batch whose records are kept in memory between passes over its keys. A larger
+/// batch is decompressed again for each pass.
 const HELD_BYTES_MAX: usize = 2 << 20;
 
-/// The fields of a record by which compaction selects it.
+/// The fields of a record that compaction uses to decide whether to keep it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KeyedRecord<'a> {
@@ -66,8 +67,8 @@ impl Batch {
 }
 
 impl KeyScan<'_> {
-    /// Calls `visit` for each record. `visit` must not decompress a batch, because the global lock for large zstd
-    /// windows may be held.
+    /// Calls `visit` for each record. `visit` must not decompress another batch, or it could deadlock: this method
+    /// may hold the global lock that serializes the decoding of zstd frames with large windows.
     ///
     /// # Errors
     /// When a record cannot be decoded. Those before it have been visited.

@@ -14,12 +14,14 @@ pub(super) struct KeyStream<'a> {
     key: Cursor<Vec<u8>>,
     /// The decompressed stream, limited to the remaining bytes of the current record.
     input: Take<BufReader<Box<dyn Read + 'a>>>,
-    /// The lock for large zstd windows. It must be dropped after the decoder.
+    /// Holds the global lock that lets only one thread at a time decode a zstd frame with a large window. It is
+    /// declared after `input`, so that the decoder frees its memory before the lock is released.
     _window: Option<MutexGuard<'static, ()>>,
 }
 
 impl<'a> KeyStream<'a> {
-    /// The batch must have passed [`Batch::walk_records`], because its lengths are trusted.
+    /// Opens a stream over the records of `batch`. The batch must have been validated by [`Batch::walk_records`],
+    /// because the stream trusts the length fields in its records.
     pub(super) fn new(batch: &'a Batch) -> Result<Self, CompressionError> {
         let codec = batch.header.attributes.compression().ok_or(CompressionError::Unknown)?;
         let content = batch.bytes.get(HEADER_BYTES..).unwrap_or_default();
@@ -105,7 +107,8 @@ impl<'a> Retained<'a> {
             let key_length = record.key.map_or(-1, |key| key.len() as i64);
             let value_length = record.value_bytes.map_or(-1, |bytes| bytes as i64);
 
-            // The attributes are one zero byte, which is also the varint of 0.
+            // The leading 0 is the record's attributes byte. It can be written as a varint, because the varint of 0
+            // is a single zero byte.
             let fields = [0, timestamp_delta_ms, offset_delta, key_length];
             let varint_bytes: usize = fields.into_iter().chain([value_length]).map(varint::size_bytes).sum();
             let size_bytes = varint_bytes as i64 + key_length.max(0) + self.stream.input.limit() as i64;

@@ -73,7 +73,7 @@ pub fn is_legacy(bytes: &[u8]) -> bool {
 /// Converts the leading messages to a batch: one compressed message set, or several uncompressed messages.
 ///
 /// # Errors
-/// When `messages` does not start with a complete magic 0 or 1 message, or that decompresses to more than
+/// When `messages` does not start with a complete magic 0 or 1 message, or that message decompresses to more than
 /// `inflated_bytes_max`. `messages` is then unchanged.
 pub fn take_batch(messages: &mut Bytes, inflated_bytes_max: usize) -> Result<Bytes, LegacyError> {
     let mut rest = messages.clone();

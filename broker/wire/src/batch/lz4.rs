@@ -1,4 +1,4 @@
-//! Reads the LZ4 frames that every Kafka consumer can read.
+//! Decodes LZ4 frames, accepting only frames that every Kafka consumer can also read.
 
 use std::io::{self, Cursor, Read};
 
@@ -49,7 +49,8 @@ fn checksum(descriptor: &[u8]) -> u8 {
     (XxHash32::oneshot(0, descriptor) >> 8) as u8
 }
 
-/// Fails a read past the frame's last byte, which lz4_flex would take for a regular end.
+/// A reader that always fails. It is chained after the frame's bytes to reject a frame without an end mark, because
+/// `lz4_flex` would treat the end of the input as a normal end of the frame.
 struct MissingEndMark;
 
 impl Read for MissingEndMark {

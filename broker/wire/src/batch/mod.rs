@@ -1,10 +1,11 @@
-//! Record batches: opaque bytes with a header that is read and stamped in place.
+//! Record batches. The broker treats the records as opaque bytes, and only reads and updates the header.
 //!
-//! Replication and fetch see [`Batches`] only, and produce also checks them with [`Batch::walk_records`].
-//! Records are decoded ([`Batch::records`]) for coordinators, compaction and legacy formats, and written by
-//! [`BatchBuilder`].
+//! Replication and fetch only split bytes into [`Batches`]. Produce also validates the records, with
+//! [`Batch::walk_records`]. Records are fully decoded ([`Batch::records`]) only for coordinators, compaction and
+//! legacy formats. New batches are written with [`BatchBuilder`].
 //!
-//! The format is magic 2 of KIP-98; [`legacy`] turns what older brokers left on disk into it.
+//! Batches use message format v2 (magic 2, KIP-98). The [`legacy`] module up-converts the older formats that earlier
+//! Kafka versions left on disk.
 
 mod builder;
 mod compression;
@@ -79,7 +80,7 @@ impl Batch {
     /// Cuts the first batch off `buffer`. Lengths are checked, the CRC is not.
     ///
     /// # Errors
-    /// When `buffer` starts with anything but a whole batch; it is left as it was.
+    /// When `buffer` does not start with a complete batch. In that case `buffer` is unchanged.
     pub fn split_from(buffer: &mut Bytes) -> Result<Self, BatchError> {
         let header = BatchHeader::parse(buffer)?;
         let needed_bytes = header.size_bytes();
@@ -162,7 +163,7 @@ impl Batch {
     }
 }
 
-/// Iterates over the whole batches of a buffer; ends at the first that is not whole.
+/// Iterates over the batches in a buffer, stopping at the first incomplete or invalid batch.
 #[derive(Clone, Debug)]
 pub struct Batches {
     rest: Bytes,

@@ -71,7 +71,8 @@ impl Records {
 
     /// Decodes all records, unless the [`Record`] structs alone would exceed `bytes_max`.
     pub(super) fn collect_all(self, bytes_max: usize) -> Result<Vec<Record>, RecordError> {
-        // A record takes at least 7 bytes, which bounds the allocation for a forged count.
+        // Cap the count at the number of records that could fit, at 7 bytes or more each, so that a forged count
+        // cannot cause a huge allocation.
         let count = (self.count as usize).min(self.content.len() / 7 + 1);
         if count.saturating_mul(size_of::<Record>()) > bytes_max {
             return Err(CompressionError::TooLarge { max_bytes: bytes_max }.into());
@@ -87,7 +88,7 @@ impl Records {
 impl Iterator for Records {
     type Item = Result<Record, RecordError>;
 
-    /// Ends after the first error.
+    /// Decodes the next record. The iterator ends after its first error.
     fn next(&mut self) -> Option<Self::Item> {
         if self.read == self.count {
             let is_whole = self.content.is_empty();
@@ -131,7 +132,7 @@ pub(super) fn take_bytes(from: &mut Bytes, length_bytes: usize) -> Option<Bytes>
     (length_bytes <= from.len()).then(|| from.split_to(length_bytes))
 }
 
-/// Appends a record in the form of magic 2.
+/// Appends `record` to `buffer` in message format v2.
 pub(super) fn put(buffer: &mut BytesMut, record: &Record, offset_delta: i64, timestamp_delta_ms: i64) {
     let nullable_size = |field: &Option<Bytes>| {
         field.as_ref().map_or(1, |field| varint::size_bytes(field.len() as i64) + field.len())

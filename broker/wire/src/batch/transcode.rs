@@ -5,8 +5,9 @@ use std::io::{self, Read as _, Write};
 use super::{Batch, Compression, CompressionError, HEADER_BYTES, inflate};
 
 impl Batch {
-    /// The same batch in another codec; `None` if it would be larger than `size_bytes_max`. The records must
-    /// have passed [`walk_records`](Self::walk_records), which returned `inflated_bytes`.
+    /// Recompresses the batch with another codec. Returns `None` if the result would be larger than `size_bytes_max`.
+    /// The batch must have been validated by [`walk_records`](Self::walk_records), and `inflated_bytes` must be the
+    /// size that it returned.
     ///
     /// # Errors
     /// When a codec fails.

@@ -11,7 +11,7 @@ pub(super) fn put(buffer: &mut impl BufMut, value: i64) {
     buffer.put_u8(rest as u8);
 }
 
-/// The bytes that [`put`] writes for `value`.
+/// The number of bytes that [`put`] writes for `value`.
 pub(super) const fn size_bytes(value: i64) -> usize {
     let zigzag = ((value << 1) ^ (value >> 63)) as u64;
     (64 - (zigzag | 1).leading_zeros() as usize).div_ceil(7)

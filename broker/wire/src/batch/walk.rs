@@ -9,7 +9,7 @@ use super::{Batch, Compression, CompressionError, HEADER_BYTES, RecordError, Tim
 pub struct RecordSummary {
     /// The position in the batch, from 0.
     pub index: i32,
-    /// The offset less the batch's base offset.
+    /// The record's offset minus the batch's base offset.
     pub offset_delta: i32,
     /// The timestamp that a consumer sees.
     pub timestamp_ms: i64,
@@ -59,8 +59,8 @@ impl Batch {
     /// streamed, so memory does not grow with their size.
     ///
     /// # Errors
-    /// When a record is malformed, their number is not the header's, or they cannot be decompressed within
-    /// `inflated_bytes_max`. Records before the fault have been visited.
+    /// When a record is malformed, the record count differs from the header's, or the records cannot be
+    /// decompressed within `inflated_bytes_max`. `visit` has already been called for the records before the error.
     pub fn walk_records(
         &self,
         inflated_bytes_max: usize,
@@ -115,7 +115,7 @@ fn record(input: &mut impl Input, index: i32, base_timestamp_ms: i64) -> Option<
     let has_key = skip_field(input)?;
     let _has_value = skip_field(input)?;
     for _ in 0..u32::try_from(int(input)?).ok()? {
-        // A header's key is never null.
+        // Reject the record if a header's key is null, because the format allows only a header's value to be null.
         skip_field(input)?.then_some(())?;
         skip_field(input)?;
     }

@@ -1,5 +1,5 @@
-//! Lets one thread at a time decode zstd frames with a large window. A frame of a few kilobytes can make its
-//! decoder fill 128 MiB, and every I/O thread has a decoder.
+//! Bounds the memory used for zstd decoding by letting only one thread at a time decode frames with a large window.
+//! Otherwise a frame of a few kilobytes could make the decoder of every I/O thread use 128 MiB.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

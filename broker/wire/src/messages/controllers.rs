@@ -20,7 +20,7 @@ schema! {
         voter_directory_id: Uuid [0..],
         /// The new voter's endpoints.
         listeners: Vec<VoterListener> [0..],
-        /// False allows a response before the change is committed.
+        /// Whether the response waits until the voter change is committed.
         ack_when_committed: bool [1..] = true,
     }
 

@@ -9,7 +9,7 @@ schema! {
     pub struct ListOffsetsRequest(versions 1..=11, flexible 6..) {
         /// The follower's broker id, or -1 for a consumer.
         replica_id: BrokerId [0..] = BrokerId::NONE,
-        /// 1 to see committed records only.
+        /// 0 for `read_uncommitted`, 1 for `read_committed`.
         isolation_level: i8 [2..],
         /// The requested topics.
         topics: Vec<ListOffsetsTopic> [0..],

@@ -59,7 +59,8 @@ schema! {
         partition_index: i32 [0..],
         /// The size of the replica's segments in bytes.
         partition_size: i64 [0..],
-        /// The lag behind the high watermark or, for a future log, behind the current one.
+        /// How many offsets the log is behind the high watermark. For a future log, how many it is behind the
+        /// replica's current log.
         offset_lag: i64 [0..],
         /// Whether this is a future log, which will replace the replica in another directory.
         is_future_key: bool [0..],

@@ -1,6 +1,6 @@
-//! Messages whose newest versions kafka-protocol does not have yet, as [schemas](crate::records::schema) of
-//! our own. They replace its types of the same names; `tests/kafka_messages.rs` checks both against the bytes
-//! that Apache Kafka's client writes.
+//! Defines, as [schemas](crate::records::schema), the messages whose newest versions the kafka-protocol crate does
+//! not support yet. These types replace that crate's types of the same names. `tests/kafka_messages.rs` checks both
+//! sets of types against the bytes that Apache Kafka's client writes.
 
 mod api_versions;
 mod controllers;
@@ -64,8 +64,8 @@ pub use txn_offset_commit::{
     TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 
-/// The maximum encoded size of a message in this module, enough for 800,000 partitions. Decoded, it takes up to 25
-/// times as much.
+/// The maximum encoded size of a message in this module, enough for 800,000 partitions. The limit bounds memory use,
+/// because a decoded message can be 25 times larger.
 const BYTES_MAX: usize = 16 << 20;
 
 /// Implements kafka-protocol's message traits for a schema. The header version is `$header`, or one higher in

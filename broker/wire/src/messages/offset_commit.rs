@@ -12,7 +12,8 @@ schema! {
     pub struct OffsetCommitRequest(versions 2..=10, flexible 8..) {
         /// The group id.
         group_id: StrBytes [0..],
-        /// The generation of a classic group, or else the member epoch; -1 without a member.
+        /// The generation id for a classic group, or the member epoch for other groups; -1 if the client is not a
+        /// group member.
         generation_id_or_member_epoch: i32 [1..] = -1,
         /// The member id.
         member_id: StrBytes [1..],

@@ -1,6 +1,7 @@
 //! A macro for new message versions whose wire format is the same as a version that `kafka-protocol` supports.
 
-/// Wraps kafka-protocol's message of the same name, and reads and writes every version as the given one.
+/// Declares a wrapper around kafka-protocol's message of the same name. The wrapper encodes and decodes all of its
+/// versions in the format of the version given after `as version`.
 macro_rules! same_layout {
     ($($(#[$doc:meta])* pub struct $name:ident(versions $min:literal..=$max:literal, as version $known:literal);)*) => {$(
         $(#[$doc])*

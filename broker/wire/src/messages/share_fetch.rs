@@ -7,13 +7,13 @@ use crate::ids::TopicId;
 use crate::records::schema::schema;
 
 schema! {
-    /// Acquires records for a member of a share group, and acknowledges others.
+    /// Acquires records for a member of a share group, and acknowledges records that the member acquired earlier.
     pub struct ShareFetchRequest(versions 1..=2, flexible 0..) {
         /// The group id.
         group_id: Option<StrBytes> [0..],
         /// The member id.
         member_id: Option<StrBytes> [0..] = Some(StrBytes::default()),
-        /// 0 opens a share session, -1 closes it, and other requests count up.
+        /// The share session epoch: 0 opens a session, -1 closes it, and each request in between increments it.
         share_session_epoch: i32 [0..],
         /// The longest wait for records.
         max_wait_ms: i32 [0..],

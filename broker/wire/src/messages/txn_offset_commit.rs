@@ -17,7 +17,8 @@ schema! {
         producer_id: ProducerId [0..] = ProducerId(0),
         /// The producer epoch.
         producer_epoch: ProducerEpoch [0..] = ProducerEpoch(0),
-        /// The generation of a classic group, or else the member epoch; -1 without a member.
+        /// The generation id for a classic group, or the member epoch for other groups; -1 if the client is not a
+        /// group member.
         generation_id_or_member_epoch: i32 [3..] = -1,
         /// The member id.
         member_id: StrBytes [3..],

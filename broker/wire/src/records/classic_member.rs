@@ -1,7 +1,7 @@
 //! The metadata of a consumer group member that uses the classic protocol.
 //!
-//! It is Kafka's only nullable struct in a tagged field. There, null is a varint 0, where an untagged struct
-//! has a byte -1, so this one is not declared with `schema!`.
+//! `ClassicMemberMetadata` is encoded by hand instead of with `schema!`, because it is Kafka's only nullable struct
+//! in a tagged field. A null struct is encoded as the varint 0 in a tagged field, but as the byte -1 everywhere else.
 
 use super::group::ClassicProtocol;
 use super::schema::{Field, Layout, Nullable, SchemaError, get_tagged, get_uvarint, put_uvarint};

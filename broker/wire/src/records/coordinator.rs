@@ -1,4 +1,4 @@
-//! The framing of coordinator records: a type before the key, a version before the value.
+//! The framing of coordinator records. Each key is prefixed with the record type, and each value with its version.
 
 use super::schema::{Layout, SchemaError, Versioned};
 
@@ -29,8 +29,8 @@ pub(super) fn split_number(input: &mut &[u8]) -> Result<i16, SchemaError> {
 /// The encoding of every record key. Keys are unversioned: their `i16` prefix is the record type.
 pub(super) const KEY: Layout = Layout { version: 0, flexible: false };
 
-/// Declares the records of a coordinator's log by the types of their keys. A type after `or` is read too, but
-/// never written.
+/// Declares the enum of a coordinator's records, mapping each numeric record type to its key and value structs. In
+/// `1 or 0 => ...`, both record types are decoded, but only the first is ever written.
 macro_rules! coordinator_records {
     (
         $(#[$doc:meta])*
@@ -61,8 +61,8 @@ macro_rules! coordinator_records {
                 }
             }
 
-            /// Reads what [`Self::encode`] writes. `None` is a type that is not known here, and can be
-            /// skipped.
+            /// Decodes a key and value written by [`Self::encode`]. Returns `None` for an unknown record type, which
+            /// the caller can skip.
             ///
             /// # Errors
             /// When the record is damaged, or written by a newer Kafka.

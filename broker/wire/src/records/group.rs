@@ -188,7 +188,8 @@ schema! {
         metadata_hash: i64 [0.., tag 0],
     }
 
-    /// The subscribed topics' partition counts, replaced by the metadata hash. The content is not read.
+    /// The obsolete record of the subscribed topics' partition counts, which Kafka replaced with a metadata hash
+    /// (KIP-1101). It declares no fields, because its content is never read.
     pub struct ConsumerGroupPartitionMetadataValue(versions 0..=0) {}
 
     /// The key of a member's metadata.
@@ -217,7 +218,8 @@ schema! {
         rebalance_timeout_ms: i32 [0..] = -1,
         /// The member's preferred server-side assignor.
         server_assignor: Option<StrBytes> [0..],
-        /// Null for the consumer protocol. An absent tag reads as metadata without protocols, as in Kafka.
+        /// The metadata of a member that uses the classic protocol; null for a member that uses the consumer
+        /// protocol. As in Kafka, a missing tag decodes as metadata with no supported protocols, not as null.
         classic_member_metadata: Option<ClassicMemberMetadata> [0.., tag 0] = Some(ClassicMemberMetadata::default()),
     }
 

@@ -1,4 +1,4 @@
-//! The records that Kafka keeps in logs of its own: cluster metadata, groups and transactions.
+//! The records of Kafka's internal topics: cluster metadata, groups and transactions.
 
 mod classic_member;
 mod coordinator;

@@ -1,4 +1,5 @@
-//! Kafka's versioned schemas, declared as its JSON definitions state them.
+//! Encodes and decodes Kafka's versioned records and messages. Their declarations mirror Kafka's JSON schema
+//! definitions.
 //!
 //! ```text
 //! schema! {
@@ -11,8 +12,8 @@
 //! }
 //! ```
 //!
-//! A field that a version does not have is left out when it is written, and has its default when it is read.
-//! `Option` stands for a nullable type. Unknown tagged fields are skipped, as the protocol asks (KIP-482).
+//! A field that does not exist in a given version is omitted when encoding, and gets its default value when decoding.
+//! `Option` stands for a nullable type. Unknown tagged fields are skipped, as the protocol requires (KIP-482).
 
 use std::ops::RangeInclusive;
 
@@ -36,7 +37,7 @@ pub enum SchemaError {
     /// A string that is not UTF-8.
     #[error("the record holds a string that is not UTF-8")]
     Utf8,
-    /// Written by a newer Kafka.
+    /// The record's type or version is unknown, probably because a newer Kafka wrote it.
     #[error("version {version} of record type {api_key} is unknown")]
     Unknown {
         /// The record's type.
@@ -49,9 +50,9 @@ pub enum SchemaError {
 /// A value's encoding: the schema version, and whether it is flexible (KIP-482).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {
-    /// The version of the whole record, which its parts share.
+    /// The version of the top-level record or message. Nested structs are encoded in the same version.
     pub version: i16,
-    /// Compact lengths, and tagged fields after each struct.
+    /// Whether the version is flexible, meaning that it uses compact lengths and ends each struct with tagged fields.
     pub flexible: bool,
 }
 
@@ -286,7 +287,7 @@ impl<T: Field> Nullable for Vec<T> {
     }
 }
 
-/// Appends an unsigned integer, seven bits a byte, the lowest first.
+/// Appends an unsigned varint: seven bits per byte, least significant bits first.
 #[expect(clippy::cast_possible_truncation, reason = "the seven low bits are what is meant")]
 pub fn put_uvarint(mut value: u32, out: &mut Vec<u8>) {
     while value >= 0x80 {

@@ -7,7 +7,7 @@ use super::schema::schema;
 use crate::messages::streams::{Assignment, Endpoint, KeyValue, Topology};
 
 coordinator_records! {
-    /// A record of a streams group, or without a value its tombstone.
+    /// A record of a streams group. A `None` value is a tombstone.
     pub enum StreamsGroupRecord {
         17 => Metadata(GroupKey, MetadataValue),
         19 => MemberMetadata(MemberKey, MemberMetadataValue),

@@ -1,8 +1,8 @@
 //! Checks a message's lengths before it is decoded.
 //!
-//! kafka-protocol allocates an array for its claimed length before it reads an element, and a failed
-//! allocation aborts the process. This walk allocates nothing, and passes only a message that holds every
-//! element that it claims, up to a limit.
+//! kafka-protocol allocates an array of the declared length before it reads any element, and a failed allocation
+//! aborts the process. To prevent that, this module first walks the message without allocating. It accepts the
+//! message only if every declared element is present and their total number is within a limit.
 
 mod table;
 
@@ -11,11 +11,11 @@ use crate::records::schema::{
 };
 use table::{Field, Type};
 
-/// The limit on the array elements and tagged fields of a request, at all depths together.
+/// The maximum total number of array elements and tagged fields in a request, including nested ones.
 pub const REQUEST_ELEMENTS_MAX: usize = 500_000;
 /// The limit on the array elements and tagged fields of a response, which may describe a whole cluster.
 pub const RESPONSE_ELEMENTS_MAX: usize = 4_000_000;
-/// Kafka's limit on a string, which its coordinator records rely on too.
+/// The maximum length of a string. Kafka has the same limit, and coordinator records cannot store longer strings.
 pub const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
 /// The reason that a message is not decoded.
@@ -41,8 +41,8 @@ impl From<SchemaError> for ShapeError {
     }
 }
 
-/// Checks the body of a message, and returns its number of elements. Plimsoll's own APIs pass unchecked:
-/// their decoders allocate only for what they have read.
+/// Checks the body of a message, and returns its number of elements. Plimsoll-specific APIs are not checked, because
+/// their decoders allocate only for elements that they have actually read.
 pub(crate) fn check(
     api_key: i16,
     is_request: bool,
@@ -56,7 +56,7 @@ pub(crate) fn check(
     Ok(walk.elements)
 }
 
-/// Whether a request, and so its header, has tagged fields.
+/// Whether this request version is flexible, in which case both its header and its body have tagged fields.
 pub(crate) fn is_flexible_request(api_key: i16, version: i16) -> bool {
     table::find(api_key, true).is_some_and(|message| message.is_flexible(version))
 }
@@ -83,8 +83,8 @@ impl Walk {
                 self.count(count)?;
                 return (0..count).try_for_each(|_| self.value(element, input));
             }
-            // Reject non-standard presence bytes. Decoders interpret them differently, so a decoder could read
-            // bytes that were not validated.
+            // Accept only 1 (present) or a negative value (null) in the byte before a nullable struct. Decoders
+            // disagree on other values, so a decoder could go on to read bytes that were not validated here.
             Type::Nullable(present) => match i8::decode(self.layout, input)? {
                 1 => return self.value(present, input),
                 ..=-1 => 0,

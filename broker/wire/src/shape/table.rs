@@ -1,8 +1,9 @@
 //! The layout of every Kafka message, read from `messages.txt`.
 //!
-//! A line has the API key, the message's name, its flexible versions and a struct. A field is a type, after
-//! its versions (`3+:`, `0-12:`) and its tag (`#0:`) if it has any. A type is a size in bytes, `s` (string),
-//! `b` (bytes), `{ fields }`, `?` and a nullable struct, or `[` and the type of an array's elements.
+//! Each line has the API key, the message's name, its flexible versions, and its fields in braces. A field is written
+//! as its type, optionally preceded by its versions (`3+:`, `0-12:`) and its tag (`#0:`). The types are a number (a
+//! fixed size in bytes), `s` (string), `b` (bytes), `{ fields }` (struct), `?{ fields }` (nullable struct) and `[T`
+//! (array of `T`).
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -1,4 +1,4 @@
-//! The types of all requests, for tests that go through them.
+//! Lists all request types, for tests that run against each of them.
 
 /// Calls a macro with the type of every request.
 macro_rules! every_request {

@@ -1,4 +1,5 @@
-//! Consumers. The fetches follow `replica/{fetch/read,remote}.rs`, and the filtering follows Kafka's clients.
+//! Simulated consumers. Fetching mirrors the broker's `replica/{fetch/read,remote}.rs`, and aborted records are
+//! filtered out as in Kafka's clients.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -63,8 +63,9 @@ impl Cluster<'_> {
         self.nodes[node].was_corrupted = true;
     }
 
-    /// Removes a file that can be rebuilt from the batches, such as an index, unless some batches are damaged or
-    /// remote.
+    /// Removes a file that can be rebuilt from the batches, such as an index. Producer snapshots and
+    /// `leader-epoch-checkpoint` are candidates only if the local log is intact and starts at offset 0, because
+    /// rebuilding them needs every batch.
     pub(super) fn remove_derived_file(&mut self, node: usize, choice: usize) -> Checked<bool> {
         let Some(replica) = self.quiet_replica(node)? else { return Ok(false) };
         let is_complete = self.nodes[node].harmed.is_empty() && replica.log.local_start_offset().0 == 0;
@@ -77,7 +78,8 @@ impl Cluster<'_> {
         self.restart_after(node, |_| fs::remove_file(path).unwrap())
     }
 
-    /// Removes the log directory that holds the replica, which restarts empty in the other directory.
+    /// Takes the log directory that holds the replica out of `log.dirs`. The replica then starts with an empty log in
+    /// the node's other log directory.
     pub(super) fn remove_disk(&mut self, node: usize) -> Checked<bool> {
         let is_sole = self.setup.replicas == 1;
         let is_needed = if is_sole { self.topic.was_tiered() } else { self.isr.iter().eq([&node]) };

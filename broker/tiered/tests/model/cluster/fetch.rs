@@ -22,7 +22,8 @@ enum Agreement {
     Agrees,
     Diverges(LeaderEpoch, Offset),
     OutOfRange,
-    /// The epoch may have been lost with the leader's damaged records.
+    /// The logs cannot be compared: the leader lacks the follower's last epoch, but that epoch may have been in a
+    /// damaged range of the leader's log.
     Unknown,
 }
 

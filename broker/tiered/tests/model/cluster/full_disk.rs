@@ -37,7 +37,8 @@ impl Cluster<'_> {
         was_full
     }
 
-    /// Whether the log's directory is saturated, and has released a ballast that is large enough for coordinators.
+    /// Whether coordinator writes have reserved space on a full disk: the log directory is saturated, and the ballast
+    /// file that it deleted to free space was large enough for them.
     pub(super) fn has_reserve(&self, node: usize, replica: &Replica) -> bool {
         let has_ballast = self.setup.ballast_bytes == AMPLE_BALLAST_BYTES;
         has_ballast && replica.log.is_saturated() && !self.machine.disks(node).has_died()

@@ -1,5 +1,5 @@
-//! Elections, the ISR and the high watermark, as the controller and `replica/role.rs` keep them. Elections are
-//! clean.
+//! Simulates leader elections, the ISR and the high watermark, mirroring the controller and `replica/role.rs`. There
+//! are no unclean elections.
 
 use wire::ids::Offset;
 

@@ -18,7 +18,8 @@ pub(super) struct Node {
     /// `log.dirs`.
     pub(super) directories: Vec<PathBuf>,
     pub(super) process: Option<Process>,
-    /// This node's log is a prefix of the leader's log in this epoch.
+    /// The leader epoch that this node last followed or led. The node's log is a prefix of the log of that epoch's
+    /// leader.
     pub(super) followed: LeaderEpoch,
     /// The offset range of the node's local log when the node last ran.
     pub(super) local: Range<i64>,
@@ -88,7 +89,7 @@ impl Node {
         }
     }
 
-    /// The process of a node that is known to run.
+    /// Returns the node's process. Panics if the node is not running.
     pub(super) fn process(&mut self) -> &mut Process {
         self.process.as_mut().expect("the node runs")
     }

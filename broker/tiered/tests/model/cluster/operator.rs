@@ -48,8 +48,8 @@ impl Cluster<'_> {
         let Some((first, last)) = removed.first().zip(removed.last()) else { return Ok(false) };
         let offsets = first.offsets.start.0..last.offsets.end.0;
 
-        // Run the file watcher before the removal, to open the files so that they can be restored, and again
-        // afterwards, to detect the removal.
+        // Run the file watcher twice. The run before the removal opens the segment files, so that they can be
+        // restored from their descriptors. The run after it detects the removal.
         manager.run_task(Task::WatchFiles);
         for segment in removed {
             let name = format!("{:020}.log", segment.offsets.start.0);
@@ -152,8 +152,8 @@ fn rename_after_first_batch(segment: &Path) {
     let renamed = segment.with_file_name(format!("{:020}.log", first.base_offset.0));
     if renamed != segment {
         fs::rename(segment, &renamed).unwrap();
-        // Rename these files if they exist. The offset and time indexes are relative to the base offset, so they
-        // are rebuilt.
+        // Rename the producer snapshot and the transaction index if they exist. Delete the offset and time indexes so
+        // that they are rebuilt, because their entries are relative to the old base offset.
         for extension in ["snapshot", "txnindex"] {
             let _ = fs::rename(segment.with_extension(extension), renamed.with_extension(extension));
         }

@@ -55,8 +55,9 @@ impl Cluster<'_> {
         Ok(true)
     }
 
-    /// Truncates at the first hole left by a power loss, as `replica/manager/damage.rs` does. Rewritten
-    /// transaction markers get a new leader epoch.
+    /// Truncates the log at the first range of unsynced records that a power loss destroyed, as
+    /// `replica/manager/damage.rs` does. The transaction markers that recovery appends afterwards get a new leader
+    /// epoch.
     fn truncate_unsynced(&mut self, node: usize) -> Checked {
         let Replica { log, remote, .. } = self.replica(node).unwrap();
         let Some(hole) = self.unless_impaired(node, ready(log.first_unsynced_hole()))?.flatten() else {
@@ -73,7 +74,8 @@ impl Cluster<'_> {
         let allowed = &mut self.oracle.allowed;
         allowed.committed = allowed.committed.min(hole.0);
         allowed.expirable = allowed.expirable.min(hole.0);
-        // Cancel any scheduled crash: the model could not tell which markers were written before it.
+        // Cancel any scheduled crash. If the node crashed during the truncation, the model could not tell which
+        // transaction markers had been written.
         self.machine.disks(node).revive();
         let epoch = LeaderEpoch(self.oracle.epoch.0 + 1);
         let Some(truncated) = self.unless_impaired(node, ready(log.truncate_unsynced(epoch)))?.flatten()
@@ -104,7 +106,8 @@ impl Cluster<'_> {
         }
     }
 
-    /// Pre-creates the ballast file, because writing it would take longer than the whole sequence.
+    /// Pre-creates the ballast file (reserved disk space), because letting the storage code write it would take
+    /// longer than the rest of the test run.
     fn allocate_ballast(&self, node: usize) {
         for directory in self.nodes[node].directories.iter().filter(|directory| !directory.exists()) {
             std::fs::create_dir_all(directory).unwrap();

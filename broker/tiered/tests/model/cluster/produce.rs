@@ -151,7 +151,8 @@ impl Cluster<'_> {
         self.allow_retention();
     }
 
-    /// Whether a deletion or a fault may have taken the producer's last batch from this replica.
+    /// Whether the replica may have no state for the producer, because the producer's last batch may have been
+    /// deleted or destroyed by a fault.
     fn may_not_know(&self, producer: usize, replica: &Replica) -> bool {
         let last = self.oracle.current().last_batch(producer);
         last.is_some_and(|last| last.offsets.start < self.oracle.allowed.deletable)

@@ -12,7 +12,8 @@ use super::fetch::FETCH_BYTES;
 use crate::model::failure::{Checked, fail};
 use crate::model::machine::ready;
 
-/// A bound on the patches in one repair. Each fills a hole or a segment, and no log has this many.
+/// An upper bound on the steps of one repair. Each step replaces one damaged range or one segment's worth of batches,
+/// and no log in this test needs that many.
 const PATCHES_MAX: usize = 300;
 
 /// The sources from which a node can repair its log: the other replicas and remote storage.
@@ -102,8 +103,9 @@ impl Cluster<'_> {
                 };
 
                 let is_pending = unreachable.iter().any(|source| is_awaited.get(*source) != Some(&false));
-                // An undecidable transaction is the documented case in which a power loss needs an operator, so
-                // treat it as corruption.
+                // `Undecidable` means that the lost range may have held the marker of any of several transactions.
+                // This is the documented case in which a power loss needs an operator, so count it as corruption, for
+                // which the test allows manual repair.
                 self.nodes[node].was_corrupted |= matches!(result, Err(RepairError::Undecidable(_)));
                 match result {
                     Ok(()) if !self.is_impaired(node) => continue,
@@ -139,8 +141,9 @@ impl Cluster<'_> {
         Ok(true)
     }
 
-    /// Installs a patch. The oracle accepts a dropped record as lost if an unreachable source was ignored, if the
-    /// record was deletable, or if it may have been compacted away before compaction was disabled.
+    /// Writes the prepared repair to the log. If the repair drops records, tells the oracle to accept the loss of
+    /// each record that was deletable anyway or may have been compacted away before compaction was disabled. With
+    /// `ignores_source`, an unreachable repair source was skipped, so every loss is accepted.
     fn install(&mut self, prepared: Prepared, ignores_source: bool) -> Result<(), RepairError> {
         let mut dropped = Vec::new();
         let result = ready(prepared.install(&mut dropped));

@@ -70,8 +70,9 @@ impl Cluster<'_> {
         for damage in log.damage() {
             let offsets = damage.offsets.start.0..damage.offsets.end.0;
             let mut known = state.harmed.range(offsets.clone()).chain(state.reported.range(offsets.clone()));
-            // In a compacted log, damage before the local start offset can extend past it, up to the next intact
-            // batch.
+            // Also accept damage reported at the local log start offset if a fault was injected before that offset.
+            // In a compacted log, the reported range extends to the next intact batch, which may be past the start
+            // offset.
             let follows_harm = damage.offsets.start == log.local_start_offset()
                 && self.oracle.was_compacted
                 && state.harmed.range(..offsets.start).next().is_some();

@@ -124,7 +124,7 @@ impl Cluster<'_> {
         Ok(true)
     }
 
-    /// Tells the oracle what the settings allow to be deleted now, in the log of any replica.
+    /// Tells the oracle which records the topic's retention settings now allow any replica to delete.
     pub(super) fn allow_retention(&mut self) {
         let config = self.topic.config();
         for node in self.node_ids().filter(|_| config.delete) {

@@ -1,7 +1,8 @@
-//! The disks of one node: their free space, what is not synced yet, and the moment of a crash.
+//! Simulates the disks of one node. Tracks their free space, their unsynced writes, and when the node is scheduled to
+//! crash.
 //!
-//! As on a journaling filesystem, changes to names and truncations are durable in their order. Written bytes
-//! are durable only once their file is synced.
+//! As on a journaling filesystem, file creations, renames, deletions and truncations become durable in the order in
+//! which they were made. Written bytes are durable only once their file is synced.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -39,7 +40,7 @@ struct Limit {
     files: u64,
 }
 
-/// The bytes and the number of the files below `path`.
+/// Returns the total size in bytes and the number of files below `path`.
 fn usage(path: &Path) -> (u64, u64) {
     let (mut bytes, mut files) = (0, 0);
     for entry in std::fs::read_dir(path).into_iter().flatten().map(Result::unwrap) {

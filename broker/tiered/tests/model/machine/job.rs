@@ -51,7 +51,7 @@ impl Drop for Job {
     }
 }
 
-/// On a job's thread, waits for the next step.
+/// Blocks the calling job's thread until the test runs the job's next step. Does nothing on any other thread.
 pub(super) fn pause() {
     TURN.with_borrow(|turn| {
         if let Some((pause, resumed)) = turn {

@@ -136,8 +136,8 @@ impl Environment for Machine {
     }
 
     fn closable_files_max(&self) -> Option<usize> {
-        // With small steps, allow only one open file, so that files get closed between the steps of background
-        // jobs.
+        // In runs that split background jobs into small steps, allow only one open file, so that files get closed
+        // between the steps.
         (self.step_bytes_max < u64::MAX).then_some(1)
     }
 

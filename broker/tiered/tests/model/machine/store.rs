@@ -16,7 +16,8 @@ use super::files::{files_below, overwrite};
 use crate::model::sequence::{ObjectDamage, StoreState};
 
 pub(crate) const CLUSTER_ID: &str = "cluster";
-/// The largest object that a full store takes. Every batch is larger.
+/// The size of the largest object that a full store still accepts. Every record batch is larger, so no records can be
+/// uploaded.
 const FULL_OBJECT_BYTES_MAX: u64 = 60;
 
 #[derive(Debug)]

@@ -96,7 +96,8 @@ impl Oracle {
         self.was_compacted && offsets.all(is_dispensable)
     }
 
-    /// Whether a consumer need not get the entry: it is a marker, or compaction may have removed it.
+    /// Whether the entry may legitimately be missing from what a consumer reads, because it is a transaction marker
+    /// or compaction may have removed it.
     fn is_dispensable(&self, offset: i64, entry: &Entry, latest: &BTreeMap<u8, i64>) -> bool {
         let Content::Record { key, value } = entry.content else { return true };
         let is_obsolete = entry.is_aborted()

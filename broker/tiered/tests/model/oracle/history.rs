@@ -83,7 +83,7 @@ impl History {
         last.transaction.filter(|_| last.content != Content::Marker)
     }
 
-    /// Whether the entry belongs to no transaction, or to one whose marker is before `end`.
+    /// Whether the entry is non-transactional, or its transaction's marker is before offset `end`.
     pub(crate) fn is_decided(&self, entry: &Entry, end: i64) -> bool {
         let Some(transaction) = entry.transaction else { return true };
         let mut later = self.0.iter().take(end as usize).skip(transaction.first_offset as usize);
@@ -96,7 +96,7 @@ impl History {
         undecided.map_or(high_watermark, |(offset, _)| offset)
     }
 
-    /// The end of the records that are older than `time_ms`.
+    /// Returns the offset after the last record that is older than `time_ms`.
     pub(crate) fn older_until(&self, time_ms: i64) -> i64 {
         self.0.partition_point(|entry| entry.timestamp_ms < time_ms) as i64
     }

@@ -10,7 +10,8 @@ use wire::ids::LeaderEpoch;
 pub(crate) use consumer::Consumed;
 pub(crate) use history::{Content, Entry, History, SentBatch, Transaction};
 
-/// The data that one log is allowed to be missing. A sole replica has a second log while its disk is removed.
+/// Describes which records may legitimately be missing from a log. A single-replica partition starts a new log when
+/// its disk is removed, so the old log and the new log each have their own allowances.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Allowances {
     /// The highest high watermark so far.

@@ -46,7 +46,8 @@ const FEATURES: [(Feature, usize); 13] = [
     (Feature::Recovery, 30),
 ];
 
-/// An operation's feature, its weight, and how its arguments are drawn.
+/// An operation that the generator can pick: the feature that enables it, its relative probability, and a function
+/// that builds it with random arguments.
 type Choice = (Feature, usize, fn(&mut Draw) -> Operation);
 
 const CHOICES: &[Choice] = &[
@@ -153,7 +154,8 @@ pub(crate) fn generate(seed: u64) -> Sequence {
         operations.push(make(&mut draw));
     }
 
-    // Switch from compaction to tiering halfway. Kafka forbids both at once, but tiers a formerly compacted topic.
+    // Switch from compaction to tiering halfway through. Kafka forbids enabling both at once, but allows tiering on a
+    // topic that used to be compacted.
     if draw.has(Feature::Compaction) && draw.has(Feature::Tiered) {
         let switch = [SetCleanup(Cleanup::Delete), SetTiering(draw.tiering(&[Mode::Copy]))];
         let middle = operations.len() / 2;

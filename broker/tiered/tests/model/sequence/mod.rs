@@ -1,4 +1,5 @@
-//! A sequence: the cluster's set-up and the operations on it, as plain data.
+//! Defines a sequence, which is one test case of the model test: the cluster's set-up and the list of operations to
+//! run on it.
 
 mod generate;
 mod operation;

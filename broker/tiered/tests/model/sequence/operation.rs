@@ -5,7 +5,7 @@ use tiered::Mode;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Operation {
-    // Clients.
+    // Client operations.
     Produce(Batch),
     /// Commits or aborts the producer's transaction, as chosen by `Batch::commits` when it began.
     EndTransaction {
@@ -25,7 +25,8 @@ pub(crate) enum Operation {
     CommitOffsets {
         node: usize,
     },
-    /// Produces to another topic, in the node's other log directory, if its disk is nearly full.
+    /// Produces to another topic in the node's other log directory, to compete for disk space. Does nothing unless
+    /// `FillDisk` has limited the node's free space.
     ProduceToNeighbor {
         node: usize,
         kib: usize,
@@ -140,11 +141,11 @@ pub(crate) enum Operation {
         how: ObjectDamage,
     },
 
-    // The operator.
+    // Operator actions.
     DeleteRecords {
         percent: usize,
     },
-    /// Deletes the oldest segment ahead of retention, as a filling disk does.
+    /// Deletes the oldest segment before retention would, as the broker does when a disk is filling up.
     DeleteOldestSegment {
         node: usize,
     },
@@ -152,7 +153,7 @@ pub(crate) enum Operation {
         node: usize,
         force: bool,
     },
-    /// Removes segment files under the running node.
+    /// Deletes segment files from the disk while the node is running.
     RemoveSegments {
         node: usize,
         first: usize,
@@ -163,7 +164,7 @@ pub(crate) enum Operation {
     AdoptStrays {
         as_new_topic: bool,
     },
-    /// The replica's files become those that an Apache Kafka follower would have written.
+    /// Rewrites the replica's files to look as if an Apache Kafka follower had written them.
     ImportFromKafka {
         node: usize,
     },
@@ -178,14 +179,14 @@ impl Operation {
     }
 }
 
-/// Records with consecutive keys.
+/// A batch to produce. It has `count` records with consecutive keys, starting at `key`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Batch {
     /// 0 is a plain producer, 1 an idempotent one, and the others are transactional.
     pub(crate) producer: usize,
     pub(crate) key: u8,
     pub(crate) count: u8,
-    /// `None` for tombstones.
+    /// The size of each record's value, or `None` to produce tombstones.
     pub(crate) value_bytes: Option<usize>,
     /// The outcome of the transaction, if this batch begins one.
     pub(crate) commits: bool,

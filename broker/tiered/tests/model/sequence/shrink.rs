@@ -2,7 +2,7 @@
 
 use super::{Sequence, Setup};
 
-/// The smallest sequence found of which `fails` is still true.
+/// Shrinks `sequence`, and returns the smallest version found for which `fails` still returns true.
 pub(crate) fn shrink(mut sequence: Sequence, mut fails: impl FnMut(&Sequence) -> bool) -> Sequence {
     let mut chunk = sequence.operations.len().div_ceil(4).max(1);
     loop {

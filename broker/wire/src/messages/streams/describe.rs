@@ -99,7 +99,7 @@ schema! {
         client_tags: Vec<KeyValue> [0..],
         /// The changelog offsets that the member reported for its tasks.
         task_offsets: Vec<TaskOffset> [0..],
-        /// The reported ends of the changelogs.
+        /// The changelog end offsets that the member reported for its tasks.
         task_end_offsets: Vec<TaskOffset> [0..],
         /// The current assignment.
         assignment: Assignment [0..],

@@ -32,7 +32,7 @@ schema! {
     pub struct TopologyDescription {
         /// The subtopologies.
         subtopologies: Vec<SubtopologyDescription> [0..],
-        /// The stores that every instance has in full.
+        /// The global state stores, which are fully replicated to every Streams instance.
         global_stores: Vec<GlobalStore> [0..],
     }
 
@@ -56,7 +56,7 @@ schema! {
         sink_topic: Option<StrBytes> [0..],
         /// The stores of a processor.
         stores: Vec<StrBytes> [0..],
-        /// The names of the following nodes.
+        /// The names of this node's downstream nodes.
         successors: Vec<StrBytes> [0..],
     }
 

@@ -41,7 +41,7 @@ schema! {
         task_offsets: Option<Vec<TaskOffset>> [0..],
         /// The changelog end offsets of the member's tasks.
         task_end_offsets: Option<Vec<TaskOffset>> [0..],
-        /// Whether all members are to shut down.
+        /// Whether the member requests that all members of the application shut down.
         shutdown_application: bool [0..],
     }
 

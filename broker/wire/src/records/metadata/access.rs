@@ -88,7 +88,7 @@ schema! {
         key: String [0..],
         /// The limit.
         value: f64 [0..],
-        /// The limit is removed.
+        /// Whether the quota is removed instead of set.
         remove: bool [0..],
     }
 

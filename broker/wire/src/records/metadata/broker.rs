@@ -6,11 +6,11 @@ use crate::ids::{BrokerEpoch, BrokerId, DirectoryId};
 use crate::records::schema::schema;
 
 schema! {
-    /// A broker's process has registered, or a live one has amended its registration.
+    /// Registers a new broker process, or amends the registration of a running broker.
     pub struct RegisterBrokerRecord(versions 0..=4, flexible 0..) {
         /// The broker id.
         broker_id: BrokerId [0..],
-        /// Left from the migration off ZooKeeper; always false now.
+        /// Whether the broker is a ZooKeeper-mode broker being migrated to KRaft. Always false now.
         is_migrating_zk_broker: bool [2..],
         /// A random id that changes each time the process starts.
         incarnation_id: Uuid [0..],
@@ -22,7 +22,7 @@ schema! {
         features: Vec<SupportedFeature> [0..],
         /// The broker's `broker.rack`.
         rack: Option<String> [0..],
-        /// A fenced broker cannot lead or join an ISR.
+        /// Whether the broker is fenced. A fenced broker cannot lead a partition or join an ISR.
         fenced: bool [0..] = true,
         /// Whether the broker has started a controlled shutdown.
         in_controlled_shutdown: bool [1..],
@@ -48,7 +48,7 @@ schema! {
         cordoned_log_dirs: Option<Vec<DirectoryId>> [3.., tag 3],
     }
 
-    /// A broker has lost its session. Newer controllers write [`BrokerRegistrationChangeRecord`].
+    /// Fences a broker. Newer controllers write [`BrokerRegistrationChangeRecord`] instead.
     pub struct FenceBrokerRecord(versions 0..=0, flexible 0..) {
         /// The broker id.
         id: BrokerId [0..],
@@ -56,7 +56,7 @@ schema! {
         epoch: BrokerEpoch [0..],
     }
 
-    /// A broker has caught up. Newer controllers write [`BrokerRegistrationChangeRecord`].
+    /// Unfences a broker. Newer controllers write [`BrokerRegistrationChangeRecord`] instead.
     pub struct UnfenceBrokerRecord(versions 0..=0, flexible 0..) {
         /// The broker id.
         id: BrokerId [0..],
@@ -78,7 +78,7 @@ schema! {
         controller_id: BrokerId [0..],
         /// A random id that changes each time the process starts.
         incarnation_id: Uuid [0..],
-        /// Left from the migration off ZooKeeper.
+        /// Whether the controller is ready for a migration from ZooKeeper. The field is obsolete.
         zk_migration_ready: bool [0..],
         /// The node's advertised listeners.
         end_points: Vec<Endpoint> [0..],

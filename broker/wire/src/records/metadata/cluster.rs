@@ -52,7 +52,8 @@ schema! {
         reason: Option<String> [0.., tag 0],
     }
 
-    /// Left from the migration off ZooKeeper.
+    /// The state of a migration from ZooKeeper to KRaft. The record is obsolete, but metadata logs written by Kafka
+    /// may contain it.
     pub struct ZkMigrationStateRecord(versions 0..=0, flexible 0..) {
         /// The ZooKeeper migration state; 0 if there was no migration.
         zk_migration_state: i8 [0..],

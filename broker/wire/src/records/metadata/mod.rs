@@ -1,4 +1,4 @@
-//! The records of `__cluster_metadata`: what controllers decide and brokers follow (KIP-500, KIP-631).
+//! The records of `__cluster_metadata`, which the active controller writes and brokers replay (KIP-500, KIP-631).
 
 mod access;
 mod broker;

@@ -45,9 +45,9 @@ schema! {
 
     /// A range of `kraft.version` levels.
     pub struct KRaftVersions {
-        /// The lowest.
+        /// The lowest supported level.
         min_supported_version: i16 [0..],
-        /// The highest.
+        /// The highest supported level.
         max_supported_version: i16 [0..] = 1,
     }
 }

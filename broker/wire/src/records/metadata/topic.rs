@@ -4,7 +4,7 @@ use crate::ids::{BrokerId, DirectoryId, LeaderEpoch, TopicId, TopicName};
 use crate::records::schema::schema;
 
 schema! {
-    /// A topic has been created; its partitions follow.
+    /// Creates a topic. It is followed by a [`PartitionRecord`] for each of the topic's partitions.
     pub struct TopicRecord(versions 0..=0, flexible 0..) {
         /// The topic name.
         name: TopicName [0..],
@@ -64,7 +64,7 @@ schema! {
         removing_replicas: Option<Vec<BrokerId>> [0.., tag 3],
         /// The replicas that a reassignment is adding.
         adding_replicas: Option<Vec<BrokerId>> [0.., tag 4],
-        /// As in [`PartitionRecord`]; -1 if unchanged.
+        /// The new leader recovery state, with the same values as in [`PartitionRecord`]; -1 if unchanged.
         leader_recovery_state: i8 [0.., tag 5] = -1,
         /// The ELR: replicas outside the ISR that have every record below the high watermark (KIP-966).
         eligible_leader_replicas: Option<Vec<BrokerId>> [2.., tag 6],
