@@ -1,7 +1,7 @@
-//! The former names of released items.
+//! Deprecated aliases for public items that were renamed or moved after a release.
 //!
-//! Each submodule is re-exported by the module of the same name, so that the released paths stay valid. Modules
-//! and enums remain re-exports, although rustc gives no deprecation warning for those.
+//! Each submodule here is re-exported by the crate's module of the same name, so that old paths still compile.
+//! Modules and enums are aliased with `pub use`, even though rustc gives no deprecation warning for re-exports.
 
 pub(crate) mod root {
     #[deprecated(note = "moved to `api::controller`")]

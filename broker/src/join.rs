@@ -6,8 +6,8 @@ use std::task::{Context, Poll};
 use futures::future::JoinAll;
 use tokio::task::coop::has_budget_remaining;
 
-/// Like `futures::future::join_all`, but linear under Tokio. That function is quadratic, because it keeps
-/// polling the remaining futures after the task has used up its cooperative budget.
+/// Like `futures::future::join_all`, but takes linear time under Tokio. The `futures` version takes quadratic time,
+/// because it keeps polling the remaining futures after the task has used up its cooperative budget.
 pub(crate) fn join_all<F: Future>(futures: impl IntoIterator<Item = F>) -> JoinAll<WithinBudget<F>> {
     futures::future::join_all(futures.into_iter().map(|future| WithinBudget(Box::pin(future))))
 }

@@ -1,5 +1,5 @@
-//! The process's own log: where it goes, and its levels, which Kafka's tools change while it runs
-//! (`kafka-configs --entity-type broker-loggers`).
+//! Sets up the process's diagnostic logging. Log levels can be changed at runtime with
+//! `kafka-configs --entity-type broker-loggers`.
 
 mod repeats;
 
@@ -20,7 +20,7 @@ pub(crate) use repeats::report_suppressed;
 
 /// The root logger, whose level applies to loggers without their own, as in Log4j.
 const ROOT: &str = "root";
-/// Each crate has a logger of its name.
+/// The top-level loggers, each named after one of the project's crates.
 const LOGGERS: [&str; 6] = ["broker", "coordinator", "metadata", "security", "storage", "wire"];
 /// The openraft logger. It is off unless it is set explicitly or the root level is DEBUG or TRACE, because it logs
 /// every failed RPC as an error, even during start-up. The controller logs real failures itself.
@@ -47,8 +47,8 @@ struct Log {
 
 static LOG: OnceLock<Log> = OnceLock::new();
 
-/// The maximum number of queued lines. More are dropped, because a reader that stops, as a terminal does at
-/// Ctrl-S, must not block the node.
+/// The maximum number of queued log lines. Further lines are dropped, so that the node does not block if standard
+/// error stalls, for example after Ctrl-S in a terminal.
 const LINES_MAX: usize = 16_384;
 
 /// Starts logging to standard error at `level`, as JSON lines if `json` is set. Dropping the guard flushes
@@ -87,7 +87,7 @@ pub fn current() -> Vec<(String, String)> {
     all.into_iter().map(|(name, level)| (name, level.to_string().to_uppercase())).collect()
 }
 
-/// Sets the levels of some loggers, all or none. `None` makes a logger inherit its parent's level.
+/// Changes the levels of the given loggers atomically. A level of `None` makes a logger inherit its parent's level.
 ///
 /// # Errors
 /// When one of the loggers or levels does not exist.
@@ -96,7 +96,7 @@ pub fn change(changes: &[(&str, Option<&str>)], validate_only: bool) -> Result<(
     let mut levels = log.levels.lock();
     let changed = changed(levels.clone(), changes)?;
     if !validate_only {
-        // This fails only if the subscriber is gone, at process exit.
+        // Ignore the error: reloading fails only at process exit, when the subscriber is gone.
         let _ = log.filter.reload(targets(&changed));
         *levels = changed;
     }

@@ -1,4 +1,4 @@
-//! The process's memory budget, and its shares for the buffers that grow with load.
+//! Determines the process's memory budget, and divides it among the buffers that grow with load.
 
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
@@ -44,7 +44,7 @@ impl Budget {
     }
 }
 
-/// The least limit of the process's memory cgroup and its ancestors, in cgroup v1 or v2.
+/// Returns the lowest memory limit among the process's cgroup and its ancestors. Supports cgroup v1 and v2.
 fn cgroup_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let memberships = read(Path::new("/proc/self/cgroup"))?;
     let mut files = Vec::<PathBuf>::new();

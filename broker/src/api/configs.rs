@@ -1,4 +1,4 @@
-//! DescribeConfigs on both listeners: values in effect, where they come from, and what they override.
+//! DescribeConfigs on brokers and controllers. It reports each config's effective value, source and synonyms.
 
 mod listeners;
 
@@ -23,15 +23,15 @@ use crate::config::{
 };
 use crate::log_levels;
 
-/// The source of a logger's level.
+/// The protocol's config source code for a logger's level.
 const LOGGER_SOURCE: i8 = 6;
-/// The source of a value that a client metrics subscription sets.
+/// The protocol's config source code for a value set by a client metrics subscription.
 const CLIENT_METRICS_SOURCE: i8 = 7;
 /// The maximum number of non-topic or repeated resources in a request. It bounds the response size: a result is
 /// about 1,000 times as large as the resource name, and even a nonexistent group gets a result.
 const EXTRA_RESOURCES_MAX: usize = 2_000;
 
-/// Describes resources as the node with this id and these static properties sees them.
+/// Builds the DescribeConfigs response of node `node_id`. `file` holds the node's static configuration.
 pub(super) fn describe(
     node_id: BrokerId,
     file: &Properties,
@@ -72,7 +72,8 @@ struct View<'a> {
 }
 
 impl View<'_> {
-    /// Describes one resource. `admit` is called once the resource is known to exist.
+    /// Describes one resource. After a successful lookup, `admit` is called to check the limit on resources per
+    /// request. If it returns false, the result is POLICY_VIOLATION.
     fn resource(
         &self,
         requested: &DescribeConfigsResource,

@@ -1,4 +1,4 @@
-//! DescribeCluster on both listeners.
+//! The DescribeCluster logic that brokers and controllers share.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
@@ -19,7 +19,7 @@ const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
 /// The value of an authorized operations field when the client did not request it.
 pub(super) const OPERATIONS_OMITTED: i32 = i32::MIN;
 
-/// The nodes behind one kind of listener.
+/// The cluster as DescribeCluster reports it: either its brokers or its controllers, depending on the listener.
 pub(super) struct Cluster<'a> {
     pub(super) id: &'a str,
     pub(super) endpoint_type: i8,
@@ -54,7 +54,7 @@ pub(super) fn describe(
         .with_cluster_authorized_operations(operations)
 }
 
-/// Replaces the authorized operations of a response with the sender's.
+/// Sets the response's authorized cluster operations according to the sender's ACLs, if the client requested them.
 pub(super) fn with_operations(access: &Access) -> Screening<DescribeClusterResponse> {
     let access = access.clone();
     Screening::amend(move |response: &mut DescribeClusterResponse| {

@@ -1,4 +1,4 @@
-//! IncrementalAlterConfigs for a node's own log levels, on both listeners.
+//! Changes a broker's or controller's own log levels through IncrementalAlterConfigs.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
@@ -15,7 +15,8 @@ pub(super) const BROKER_LOGGER: i8 = 8;
 pub(super) const SET: i8 = 0;
 pub(super) const DELETE: i8 = 1;
 
-/// Alters this node's loggers, refuses the resources that fail `check`, and passes the others to `decide`.
+/// Handles IncrementalAlterConfigs. Applies logger changes on this node, rejects the resources that fail `check`, and
+/// passes a request with the remaining resources to `decide`.
 pub(super) async fn alter_configs<F: Future<Output = Answer<IncrementalAlterConfigsResponse>>>(
     node_id: BrokerId,
     mut request: IncrementalAlterConfigsRequest,

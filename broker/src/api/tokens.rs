@@ -45,14 +45,15 @@ impl TokenChange for ExpireDelegationTokenRequest {
     }
 }
 
-/// Refuses anonymous clients, and clients that authenticated with a delegation token and could otherwise prolong
-/// their own access.
+/// Rejects anonymous clients. Also rejects clients that authenticated with a delegation token, so that they cannot
+/// prolong their own access.
 pub(super) fn check_sender(context: &RequestContext) -> Result<(), ResponseError> {
     let is_allowed = context.authentication.is_authenticated && !context.authentication.by_token;
     if is_allowed { Ok(()) } else { Err(ResponseError::DelegationTokenRequestNotAllowed) }
 }
 
-/// The delegation token key and settings, or an error if tokens are disabled. They were validated at start-up.
+/// Returns the delegation token key and settings, or an error if tokens are disabled. Parse errors need no separate
+/// handling, because the settings were validated at start-up.
 pub(super) fn enabled(properties: &Properties) -> Result<(TokenKey, TokenSettings), ResponseError> {
     let settings = TokenSettings::read(properties).ok();
     settings
@@ -70,7 +71,7 @@ pub(super) fn owner(request: &CreateDelegationTokenRequest, context: &RequestCon
     }
 }
 
-/// A response with only the owner and the requester.
+/// Builds a CreateDelegationToken response in which only the token's owner and requester are set.
 pub(super) fn created_for(owner: &Principal, context: &RequestContext) -> CreateDelegationTokenResponse {
     let mut response = CreateDelegationTokenResponse::default();
     (response.principal_type, response.principal_name) = fields(owner);
@@ -85,7 +86,8 @@ fn fields(principal: &Principal) -> (StrBytes, StrBytes) {
     (principal.kind.to_string().into(), principal.name.to_string().into())
 }
 
-/// Lists the sender's own tokens, and those that an ACL lets it see, with their secrets.
+/// Lists the tokens that belong to the sender or that an ACL allows the sender to describe. The response includes
+/// their HMACs.
 pub(super) fn describe(
     image: &MetadataImage,
     properties: &Properties,

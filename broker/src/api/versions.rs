@@ -1,4 +1,4 @@
-//! The ApiVersions response of both listeners.
+//! Builds the ApiVersions response for brokers and controllers.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;

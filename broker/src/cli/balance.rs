@@ -1,4 +1,5 @@
-//! `plimsoll rebalance`, and the disk watermarks that it and `plimsoll broker drain` respect.
+//! `plimsoll rebalance`. Also supplies the disk watermarks that limit where `rebalance` and `broker drain` place
+//! replicas.
 
 use std::collections::BTreeMap;
 
@@ -28,8 +29,8 @@ impl Rebalance {
     }
 }
 
-/// Gets a directory's space for new replicas from its broker's disk pressure report, as automatic replica moves
-/// do.
+/// Determines how much space a log directory has for new replicas. It uses the broker's disk pressure report, the
+/// same source that automatic replica moves use.
 pub(super) struct ReportedWatermarks;
 
 impl Watermarks for ReportedWatermarks {

@@ -21,13 +21,13 @@ pub(super) struct CommandConfig {
     command_config: Option<PathBuf>,
 }
 
-/// A connection to the broker that the user named, with the means to reach the others.
+/// A connection to the broker given on the command line, plus the settings needed to connect to other brokers.
 pub(super) struct Connection {
     client: Client,
     address: String,
     connector: Connector,
     client_id: &'static str,
-    /// The options with which another command connects to the same broker in the same way.
+    /// The command-line options that reproduce this connection, for use in suggested commands.
     pub(super) options: Vec<String>,
 }
 
@@ -38,7 +38,7 @@ impl From<&Options> for CommandConfig {
 }
 
 impl CommandConfig {
-    /// Connects to the first of `addresses`, which are separated by commas, that responds.
+    /// Connects to the first address that responds in the comma-separated list `addresses`.
     pub(super) async fn connect(
         &self,
         addresses: &str,
@@ -84,7 +84,7 @@ impl Connection {
         self.options.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ")
     }
 
-    /// Connects the admin client through the same broker.
+    /// Creates an admin client that uses this connection's broker as its bootstrap server.
     pub(super) async fn admin(&self, timeout: Duration) -> anyhow::Result<Admin> {
         let options = Options::new(self.address.clone(), None, timeout);
         Ok(Admin::connect(AdminConnector(self.connector.clone()), &options).await?)
@@ -123,7 +123,7 @@ fn connector(command_config: Option<&Path>) -> anyhow::Result<Connector> {
     Ok(Connector::for_command(security.with_context(|| format!("loading {}", path.display()))?))
 }
 
-/// A hint for an error that a listener with another security protocol causes.
+/// Returns a hint for the user if `error` suggests that the listener expects a different security protocol.
 pub(super) fn hint(error: &anyhow::Error) -> Option<&'static str> {
     let is_closed = error.chain().any(|cause| {
         matches!(cause.downcast_ref(), Some(CallError::Closed))

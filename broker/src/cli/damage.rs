@@ -26,7 +26,7 @@ pub(super) async fn drop_damaged(
 }
 
 pub(super) fn describe(damaged: &[Damaged], connection: &str) -> String {
-    // Writing to a String cannot fail.
+    // The results of `write!` are ignored below, because writing to a `String` cannot fail.
     let mut text = if damaged.is_empty() { String::new() } else { "\nDamaged replicas:\n".to_owned() };
     for Damaged { partition, state, file, position, offsets, reason } in damaged {
         let _ = write!(text, "  {partition} ({state}): ");

@@ -68,7 +68,7 @@ impl Dev {
             (None, None) => Path::new("."),
         };
         let properties = self.properties(directory)?;
-        // A bad value is refused before anything is written.
+        // Validate the configuration before writing anything to the data directory.
         server::report("the configuration", config::review_properties(&properties))?;
         check_metadata(directory, self.force_new_quorum)?;
         format(directory)?;

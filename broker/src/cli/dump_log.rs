@@ -47,7 +47,7 @@ impl DumpLog {
         let mut printer =
             Printer { options: &self, out: BufWriter::new(std::io::stdout().lock()), is_damaged: false };
         match self.paths.iter().chain(&self.files).try_for_each(|path| printer.path(path)) {
-            // The reader, such as `head`, has closed the pipe.
+            // Ignore a broken pipe, which only means that a reader such as `head` has exited.
             Err(error) if error.downcast_ref().map(std::io::Error::kind) == Some(ErrorKind::BrokenPipe) => {}
             result => result?,
         }
@@ -124,7 +124,7 @@ impl<W: Write> Printer<'_, W> {
     }
 }
 
-/// The segments of a directory in order, or the file itself.
+/// Returns the sorted segment files in `path` if it is a directory, or else `path` itself.
 fn expand(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
     if !path.metadata()?.is_dir() {
         return Ok(vec![path.to_owned()]);
@@ -163,7 +163,7 @@ fn record_fields(header: &BatchHeader, record: &Record) -> Fields {
     all
 }
 
-/// UTF-8 as a string and anything else as `{"hex": …}`, so that no byte is lost.
+/// Converts bytes to JSON without loss: valid UTF-8 becomes a string, and anything else becomes `{"hex": …}`.
 fn data(bytes: Option<&Bytes>) -> Value {
     bytes.map_or(Value::Null, |bytes| {
         std::str::from_utf8(bytes).map_or_else(|_| json!({"hex": format!("{bytes:x}")}), Value::from)

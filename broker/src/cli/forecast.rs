@@ -9,7 +9,8 @@ use serde::Serialize;
 use super::log_dirs::bytes;
 use crate::pressure::report::{DirectoryPressure, Forecast, InodePressure, Watermarks};
 
-/// The fields that a directory has in JSON while it is online or saturated.
+/// The forecast and watermark fields in a log directory's JSON output. They are present while the directory is online
+/// or saturated (full).
 #[derive(Serialize)]
 pub(super) struct JsonPressure<'a> {
     #[serde(flatten)]
@@ -36,7 +37,7 @@ impl<'a> JsonPressure<'a> {
     }
 }
 
-// Writing to a String cannot fail.
+// This function ignores formatting errors, because writing to a `String` cannot fail.
 pub(super) fn describe(directories: &[DirectoryPressure]) -> String {
     if directories.is_empty() {
         return String::new();
@@ -73,7 +74,7 @@ fn rate(bytes_per_second: i64) -> String {
     format!("{}{}/s", if bytes_per_second < 0 { "-" } else { "" }, bytes(bytes_per_second.unsigned_abs()))
 }
 
-/// A time in its two largest units, such as `2h 5m`.
+/// Formats a duration using its two largest units, such as `2h 5m`.
 pub(super) fn time(seconds: u64) -> String {
     const DAY: u64 = 24 * 60 * 60;
     if seconds > 30 * DAY {

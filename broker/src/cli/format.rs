@@ -89,7 +89,7 @@ impl Format {
         let users = self.add_scram.iter().map(|argument| parse_scram_argument(argument.expose()));
         let users = users.collect::<Result<Vec<_>, _>>()?;
 
-        // Nothing is written until every directory has been checked.
+        // Check every directory before writing to any of them.
         let identities = directories(&config)
             .into_iter()
             .map(|directory| Ok((self.identity(&directory, node_id)?, directory)));
@@ -149,7 +149,8 @@ impl Format {
         Ok(())
     }
 
-    /// A directory's existing identity, if it belongs to this node and may be kept.
+    /// Reads a directory's `meta.properties`, or returns `None` if it is unformatted. A formatted directory is an
+    /// error unless it belongs to this node and cluster and `--ignore-formatted` is given.
     fn identity(&self, directory: &Path, node_id: BrokerId) -> anyhow::Result<Option<MetaProperties>> {
         let Some(found) = MetaProperties::read(directory)? else { return Ok(None) };
         let shown = directory.display();
@@ -164,7 +165,8 @@ impl Format {
 }
 
 impl Quorum {
-    /// The initial voters from the flags. A directory id that is not chosen yet is nil.
+    /// Returns the initial voters that the command-line flags specify. A voter's directory id is nil if it has not
+    /// been chosen yet.
     fn initial_voters(
         &self,
         node_id: BrokerId,
@@ -210,8 +212,9 @@ impl Quorum {
     }
 }
 
-/// Records the users of `--add-scram`, if this node may yet write the cluster's first metadata or needs them to
-/// join its quorum.
+/// Saves the `--add-scram` users in a controller's metadata directory. The controller needs them to write a new
+/// cluster's first metadata, or to authenticate while joining a quorum. On a broker-only node this only prints a
+/// notice.
 fn add_users(
     users: &[UserScramCredentialRecord],
     config: &BrokerConfig,
@@ -249,8 +252,8 @@ pub(super) fn lost_metadata(
     }
 }
 
-/// Refuses to format the only voter of an existing cluster that has lost its metadata. With several voters, this
-/// one can fetch the metadata from the others.
+/// Refuses to format the only voter of an existing cluster that has lost its metadata. Formatting is allowed if there
+/// are other voters, because this controller can fetch the metadata from them.
 fn check_bootstrap(directories: &[PathBuf], quorum: &Path, is_alone: bool) -> anyhow::Result<()> {
     match lost_metadata(directories, quorum)? {
         Some(loss) if is_alone => bail!(

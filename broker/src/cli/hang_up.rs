@@ -4,8 +4,8 @@ use std::io;
 
 use tokio::signal::unix::{SignalKind, signal};
 
-/// A future that completes at the first SIGHUP. It never does if the process inherited the signal as ignored, as
-/// under `nohup`.
+/// Returns a future that completes at the first SIGHUP. The future never completes if the process was started with
+/// SIGHUP ignored, for example by `nohup`.
 pub(super) fn listen() -> io::Result<impl Future<Output = ()>> {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let signals = if is_ignored(&status) { None } else { Some(signal(SignalKind::hangup())?) };

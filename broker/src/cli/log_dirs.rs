@@ -138,7 +138,7 @@ fn is_whole(restoration: &Restoration) -> bool {
 }
 
 fn described(report: &Report, pressure: &PressureReport) -> String {
-    // Writing to a String cannot fail.
+    // The results of `write!` are ignored below, because writing to a `String` cannot fail.
     let mut text = format!(
         "{:<10} {:>10} {:>10} {:>8} {:>10}  directory of broker {}\n",
         "state", "size", "free", "replicas", "records", report.broker

@@ -1,4 +1,4 @@
-//! The command line. Every command's `--help` is made from these comments.
+//! The `plimsoll` command line. clap generates each command's `--help` text from the doc comments on its arguments.
 
 mod advice;
 mod balance;
@@ -114,7 +114,7 @@ enum Command {
     Completions(completions::Completions),
 }
 
-/// The command line, for its man pages and completions.
+/// Returns the clap definition of the command line, for generating man pages and shell completions.
 #[must_use]
 pub fn command() -> clap::Command {
     Arguments::command()
@@ -199,8 +199,8 @@ fn raise_file_limit() {
     }
 }
 
-/// Runs a node until a signal arrives and it is safe to stop. A second signal skips that wait, and a signal
-/// during shutdown exits at once.
+/// Runs a node until it receives a stop signal, and then waits until it is safe to shut down. A second signal skips
+/// the wait. A signal during the shutdown itself exits the process at once.
 async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow::Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;

@@ -68,7 +68,7 @@ pub(super) fn describe(strays: &[StrayLog], connection: &str) -> String {
     let mut text =
         "\nStray logs, which the metadata does not account for. Each may be the only copy of its records:\n"
             .to_owned();
-    // Writing to a String cannot fail.
+    // The results of `writeln!` are ignored below, because writing to a `String` cannot fail.
     for stray in strays {
         let size = bytes(stray.size_bytes);
         let path = quote(&stray.path.to_string_lossy());

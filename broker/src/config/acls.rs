@@ -41,7 +41,8 @@ impl AclsConfig {
     }
 }
 
-/// Refuses an authorizer that is not built in, and a super user that is no principal.
+/// Fails if the configured authorizer is not the built-in one, or if an entry of `super.users` is not a valid
+/// principal.
 pub(super) fn check(properties: &Properties) -> Result<(), ConfigError> {
     errors(properties).into_iter().next().map_or(Ok(()), Err)
 }

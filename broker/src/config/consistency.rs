@@ -1,4 +1,5 @@
-//! Values that are valid alone, but contradict each other or leave a node unable to work.
+//! Detects config values that are individually valid, but that contradict each other or would leave the node unable
+//! to work.
 
 use std::path::PathBuf;
 
@@ -32,8 +33,8 @@ pub(super) fn errors(config: &BrokerConfig) -> Vec<ConfigError> {
     errors
 }
 
-/// Finds conflicts in the listener and quorum configs, each with whether it is fatal. In Kafka all of them are
-/// fatal.
+/// Finds conflicts in the listener and quorum configs. Each error is paired with a flag that says whether it prevents
+/// start-up. Kafka treats all of these conflicts as fatal.
 pub(super) fn of_node(config: &BrokerConfig, node: &NodeConfig) -> Vec<(bool, ConfigError)> {
     let mut errors = Vec::new();
     let served = || node.listeners.iter().chain(&node.controller_listeners);

@@ -1,4 +1,4 @@
-//! The directories that a configuration names.
+//! Resolves the log and metadata directories from a node's configuration.
 
 use std::path::{Path, PathBuf};
 

@@ -36,7 +36,8 @@ pub(super) struct Loaded {
     pub(super) provided: BTreeSet<String>,
     /// The keys whose value has non-ASCII UTF-8 characters, which Kafka decodes differently.
     pub(super) utf8: BTreeSet<String>,
-    /// The keys whose value cannot be determined, each with the cause. They are not in `properties`.
+    /// The keys whose value could not be resolved, each with an error message. These keys are omitted from
+    /// `properties`.
     pub(super) unreadable: BTreeMap<String, String>,
 }
 

@@ -6,7 +6,8 @@ use super::key::items;
 pub(crate) const DOUBLES: [&str; 2] =
     ["log.cleaner.io.buffer.load.factor", "log.cleaner.io.max.bytes.per.second"];
 
-/// Checks a value that is valid for its key's kind. The error says what is allowed.
+/// Applies key-specific syntax checks to a value that has already passed its type check. The error describes the
+/// allowed values.
 pub(super) fn check(key: &str, value: &str) -> Result<(), String> {
     let (is_valid, allowed) = match key {
         "process.roles" => (!value.is_empty(), "broker, controller or both are expected"),

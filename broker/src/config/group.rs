@@ -72,13 +72,13 @@ keys! {
     "streams.assignor.offload.enable", Boolean, "true", &[("group.streams.assignor.offload.enable", 1)];
 }
 
-/// The group's key of that name.
+/// Looks up the definition of a group config by name.
 #[must_use]
 pub fn group_key(name: &str) -> Option<&'static TopicKey> {
     GROUP.iter().chain(GROUP_UNLISTED).find(|key| key.key.name == name)
 }
 
-/// Checks a value for a group.
+/// Validates the value of a group config.
 ///
 /// # Errors
 /// When there is no such key, or it does not take the value.

@@ -9,7 +9,8 @@ use wire::ids::BrokerId;
 use super::group_key;
 use super::key::items;
 
-/// Looks a key up for the group, then for this broker, then for the cluster.
+/// Resolves a group's dynamic configs. The group's own value takes precedence, then this broker's, then the
+/// cluster-wide default.
 pub(crate) struct GroupOverrides<'a> {
     image: &'a MetadataImage,
     group: ConfigResource,

@@ -95,7 +95,8 @@ keys! {
     streams_topology_description_plugin_class: Option<String> = "group.streams.topology.description.plugin.class", OneOf(&[IN_MEMORY_DESCRIPTIONS]), None, ReadOnly;
 }
 
-/// The short name of a built-in assignor, which `group.consumer.assignors` may also give by its Java class.
+/// Returns the short name of a built-in assignor, given either its short name or its Java class name.
+/// `group.consumer.assignors` accepts both forms.
 pub(crate) fn assignor_name(given: &str) -> Option<&'static str> {
     match given {
         "uniform" | "org.apache.kafka.coordinator.group.assignor.UniformAssignor" => Some("uniform"),

@@ -1,9 +1,9 @@
-//! The JVM options of this process's environment.
+//! Reads the JVM options that are set in this process's environment variables.
 
 use super::key::{ConfigError, Properties};
 
-/// Adds the JVM options that Kafka would get from the environment, for the crate `security` to honour or refuse.
-/// Their values may be passwords.
+/// Returns `properties` plus the JVM options that Kafka would read from the environment, so that the `security` crate
+/// can apply or reject them. The added values may contain passwords.
 pub(crate) fn with_jvm_options(properties: &Properties) -> Result<Properties, ConfigError> {
     let variable = |name: &str| std::env::var_os(name).map(|value| value.to_string_lossy().into_owned());
     let options = security::jvm::settings(variable);

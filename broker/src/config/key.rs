@@ -1,4 +1,4 @@
-//! The definition of one configuration key, at any level.
+//! The definition of a broker, topic or group config key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,7 +67,7 @@ pub struct ConfigError {
 }
 
 impl ConfigError {
-    /// Refuses `value` for `key` and says what is allowed.
+    /// Creates an error for an invalid `value` of `key`. `allowed` describes the valid values.
     pub fn new(key: &str, value: &str, allowed: impl Into<String>) -> Self {
         Self { key: key.to_owned(), value: value.to_owned(), allowed: allowed.into() }
     }

@@ -2,7 +2,8 @@
 
 use super::key::{Properties, items};
 
-/// Each deprecated key, with the keys that replace it. Its value applies to those that are not set.
+/// Maps each deprecated key to its replacement keys. The deprecated key's value is copied to every replacement that
+/// is not set.
 pub(super) const RENAMED: &[(&str, &[&str])] = &[
     ("broker.id", &["node.id"]),
     ("delegation.token.master.key", &["delegation.token.secret.key"]),
@@ -24,7 +25,7 @@ pub(super) fn translate(properties: &mut Properties) {
             properties.entry((*key).to_owned()).or_insert_with(|| value.clone());
         }
     }
-    // A `broker.id` that differs from `node.id` is kept, so that validation rejects it.
+    // Remove `broker.id` only if it equals `node.id`. A different value is kept so that validation rejects it.
     if properties.get("broker.id") == properties.get("node.id") {
         properties.remove("broker.id");
     }

@@ -1,4 +1,5 @@
-//! The levels at which a key can be set, and which of them wins.
+//! Resolves a config's effective value from the levels at which it can be set: topic or group, broker, cluster, and
+//! `server.properties`.
 
 use metadata::MetadataImage;
 use metadata::image::ConfigResource;
@@ -26,7 +27,7 @@ pub enum Source {
     Group = 8,
 }
 
-/// One place where a value is set.
+/// A config value from one source, corresponding to a synonym in DescribeConfigs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting {
     /// The name of the config key that supplies the value.
@@ -37,7 +38,7 @@ pub struct Setting {
     pub source: Source,
 }
 
-/// A key's value in effect, and every place that sets it, strongest first.
+/// A config's effective value, and every source that sets it, in order of precedence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// The value in effect.
@@ -57,7 +58,7 @@ pub struct Levels {
     pub broker: Properties,
 }
 
-/// The properties are left out, because they hold passwords.
+/// Omits all fields from the debug output, because the configs may contain passwords.
 impl std::fmt::Debug for Levels {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Levels").finish_non_exhaustive()
@@ -177,7 +178,7 @@ fn setting(key: &'static str, value: &str, source: Source) -> Setting {
     Setting { key, value: Some(value.to_owned()), source }
 }
 
-/// The broker's key of that name.
+/// Looks up the definition of a broker config by name.
 #[must_use]
 pub fn broker_key(name: &str) -> Option<&'static Key> {
     BROKER.iter().chain(INERT).find(|key| key.name == name)

@@ -9,7 +9,7 @@ use super::listener_keys::listener_key;
 
 const PREFIX: &str = "listener.name.";
 
-/// Kafka's security protocols, by their numbers in registrations.
+/// Kafka's security protocols. The discriminants are the ids used in registration requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum SecurityProtocol {
     #[default]
@@ -83,8 +83,8 @@ pub(super) fn split_prefix(key: &str) -> Option<(&str, &str)> {
     key.strip_prefix(PREFIX)?.split_once('.')
 }
 
-/// The static properties, overridden by the listener keys that were set for this node while it ran. The
-/// listener and mechanism in a prefix are in lower case.
+/// Returns the static properties, overridden by this node's dynamic per-listener TLS and SASL configs. Listener and
+/// mechanism names in key prefixes are converted to lower case.
 pub(crate) fn security_properties(levels: &Levels) -> Properties {
     let dynamic =
         levels.broker.iter().filter(|(key, _)| split_prefix(key).is_some() && listener_key(key).is_some());

@@ -122,7 +122,8 @@ table! {
     "sasl.oauthbearer.client.credentials.client.secret", Text, None, ReadOnly;
 }
 
-/// The TLS or SASL key of that name, which may have a listener prefix, and after it a mechanism prefix.
+/// Looks up the definition of a TLS or SASL config. `name` may have the form `KEY`, `listener.name.LISTENER.KEY` or
+/// `listener.name.LISTENER.MECHANISM.KEY`.
 #[must_use]
 pub fn listener_key(name: &str) -> Option<&'static Key> {
     let find = |name: &str| LISTENER.iter().find(|key| key.name == name);
@@ -132,7 +133,7 @@ pub fn listener_key(name: &str) -> Option<&'static Key> {
     }
 }
 
-/// Whether a key's value is a secret, with or without a prefix.
+/// Whether the config `name` holds a secret. The name may include a listener prefix.
 #[must_use]
 pub fn is_sensitive(name: &str) -> bool {
     const ENDINGS: &[&str] = &[

@@ -1,7 +1,7 @@
-//! Configuration by Kafka's names, types, defaults and levels.
+//! Broker, topic and group configuration, with Kafka's key names, types, defaults and precedence rules.
 //!
-//! [`BROKER`], [`TOPIC`] and [`GROUP`] are the tables of all keys. A node starts from a file ([`load`]); what
-//! is changed while it runs comes through the metadata, and [`Levels`] says which level wins.
+//! [`BROKER`], [`TOPIC`] and [`GROUP`] define the config keys. A node reads its static configuration from a file with
+//! [`load`], and receives dynamic configs through the metadata log. [`Levels`] resolves which value takes effect.
 
 mod acls;
 mod broker;

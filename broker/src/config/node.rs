@@ -6,7 +6,7 @@ use super::broker::BrokerConfig;
 use super::key::ConfigError;
 use super::listener::SecurityProtocol;
 
-/// A listener as `listeners` and `advertised.listeners` write it: `NAME://host:port`.
+/// An entry of `listeners` or `advertised.listeners`, in the form `NAME://host:port`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
     /// The listener's name.
@@ -36,16 +36,16 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// A member of a fixed quorum: `id@host:port`.
+/// A voter of a static quorum, configured as `id@host:port`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Voter {
-    /// Its `node.id`.
+    /// The voter's `node.id`.
     pub id: i32,
-    /// `host:port` of its controller listener.
+    /// The `host:port` of the voter's controller listener.
     pub address: String,
 }
 
-/// The parts of a [`BrokerConfig`] that depend on each other, checked together.
+/// A node's roles, listeners and quorum settings, parsed from a [`BrokerConfig`] and checked against each other.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeConfig {
     /// Whether `process.roles` includes `broker`.
@@ -111,7 +111,8 @@ impl NodeConfig {
         let inter_broker_listener = inter_broker_listener(config, is_broker.then_some(&listeners))?;
 
         let voters = voters(&config.controller_quorum_voters)?;
-        // Skip port 0, which is this node's own controller. Its address is known only once it listens.
+        // Skip a voter with port 0. That voter is this node's own controller, whose port is unknown until its
+        // listener is bound.
         let mut controllers: Vec<String> = voters
             .iter()
             .map(|voter| voter.address.clone())
@@ -137,7 +138,8 @@ impl NodeConfig {
         })
     }
 
-    /// Refuses a dynamic change of the listeners that other nodes depend on, or that removes an advertised one.
+    /// Validates a dynamic update of `listeners`. The update must not change a listener that other nodes connect to,
+    /// or remove an advertised listener.
     pub(crate) fn check_change(&self, changed: &Self) -> Result<(), ConfigError> {
         let is_kept = |endpoint: &&Endpoint| {
             let kept = changed.listeners.iter().find(|new| new.listener == endpoint.listener);
@@ -168,7 +170,7 @@ pub(super) fn listener_errors(config: &BrokerConfig) -> Vec<ConfigError> {
     errors.into_iter().flatten().collect()
 }
 
-/// `host:port` of a controller. Kafka ignores a listener name before it.
+/// Extracts `host:port` from a controller address, dropping any `LISTENER://` prefix as Kafka does.
 fn controller_address(text: &str) -> Option<&str> {
     let address = text.split_once("://").map_or(text, |(_, address)| address);
     wire::address::split(address).map(|_| address)
@@ -210,7 +212,8 @@ fn voters(given: &[String]) -> Result<Vec<Voter>, ConfigError> {
     given.iter().map(|text| voter(text).ok_or_else(|| refused(text))).collect()
 }
 
-/// The name of the inter-broker listener. `listeners` are those of a broker, and absent on other nodes.
+/// Determines the name of the inter-broker listener. `listeners` holds the broker's listeners, and is `None` on a
+/// controller-only node.
 fn inter_broker_listener(
     config: &BrokerConfig,
     listeners: Option<&Vec<Endpoint>>,
@@ -228,7 +231,8 @@ fn inter_broker_listener(
     };
     let Some(listeners) = listeners else { return Ok(name) };
     let Some(found) = listeners.iter().find(|endpoint| endpoint.is_named(&name)) else {
-        // A single PLAINTEXT node may run without an inter-broker listener; the `consistency` module checks that.
+        // Accept a missing inter-broker listener here if all listeners are PLAINTEXT, because a single node may run
+        // without one. The `consistency` module rejects it for larger clusters.
         let mut protocols = SecurityProtocol::in_use(config).chain(protocol);
         if key == PROTOCOL && protocols.all(|protocol| protocol == SecurityProtocol::Plaintext) {
             return Ok(name);

@@ -1,4 +1,4 @@
-//! The broker keys for a log directory that is filling.
+//! The broker configs that control what happens when a log directory runs low on space.
 
 use super::key::ConfigError;
 use super::key::Kind::{Long, OneOf, Ratio, Text};

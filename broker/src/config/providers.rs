@@ -34,7 +34,7 @@ pub(super) fn resolve(properties: &Properties, key: &str, value: &str) -> Result
     Ok((copied > 0).then(|| text.trim().to_owned()))
 }
 
-/// Whether a value has the form of a provider's variable.
+/// Whether a value contains a config provider variable such as `${provider:path:key}`.
 pub(super) fn has_variable(value: &str) -> bool {
     VARIABLE.is_match(value)
 }

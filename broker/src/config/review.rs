@@ -28,7 +28,7 @@ pub(crate) struct Finding {
     pub(crate) key: String,
     /// Whether the problem is fatal at start-up, rather than a warning.
     pub(crate) blocks: bool,
-    /// A sentence that names the key, and holds no secret.
+    /// A description of the problem. It names the key, and never includes a secret.
     pub(crate) message: String,
 }
 
@@ -38,8 +38,8 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Reviews a `server.properties` without changing anything. Findings that block come first. Key stores and JAAS
-/// files are not opened.
+/// Returns the errors and warnings for a `server.properties` file, with fatal errors first. It changes nothing, and
+/// does not open key stores or JAAS files.
 pub(crate) fn review(path: &Path) -> Result<Vec<Finding>, FileError> {
     load_reviewed(path, &[]).map(|(_, findings)| findings)
 }
@@ -117,7 +117,7 @@ impl Review<'_> {
         self.warn(&label, &format!("is not a known key, and is ignored{advice}"));
     }
 
-    /// Warns of a value that is read in another way than its author may expect.
+    /// Warns if a value may be interpreted differently than the operator expects.
     fn check_reading(&mut self, key: &str, value: &str) {
         if self.loaded.utf8.contains(key) {
             self.warn(key, "is read as UTF-8, which Kafka reads as Latin-1. Both read \\uXXXX escapes alike");

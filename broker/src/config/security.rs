@@ -11,7 +11,8 @@ pub(crate) fn check_enforced(properties: &Properties) -> Result<(), ConfigError>
     properties.iter().try_for_each(|(key, value)| check_supported(key, value))
 }
 
-/// Refuses a key that is not implemented although safety depends on it.
+/// Fails if `key` is a security or safety setting that Plimsoll does not implement, unless its value is safe to
+/// ignore.
 pub(super) fn check_supported(key: &str, value: &str) -> Result<(), ConfigError> {
     match support(&key.to_ascii_lowercase()) {
         Some(Support::Refused { reason, harmless }) if !is_harmless(value, harmless) => {

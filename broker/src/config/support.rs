@@ -1,4 +1,5 @@
-//! Classifies a key of `server.properties`, and finds the nearest key for one that is unknown.
+//! Determines whether Plimsoll supports a `server.properties` key, and suggests the closest known key for an unknown
+//! one.
 
 use super::broker::BROKER;
 use super::key::{Properties, items};
@@ -18,19 +19,20 @@ const PER_LISTENER: [&str; 2] = ["max.connections", "max.connection.creation.rat
 pub(super) enum Support {
     Implemented,
     Irrelevant,
-    /// Any other value than `harmless` is ignored with a warning.
+    /// The key is not implemented. A value other than `harmless` is ignored with a warning.
     Unsupported {
         reason: &'static str,
         harmless: &'static str,
     },
-    /// Any other value than `harmless` stops start-up.
+    /// The key is not implemented and is unsafe to ignore. A value other than `harmless` prevents start-up.
     Refused {
         reason: &'static str,
         harmless: &'static str,
     },
 }
 
-/// How far a key is supported; `None` if it is unknown to both Kafka and Plimsoll. It may have a listener prefix.
+/// Returns Plimsoll's level of support for a key, or `None` if neither Kafka nor Plimsoll knows the key. `name` may
+/// have a listener prefix.
 pub(super) fn support(name: &str) -> Option<Support> {
     let Some((_, rest)) = split_prefix(name) else { return general(name) };
     if PER_LISTENER.contains(&rest) {
@@ -89,7 +91,8 @@ pub(crate) fn unknown_keys(properties: &Properties) -> impl Iterator<Item = (&st
     properties.keys().filter(|key| support(key).is_none()).map(|key| (key.as_str(), nearest(key)))
 }
 
-/// The key that was probably meant: one with nearly the same spelling, or the broker's form of a topic's key.
+/// Suggests a replacement for an unknown key: a key with a similar spelling or, if `name` is a topic config, the
+/// equivalent broker config.
 pub(super) fn nearest(name: &str) -> Option<String> {
     let Some((listener, rest)) = split_prefix(name) else { return nearest_general(name).map(str::to_owned) };
     let is_known = |key: &String| support(key).is_some();

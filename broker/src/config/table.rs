@@ -6,7 +6,8 @@ use super::key::{ConfigError, Key, Kind, Properties, Update, Value};
 /// the tables that it includes, and its own rows. A row has the documentation, field, type, key name, kind,
 /// default, and when a change takes effect.
 ///
-/// `TABLE + KEY` adds a key that is validated but has no field, because a released struct cannot get new fields.
+/// `TABLE + KEY` adds a key that is validated but has no struct field. It exists because adding a field to an already
+/// released public struct would be a breaking change.
 macro_rules! keys {
     (
         $(#[doc = $config_doc:literal])+ $config:ident,
@@ -36,7 +37,7 @@ macro_rules! keys {
         };
 
         impl $config {
-            /// Reads the keys from `properties`; those that are not there have their defaults.
+            /// Parses the configs from `properties`, using the default for each key that is not set.
             ///
             /// # Errors
             /// When a value is invalid for its key.

@@ -10,7 +10,8 @@ use Kind::{Between, Boolean, Int, List, Long, OneOf, Ratio, SomeOf};
 pub struct TopicKey {
     /// The definition. Its default applies if no broker key is set either.
     pub key: Key,
-    /// The broker keys that supply its value, by precedence, each with the factor to this key's unit.
+    /// The broker configs that this key inherits its value from, in order of precedence. Each comes with the
+    /// multiplier that converts its value to this key's unit.
     pub synonyms: &'static [(&'static str, i64)],
 }
 
@@ -121,7 +122,7 @@ keys! {
 }
 
 impl TopicKey {
-    /// The key of that name.
+    /// Looks up the definition of a topic config by name.
     #[must_use]
     pub fn find(name: &str) -> Option<&'static Self> {
         TOPIC.iter().find(|key| key.key.name == name)
@@ -137,7 +138,8 @@ impl TopicKey {
     }
 }
 
-/// The topic configs inherited from the broker keys that `find` returns.
+/// Returns the values that topic configs inherit from broker configs. `find` looks up a broker config's value by
+/// name.
 pub fn inherited<'a>(find: impl Fn(&str) -> Option<&'a str>) -> impl Iterator<Item = (&'static str, String)> {
     TOPIC.iter().filter_map(move |key| {
         let found = key.synonyms.iter().find_map(|(name, factor)| Some((find(name)?, *factor)));

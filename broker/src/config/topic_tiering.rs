@@ -72,7 +72,7 @@ impl Limits {
     }
 }
 
-/// The settings in effect for one topic.
+/// A topic's effective tiered storage settings.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TopicTiering {
     mode: Mode,
@@ -96,7 +96,7 @@ impl TopicTiering {
         "remote.copy.lag.bytes",
     ];
 
-    /// The use that a topic makes of remote storage.
+    /// Derives a topic's tiered storage mode from its configs.
     pub(crate) fn mode(image: &MetadataImage, topic: &TopicName) -> Mode {
         match [ENABLE, COPY_DISABLE, DELETE_ON_DISABLE].map(|key| is_set(image, topic, key)) {
             [true, false, _] => Mode::Copy,
@@ -140,7 +140,7 @@ impl TopicTiering {
         self.size.check(self.mode).and(self.time.check(self.mode))
     }
 
-    /// Checks the new settings of a topic that had `remote.storage.enable`.
+    /// Validates a config update for a topic on which `remote.storage.enable` was true before the update.
     pub(crate) fn check_after_enabled(&self) -> Result<(), String> {
         if self.mode != Mode::Off {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Kafka's broker keys that are not implemented, of releases 3.9 to 4.4.
+//! The broker configs of Kafka 3.9 to 4.4 that Plimsoll does not implement.
 
 /// Kafka config keys that are unimplemented for the same reason.
 #[derive(Debug)]

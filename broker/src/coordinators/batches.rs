@@ -32,7 +32,7 @@ impl<T> PendingBatch<T> {
 }
 
 /// Packs a coordinator's pending writes into as few batches as their order and transactions allow. On a full disk,
-/// writes that free space get their own batches, so that they are not rejected with the others.
+/// writes that free space get their own batches, so that they are not rejected along with ordinary writes.
 pub(super) fn pack<M: CoordinatorShard>(
     entries: Vec<Entry<M::Then>>,
     is_saturated: bool,

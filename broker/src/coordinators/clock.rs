@@ -1,4 +1,4 @@
-//! The coordinators' time.
+//! The clock that the coordinators use.
 
 use std::time::Duration;
 
@@ -27,7 +27,8 @@ impl Clock {
         self.started_at + Millis::try_from(self.started.elapsed().as_millis()).unwrap_or(Millis::MAX)
     }
 
-    /// How far the wall clock has been set ahead since the start.
+    /// Returns how far the wall clock has been stepped since this clock was created. A negative value means that it
+    /// was set back.
     pub(super) fn wall_offset(&self) -> Millis {
         let offset_ms = now_ms() - self.now();
         if offset_ms.abs() < STEP_MS_MIN { 0 } else { offset_ms }

@@ -21,8 +21,8 @@ const READ_BYTES: usize = 4 << 20;
 
 const COMMIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The commit timeout, effectively infinite: the outcome of an append is unknown until it commits or the leader
-/// epoch changes.
+/// The timeout for an append to be committed. It is effectively infinite, because the outcome of an append is unknown
+/// until it is committed or the leader epoch changes.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// The reason why a coordinator failed to load. Loading is retried.
@@ -64,8 +64,8 @@ pub(super) async fn load(
     Ok(())
 }
 
-/// Waits until the loaded records are committed, because the next election could undo a response that relies
-/// on uncommitted ones.
+/// Waits until the loaded records are committed. Otherwise the coordinator could respond based on records that are
+/// lost in the next leader election.
 ///
 /// Below `min.insync.replicas` nothing can be committed, so this returns early and the coordinator serves
 /// reads.
@@ -97,7 +97,7 @@ pub(super) async fn write<M: CoordinatorShard>(
         if packs.is_empty() {
             return;
         }
-        // `join_all` first polls the appends in this order, which is therefore their order in the log.
+        // The batches reach the log in the order of `packs`, because `join_all` first polls its futures in order.
         let appends = packs.iter().map(|pack| append(shard, replica, pack.incoming(), pack.origin, epoch));
         let outcomes = join_all(appends).await;
         shard.with(|machine, now| {
@@ -137,7 +137,8 @@ async fn append<M: CoordinatorShard>(
         ResponseError::InvalidProducerEpoch => AppendError::Fenced,
         _ => AppendError::NotLeader,
     };
-    // `TooLarge` and `Fenced` concern a single request, not the coordinator's health.
+    // Record only the failures that reflect the coordinator's health. `TooLarge` and `Fenced` concern a single
+    // request.
     if matches!(refusal, AppendError::Unavailable | AppendError::NotLeader) {
         shard.record_write(Some(error.to_string()));
     }

@@ -1,4 +1,4 @@
-//! A client for the leaders of ordinary partitions, for share lag and dead-letter queues.
+//! A client for partition leaders. Share groups use it to compute their lag and to write to dead-letter queues.
 
 use bytes::Bytes;
 use kafka_protocol::ResponseError;

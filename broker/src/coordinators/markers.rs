@@ -28,7 +28,8 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// connection, so that it does not delay other requests.
 const SLOW_ATTEMPT: Duration = Duration::from_secs(1);
 
-/// Writes the markers of a coordinator's ending transactions, for as long as it leads.
+/// Writes the markers of the transactions that a coordinator is committing or aborting. Runs while this broker leads
+/// the coordinator's partition.
 pub(super) async fn end_transactions(
     shard: Arc<Shard<Transactions>>,
     epoch: LeaderEpoch,

@@ -281,7 +281,7 @@ impl Coordinators {
         &self.leaders
     }
 
-    /// The creator of groups' internal topics.
+    /// Returns the component that creates the internal topics that groups need.
     pub(crate) fn topic_creator(&self) -> &Arc<TopicCreator> {
         &self.topic_creator
     }
@@ -342,8 +342,8 @@ async fn forget_deleted_topics(
             id(&known, name).is_some_and(|former| id(&image, name) != Some(former))
         };
         for topic in image.changed_topics(&known).filter(is_gone) {
-            // Notify only the loaded coordinators of the topic's deletion. One that is still loading detects stale
-            // state by its topic id.
+            // Notify only the loaded coordinators of the topic's deletion. A coordinator that is still loading will
+            // recognize the stale state by comparing topic ids.
             for shard in groups.serving() {
                 shard.step(|groups, _| groups.forget_topic(topic));
             }

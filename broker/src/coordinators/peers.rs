@@ -1,7 +1,7 @@
 //! Connections to the inter-broker listeners of all brokers, including this one.
 //!
-//! A connection's responses come in order, so a request that waits for one partition would delay all others.
-//! Concurrent requests therefore use several connections.
+//! Concurrent requests are spread over several connections. Responses on a connection arrive in order, so with a
+//! single connection, a request waiting on one partition would delay every later request.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -24,7 +24,7 @@ const CONNECTIONS_MAX: usize = 32;
 /// The maximum number of concurrent requests that write to the same set of partitions.
 const ALIKE_CALLS_MAX: usize = 8;
 
-/// The reason why a broker did not respond. All are retriable.
+/// The reason why a request to a broker failed. Every variant is retriable.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PeerError {
     #[error("broker {0} is not in the cluster")]
@@ -47,7 +47,7 @@ struct Pool {
 }
 
 impl Pool {
-    /// The first of the connections with the fewest calls.
+    /// Returns the connection with the fewest in-flight requests, preferring the first on a tie.
     fn least_busy(&self) -> Connection {
         self.connections
             .iter()

@@ -30,7 +30,8 @@ use crate::network::Backoff;
 /// The time for which a request is retried while its coordinator is unavailable.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The maximum number of in-flight requests per group operation. More would queue until they time out.
+/// The maximum number of in-flight share state requests per group operation. Without a limit, requests would wait in
+/// a queue until they timed out.
 const IN_FLIGHT_MAX: usize = 256;
 
 /// FindCoordinator's key type for a share partition.
@@ -44,14 +45,15 @@ pub(crate) const WRITE_TOKEN_TAG: i32 = 10_932;
 /// The persisted state of a share partition.
 #[derive(Clone, Debug)]
 pub(crate) struct PersistedState {
-    /// The state epoch or write token that writes must carry. It changes when the state is initialized again.
+    /// The fencing value that writes must carry: the state epoch, or the token requested with `WRITE_TOKEN_TAG`. It
+    /// changes when the state is reinitialized.
     pub(crate) state_epoch: i32,
     /// The share-partition start offset; `None` if the partition's leader has yet to choose it.
     pub(crate) start: Option<Offset>,
     pub(crate) batches: Vec<StateBatch>,
 }
 
-/// The result for one partition.
+/// Extracts the error code from a share coordinator's response for a single partition.
 trait Outcome {
     fn error_code(&self) -> Option<i16>;
 }

@@ -51,7 +51,8 @@ impl<M: CoordinatorShard> Shard<M> {
         result
     }
 
-    /// Runs `step` without waking the writer task, so it must not add entries or deadlines.
+    /// Runs `step` on the state machine without waking the writer task. `step` must not queue records or set
+    /// deadlines, because the writer would not notice them.
     pub(super) fn with<T>(&self, step: impl FnOnce(&mut M, Millis) -> T) -> T {
         let mut machine = self.machine.lock();
         machine.set_wall_offset(self.clock.wall_offset());

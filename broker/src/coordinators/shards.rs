@@ -1,4 +1,5 @@
-//! The coordinators of one kind: a state machine for each partition of their topic that this broker leads.
+//! Manages this broker's group, transaction or share coordinators. There is one state machine for each partition of
+//! the internal topic that this broker leads.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -88,7 +89,8 @@ impl<M: CoordinatorShard> Shards<M> {
         }
     }
 
-    /// Names the first coordinator that cannot load or write its partition, and counts the others.
+    /// Returns a health message if any coordinator cannot load or write its partition. The message describes the
+    /// first failure and says how many more there are.
     pub(super) fn problem(&self) -> Option<String> {
         let failure = |(partition, state): (&i32, &ShardState<M>)| match state {
             ShardState::Loading => None,
@@ -227,15 +229,15 @@ impl<M: CoordinatorShard> Shards<M> {
             _ = led.changed() => return,
         }
 
-        // Start the session timers only now that members can heartbeat.
+        // Start the session timers only after loading, because members cannot heartbeat until then.
         machine.loaded(self.clock.now());
         let shard = Arc::new(Shard::new(machine, self.clock));
         self.set_state(partition, Some(ShardState::Serving(Arc::clone(&shard))));
         let leadership = Led { shard: Arc::clone(&shard), replica: Arc::clone(&replica), epoch };
         let _background_tasks = AbortOnDropHandle::new(tokio::spawn((self.background_tasks)(leadership)));
         loop {
-            // Not cancelled by an epoch change: an in-flight append must finish before the next epoch loads
-            // the log.
+            // Let the write finish even if the leader epoch changes. An in-flight append must complete before the
+            // coordinator reloads the log in the next epoch.
             write(&shard, &replica, epoch).await;
             let deadline = shard.with(|machine, _| machine.deadline());
             tokio::select! {

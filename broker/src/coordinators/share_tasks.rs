@@ -19,7 +19,8 @@ use crate::replica::Partition;
 /// The interval between advances of the log start offset while a disk is full. Each advance costs an fsync.
 const SHORT_TRIM_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Sends the group coordinator's persister requests, for as long as it leads.
+/// Sends a group coordinator's share state requests to the share coordinators. Runs while this broker leads the group
+/// coordinator's partition.
 pub(super) async fn run(shard: Arc<Shard<Groups>>, persister: Arc<Persister>) {
     let mut under_way = FuturesUnordered::new();
     loop {
@@ -71,7 +72,8 @@ pub(super) async fn trim_log(
         }
         tokio::select! {
             () = shard.background_work.notified() => {}
-            // Also wake on metadata changes: a follower's directory assignment shows when its disk has filled.
+            // Also wake on metadata changes, to notice when a follower's disk fills. That shows up in the metadata as
+            // a change of the follower's directory assignment.
             changed = metadata.changed() => if changed.is_err() { return },
         }
     }

@@ -1,4 +1,5 @@
-//! Creates topics for groups in the background, and remembers failures for their next heartbeats.
+//! Creates the topics that groups need in the background. Failures are kept so that they can be reported in later
+//! heartbeat responses.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -35,7 +36,8 @@ struct Attempt {
     failure: Option<String>,
 }
 
-/// Asks the controller to create topics, with one attempt in flight for each, however many members need it.
+/// Sends CreateTopics requests to the controller. At most one attempt per topic is in flight, however many group
+/// members need the topic.
 #[derive(Debug)]
 pub(crate) struct TopicCreator {
     controllers: Arc<Controllers>,

@@ -1,5 +1,5 @@
-//! The first metadata records of a cluster, as `format` chose them: the feature levels, and the SCRAM users of
-//! `--add-scram`, which also let controllers authenticate each other before there is a quorum.
+//! Stores the bootstrap metadata records that `plimsoll format` creates: the feature levels and the `--add-scram`
+//! users. Controllers also need these users to authenticate each other before there is a quorum.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -16,7 +16,7 @@ use crate::config::ConfigError;
 
 const BYTES_MAX: usize = 64 << 20;
 
-/// A file with one record batch of metadata records, each of which has a version.
+/// A file that holds a single batch of versioned metadata records.
 struct RecordFile {
     name: &'static str,
     /// The `plimsoll format` options that create this file.
@@ -49,7 +49,7 @@ pub(crate) fn read_features(metadata_dir: &Path) -> Result<Vec<FeatureLevelRecor
 }
 
 impl RecordFile {
-    /// Replaces the file, which only its owner may read.
+    /// Replaces the file's content with `records`. The new file is readable only by its owner.
     fn write<T: Clone + Into<MetadataRecord>>(&self, metadata_dir: &Path, records: &[T]) -> io::Result<()> {
         let mut batch = BatchBuilder::new(Offset(0));
         for record in records {
@@ -78,8 +78,8 @@ impl RecordFile {
         let cause = match fs::read(&path).map(|bytes| decode(bytes, select)) {
             Ok(Some(records)) => return Ok(records),
             Ok(None) => "it is damaged".to_owned(),
-            // Fall back to Kafka's bootstrap records if the file is missing. An inaccessible directory also
-            // matches, and is reported when it is opened.
+            // Fall back to Kafka's bootstrap records if the file is missing. `exists` is also false if the directory
+            // is inaccessible, but that error is reported when the directory is opened.
             Err(_) if !path.exists() => {
                 return Ok(kafkas_first_records(metadata_dir).filter_map(select).collect());
             }

@@ -50,7 +50,7 @@ async fn send(request: &HttpRequest) -> io::Result<Vec<u8>> {
 fn message(request: &HttpRequest, uri: &Uri) -> hyper::http::Result<Request<Full<Bytes>>> {
     let mut message = Request::get(uri.path_and_query().map_or("/", |path| path.as_str()))
         .header(HOST, uri.authority().map_or("", |authority| authority.as_str()))
-        // Some identity providers' firewalls reject requests without a User-Agent header.
+        // Send a User-Agent header, because some identity providers' firewalls reject requests without one.
         .header(USER_AGENT, concat!("plimsoll/", env!("CARGO_PKG_VERSION")))
         .header(ACCEPT, "application/json");
     if let Some(authorization) = &request.authorization {

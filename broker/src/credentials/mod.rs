@@ -1,4 +1,4 @@
-//! The credentials of a cluster, and the I/O around the SASL mechanisms of the `security` crate.
+//! Manages SCRAM users and delegation tokens, and performs I/O for the SASL mechanisms in the `security` crate.
 
 pub(crate) mod bootstrap;
 mod http;

@@ -7,8 +7,8 @@ use tokio::sync::Semaphore;
 /// The maximum number of blocking SASL steps that run concurrently for one mechanism.
 const SLOW_STEPS_MAX: usize = 8;
 
-/// The semaphore that limits a mechanism's concurrent blocking steps. Password, OAuth and Kerberos logins have
-/// separate limits, so that a stalled identity provider does not delay the others.
+/// Returns the semaphore that limits a mechanism's concurrent blocking steps. Password, OAuth and Kerberos logins
+/// have separate limits, so that a stalled identity provider does not delay logins with other mechanisms.
 fn threads(mechanism: Mechanism) -> &'static Semaphore {
     static PASSWORDS: Semaphore = Semaphore::const_new(SLOW_STEPS_MAX);
     static OAUTH: Semaphore = Semaphore::const_new(SLOW_STEPS_MAX);

@@ -1,4 +1,4 @@
-//! Looks credentials up in the metadata, which is in memory: a login touches no disk.
+//! Looks up credentials in the in-memory metadata image, so that a login needs no disk access.
 
 use std::fmt;
 use std::path::Path;
@@ -29,7 +29,8 @@ impl CredentialStore {
         Ok(Arc::new(Self { first_users: bootstrap::read(metadata_dir)?, images: OnceLock::new() }))
     }
 
-    /// Sets the source of the newest metadata. Until then there are no credentials.
+    /// Sets the function that supplies the latest metadata image. The store finds no credentials until this is
+    /// called.
     pub(crate) fn follow(&self, images: impl Fn() -> Arc<MetadataImage> + Send + Sync + 'static) {
         self.images.get_or_init(|| Box::new(images));
     }

@@ -1,4 +1,4 @@
-//! The controller's decisions on delegation tokens (KIP-48, KIP-373).
+//! Creates, renews and expires delegation tokens on the controller (KIP-48, KIP-373).
 
 use kafka_protocol::ResponseError;
 use metadata::controller::Draft;
@@ -13,7 +13,7 @@ const PRINCIPALS_BYTES_MAX: usize = 16 << 10;
 /// The maximum number of expired tokens removed in one batch of metadata records.
 const SWEEP_MAX: usize = 1000;
 
-/// One principal's request about tokens.
+/// The context of a request to create, renew or expire a delegation token.
 #[derive(Debug)]
 pub(crate) struct TokenOperation {
     pub(crate) settings: TokenSettings,
@@ -92,7 +92,8 @@ impl TokenOperation {
         if has_expired(token, self.now_ms) { Err(ResponseError::DelegationTokenExpired) } else { Ok(()) }
     }
 
-    /// Checks that the principal is the token's owner or a renewer. Being its requester is not enough.
+    /// Checks that the sender is the token's owner or one of its renewers. Having created the token on the owner's
+    /// behalf is not enough.
     fn check_renewer(&self, token: &DelegationTokenRecord) -> Result<(), ResponseError> {
         let requester = self.requester.to_string();
         let is_renewer = token.owner == requester || token.renewers.contains(&requester);

@@ -1,7 +1,7 @@
-//! A lasting connection to another broker, which follows the address in its registration.
+//! A persistent connection to another broker, at the address in that broker's current registration.
 //!
-//! It reconnects when the address changes, even if the old connection still works. After a restore from backup,
-//! for example, the original broker may still respond at the old address.
+//! The connection is replaced when the broker's address changes, even if the old connection still works. After a
+//! restore from backup, for example, the original broker may still respond at the old address.
 
 use std::sync::Arc;
 
@@ -57,7 +57,8 @@ mod tests {
 
     use super::*;
 
-    /// Serves ApiVersions on one connection until the client closes it. The throttle time identifies the server.
+    /// Starts a mock broker that serves ApiVersions on one connection. It returns `number` as the throttle time, so
+    /// that a test can tell which mock responded.
     async fn serve(number: i32) -> (Address, JoinHandle<()>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = ("127.0.0.1".to_owned(), listener.local_addr().unwrap().port());

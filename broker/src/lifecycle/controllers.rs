@@ -16,15 +16,15 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The active controller, as far as this broker knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ActiveController {
-    /// Its `node.id`.
+    /// The controller's `node.id`.
     pub(crate) id: BrokerId,
-    /// The epoch in which it leads.
+    /// The controller's leader epoch.
     pub(crate) epoch: LeaderEpoch,
-    /// `host:port` of its controller listener.
+    /// The `host:port` of the controller's listener.
     pub(crate) address: Arc<str>,
 }
 
-/// The reason why the controller did not respond. All are retriable.
+/// The reason why a request to the controller failed. Every variant is retriable.
 #[derive(Debug, thiserror::Error)]
 pub enum ControllerError {
     /// No active controller was found in time.
@@ -82,7 +82,8 @@ impl Controllers {
         response
     }
 
-    /// Sends a request that may take up to `max_wait` on its own connection, so that it delays no heartbeat.
+    /// Sends a request that may take up to `max_wait`. It uses a separate connection so that heartbeats are not
+    /// delayed.
     ///
     /// # Errors
     /// As [`call`](Self::call).

@@ -15,9 +15,9 @@ use wire::ids::{BrokerId, DirectoryId};
 pub(crate) struct DirectoryIds {
     /// The directory ids to register. Holds a placeholder id if no directory is usable.
     pub(crate) usable: HashSet<DirectoryId>,
-    /// The ids to take offline.
+    /// The directory ids to report to the controller as offline.
     pub(crate) impaired: HashSet<DirectoryId>,
-    /// The `meta.properties` ids of the saturated directories, a subset of `impaired`.
+    /// The `meta.properties` ids of the saturated (full) directories. This is a subset of `impaired`.
     pub(crate) saturated: HashSet<DirectoryId>,
     /// Whether any directory can serve a replica.
     pub(crate) can_lead: bool,

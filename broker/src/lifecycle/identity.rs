@@ -1,4 +1,5 @@
-//! This process's claim to its broker id, and the conflicts that the controller reports.
+//! Tracks this process's incarnation id, and whether the controller has reported another process with the same broker
+//! id.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -7,11 +8,11 @@ use parking_lot::Mutex;
 use uuid::Uuid;
 use wire::ids::BrokerId;
 
-/// A tagged field in a rejected BrokerRegistration's response: a running broker has the same directory ids, so the
-/// sender is a copy of it. The request opts in by carrying the same tag.
+/// The tag of a private field in BrokerRegistration responses. The controller sets it when it rejects the sender as a
+/// copy of a running broker with the same directory ids. A broker opts in by including the same tag in its request.
 pub(crate) const IS_COPY_TAG: i32 = 10_967;
-/// A tagged field of a heartbeat's response: the active controller's problems, as a JSON array of strings. A request
-/// asks for it by the same tag.
+/// The tag of a private field in BrokerHeartbeat responses. The field lists the active controller's health problems
+/// as a JSON array of strings. A broker opts in by including the same tag in its request.
 pub(crate) const PROBLEMS_TAG: i32 = 10_968;
 
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
@@ -23,7 +24,7 @@ pub(crate) struct Identity {
     id: BrokerId,
     /// The incarnation id. Registering again with the same one amends the registration.
     pub(super) incarnation: Uuid,
-    /// The last registration was refused because another process has a session.
+    /// Whether the last registration was rejected because another process has an active session with this broker id.
     is_duplicate: AtomicBool,
     /// This process was started on a copy of a running broker's directories, so it must never join the cluster.
     is_copy: AtomicBool,

@@ -1,4 +1,4 @@
-//! Follows `__cluster_metadata` by Kafka's Fetch and FetchSnapshot, from whichever controller leads.
+//! Replicates `__cluster_metadata` from the active controller, using Kafka's Fetch and FetchSnapshot requests.
 
 mod history;
 
@@ -63,7 +63,7 @@ enum FetchError {
     Empty,
     #[error(transparent)]
     Replay(#[from] ReplayError),
-    /// The controller leads in a newer epoch than the request named: repeat the request.
+    /// The controller's leader epoch is newer than the one in the request, so the fetch must be retried.
     #[error("the controller's epoch has changed")]
     NewEpoch,
     /// The controller's epoch is stale. This is transient during an election, but permanent if the metadata log
@@ -91,8 +91,9 @@ pub(super) struct MetadataFetcher {
     pub(super) connector: Connector,
     /// The configured `host:port` addresses of controllers.
     pub(super) bootstrap: Vec<Arc<str>>,
-    /// Voter addresses in the metadata log that the configuration overrides; `None` until the metadata has caught
-    /// up. After a restore from backup, they point to the original cluster.
+    /// The voter addresses in the metadata log that must not be tried, because the configured addresses replace them.
+    /// After a restore from backup, the stored addresses would point to the original cluster. `None` until the
+    /// metadata has caught up.
     pub(super) superseded: Option<BTreeSet<Arc<str>>>,
     pub(super) active: watch::Sender<Option<ActiveController>>,
     pub(super) metadata: watch::Sender<Metadata>,
@@ -173,8 +174,8 @@ impl MetadataFetcher {
     }
 
     /// Checks that the controller's log contains `anchor`, a batch that this broker has applied. If the controller
-    /// has only a snapshot for that offset, the image is rebuilt from it, so that records of different logs are
-    /// never mixed.
+    /// has only a snapshot for that offset, the image is rebuilt from the snapshot, so that records from different
+    /// logs are never mixed.
     async fn verify(
         &mut self,
         client: &Client,
@@ -208,7 +209,8 @@ impl MetadataFetcher {
         } else if partition.diverging_epoch.end_offset >= 0 {
             let end = &partition.diverging_epoch;
             let end = Position { offset: Offset(end.end_offset), epoch: LeaderEpoch(end.epoch) };
-            // Only uncommitted batches may diverge. Any other divergence means that the metadata log was replaced.
+            // Drop the diverging uncommitted batches. Fail if the divergence is anywhere else, because that means the
+            // metadata log was replaced.
             if self.replay.truncate(end).is_err() || self.replay.fetched() == from {
                 return Err(FetchError::OtherHistory);
             }
@@ -259,8 +261,8 @@ impl MetadataFetcher {
         metadata::long_work::over_records(snapshot.len(), || self.replay.load(snapshot, at))
     }
 
-    /// Applies the committed records, and publishes the image. A high watermark below the applied offset, as
-    /// from a newly elected controller, publishes nothing.
+    /// Applies the committed records, and publishes the image. Nothing is published if the high watermark is below
+    /// the applied offset, which can happen with a newly elected controller.
     fn take(&mut self, records: Bytes, committed: Offset) -> Result<(), ReplayError> {
         self.replay.take(records, committed)?;
         let offset = self.replay.applied().offset;
@@ -365,7 +367,7 @@ impl MetadataFetcher {
     }
 }
 
-/// The end of the snapshot that a response refers to, if it does.
+/// Returns the end position of the snapshot that a Fetch response tells the broker to load, if any.
 fn snapshot_position(partition: &PartitionData) -> Option<Position> {
     let id = &partition.snapshot_id;
     (id.end_offset >= 0).then_some(Position { offset: Offset(id.end_offset), epoch: LeaderEpoch(id.epoch) })

@@ -1,5 +1,6 @@
-//! The broker's lifecycle: registration, heartbeats, metadata and controlled shutdown. It uses KRaft's
-//! requests, also within one process, so Apache Kafka's controllers work as well.
+//! The broker's lifecycle: registration, heartbeats, metadata fetching and controlled shutdown. The broker uses
+//! standard KRaft requests even when the controller is in the same process, so it also works with Apache Kafka's
+//! controllers.
 
 mod broker_connection;
 mod controllers;

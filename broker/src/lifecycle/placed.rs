@@ -44,9 +44,9 @@ impl Placed {
             .with_directories(directories.into_iter().map(directory).collect())
     }
 
-    /// Finds the in-sync replicas in `saturated` directories that no healthy replica could take over from, and
-    /// assigns each to its directory's reserve id, a second id that stays online. Send these assignments before
-    /// reporting the directories offline, so that the partitions keep their leaders.
+    /// Finds the in-sync replicas in `saturated` (full) directories whose partitions have no healthy replica to fail
+    /// over to. Each is assigned to its directory's reserve id, a second directory id that stays online. Send these
+    /// assignments before reporting the directories offline, so that the partitions keep their leaders.
     pub(crate) fn without_successor(
         image: &MetadataImage,
         me: BrokerId,
@@ -62,7 +62,7 @@ impl Placed {
     }
 }
 
-/// Whether a replica is on an active broker, in a directory that takes producers' records.
+/// Whether a replica is on an active broker, in a log directory that is online and not full.
 pub(crate) fn is_healthy(image: &MetadataImage, partition: &PartitionImage, replica: BrokerId) -> bool {
     let broker = image.broker(replica);
     let directory = partition.directory_of(replica);

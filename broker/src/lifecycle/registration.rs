@@ -43,13 +43,13 @@ const EXTENSIONS: [(&str, RangeInclusive<i16>); 1] = [(LOG_REPORT_FEATURE, 0..=1
 /// A listener in the broker's registration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AdvertisedListener {
-    /// Its name, as in `listeners`.
+    /// The listener's name, as configured in `listeners`.
     pub name: String,
     /// The host that others connect to.
     pub host: String,
     /// The port that others connect to.
     pub port: u16,
-    /// Kafka's number of the security protocol: 0 is PLAINTEXT.
+    /// Kafka's numeric id of the security protocol, such as 0 for PLAINTEXT.
     pub security_protocol: i16,
 }
 
@@ -60,8 +60,8 @@ pub struct BrokerStatus {
     pub state: State,
     /// The broker epoch that the controller assigned at registration.
     pub epoch: Option<BrokerEpoch>,
-    /// Whether no log directory can serve a replica, which keeps the broker fenced. A saturated directory can
-    /// serve.
+    /// Whether the broker must stay fenced because none of its log directories can serve a replica. A directory that
+    /// is merely saturated (out of space) can still serve replicas.
     pub is_full: bool,
 }
 
@@ -82,7 +82,7 @@ enum RequestError {
     Refused(ResponseError),
 }
 
-/// The only task that sends registrations and heartbeats, so that they are ordered.
+/// The task that sends the broker's registrations and heartbeats. Using a single task keeps them in order.
 #[derive(Debug)]
 pub(super) struct Registrar {
     config: LifecycleConfig,
@@ -94,7 +94,7 @@ pub(super) struct Registrar {
     broker_status: watch::Sender<BrokerStatus>,
     /// The directory ids that the controller considers online.
     registered: HashSet<DirectoryId>,
-    /// Whether a directory has come back whose partitions may still lack a leader.
+    /// Whether partitions may still be leaderless after a log directory has come back online.
     has_leaderless: bool,
 }
 
@@ -181,8 +181,8 @@ impl Registrar {
 
     /// Sends the registration and heartbeats that the current state calls for.
     ///
-    /// Failed directories are reported first, so that their leaders move quickly. A directory that was
-    /// reported offline returns only through an amended registration.
+    /// Failed directories are reported first, so that their partitions get new leaders quickly. To bring an offline
+    /// directory back, the broker must register again with the updated directory list.
     async fn report(&mut self) -> Result<(), RequestError> {
         if self.identity.is_copy() {
             // Report the duplicate broker id by registering without directories, which the controller always
@@ -203,8 +203,8 @@ impl Registrar {
         self.heartbeat(&directories).await
     }
 
-    /// Requests elections for leaderless partitions that this broker could lead. Apache Kafka's controllers
-    /// start none when a directory or a log returns to a broker that stayed registered.
+    /// Requests elections for leaderless partitions that this broker could lead. Apache Kafka's controllers do not
+    /// start an election when a directory or log comes back online on a broker that stayed registered.
     async fn elect_leaderless(&mut self) -> Result<(), RequestError> {
         let metadata = self.metadata.borrow().clone();
         if metadata.offset < metadata.committed {

@@ -1,5 +1,5 @@
-//! The broker's copy of the metadata. It is kept only in memory, so that a full disk cannot keep the broker
-//! from learning of a deletion.
+//! The broker's copy of the metadata. It is kept only in memory, so that a broker with a full disk can still learn
+//! that a topic was deleted and free its space.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ pub(super) struct Position {
 pub(super) struct Replay {
     builder: ImageBuilder,
     applied: Position,
-    /// Fetched, not yet known to be committed.
+    /// The batches that have been fetched but are not yet known to be committed.
     pending: VecDeque<Batch>,
     voters: VotersRecord,
 }

@@ -27,7 +27,7 @@ const AUDIT: &str = "security::audit";
 
 static REPEATS: LazyLock<Mutex<Repeats>> = LazyLock::new(Mutex::default);
 
-/// The occurrences of a message in its current window.
+/// Counts how often a log message has occurred in the current rate-limiting window.
 #[derive(Debug, PartialEq)]
 struct Window {
     began: Instant,
@@ -75,14 +75,14 @@ fn admit(windows: &mut Windows, key: String, limit: u64, level: Level, now: Inst
     is_admitted
 }
 
-/// An event as text.
+/// The formatted message and fields of a tracing event.
 #[derive(Clone, Default)]
 struct Line {
     message: String,
     fields: String,
 }
 
-// Writing to a String cannot fail.
+// The results of `write!` are ignored below, because writing to a `String` cannot fail.
 impl Visit for Line {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         let _ = match field.name() {
@@ -124,7 +124,7 @@ pub(super) fn report_periodically() -> std::io::Result<()> {
     std::thread::Builder::new().name("log-repeats".to_owned()).spawn(run).map(drop)
 }
 
-/// Reports the repeats that are still pending, before the process exits.
+/// Logs the counts of suppressed lines that have not been reported yet. Call this before the process exits.
 pub(crate) fn report_suppressed() {
     report(Instant::now() + WINDOW);
 }

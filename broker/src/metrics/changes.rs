@@ -1,5 +1,5 @@
-//! Derives ISR changes and unclean elections from successive metadata images. That covers the changes of
-//! the controller as well as the leader's own.
+//! Detects ISR changes and unclean elections by comparing successive metadata images. This catches ISR changes made
+//! by the controller as well as those requested by the partition leader.
 
 use std::fmt;
 use std::sync::Arc;
@@ -60,8 +60,8 @@ pub(super) fn changed_partitions<'a>(
     })
 }
 
-/// Whether the new leader may lack committed records. A sole replica that restarts is not counted, because
-/// there was no other to elect.
+/// Whether a partition's new leader was elected uncleanly, and so may lack committed records. The restart of a
+/// partition's only replica does not count, because no other replica could have been elected.
 pub(super) fn is_unclean_election(old: &PartitionImage, new: &PartitionImage) -> bool {
     let is_outsider = |leader| !old.isr.contains(&leader) && !old.eligible.contains(&leader);
     // Also require a recovering or previously leaderless partition. A leader from outside the old ISR may simply

@@ -30,10 +30,10 @@ const LATEST: i64 = -1;
 /// A group's committed offsets.
 type Commits = (String, Vec<(TopicPartition, Offset)>);
 type Ends = HashMap<TopicPartition, Offset>;
-/// The partitions of one leader.
+/// The partitions whose end offsets are requested from one leader, grouped by topic.
 type Wanted<'a> = BTreeMap<&'a TopicName, BTreeSet<i32>>;
 
-/// The latest measurement.
+/// The most recently measured consumer group lag.
 #[derive(Debug, Default)]
 pub(crate) struct ConsumerLag(Mutex<Measurement>);
 

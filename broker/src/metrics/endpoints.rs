@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
 use prometheus_client::registry::Registry;
 
-/// A check of whether the node does its work. The error is the reason why not.
+/// A health check. It returns an error with the reason if the node is unhealthy.
 pub type Health = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
 /// A callback that lists problems which need an operator's attention but do not stop the node from serving
@@ -26,7 +26,7 @@ pub(crate) struct Endpoints {
 #[derive(Clone)]
 struct Checks {
     health: Health,
-    /// A further condition of readiness.
+    /// An additional check that must pass before the node is reported as ready.
     readiness: Option<Health>,
 }
 
@@ -58,7 +58,7 @@ impl Endpoints {
         self.problems.lock().push(problems);
     }
 
-    /// The problems of all parts of the node, each once.
+    /// Collects the problems that the node's components report, without duplicates.
     pub(crate) fn problems(&self) -> BTreeSet<String> {
         let sources = self.problems.lock().clone();
         sources.iter().flat_map(|source| source()).collect()

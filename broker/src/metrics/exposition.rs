@@ -6,7 +6,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeLab
 use prometheus_client::metrics::MetricType;
 
 pub(super) trait Exposition {
-    /// Writes a gauge without labels. A value above `i64::MAX` is cut to that.
+    /// Writes a gauge without labels. Values above `i64::MAX` are clamped.
     fn gauge(&mut self, name: &str, help: &str, value: impl TryInto<i64>) -> fmt::Result;
 
     fn counter(&mut self, name: &str, help: &str, value: u64) -> fmt::Result;
@@ -62,7 +62,7 @@ impl Exposition for DescriptorEncoder<'_> {
     }
 }
 
-/// Keeps the `limit` items with the highest `rank`, and returns the number of the others.
+/// Keeps the `limit` items with the highest `rank`, and returns the number of items removed.
 pub(super) fn keep_largest<T, R: Ord>(items: &mut Vec<T>, limit: usize, rank: impl Fn(&T) -> R) -> usize {
     let omitted = items.len().saturating_sub(limit);
     if omitted > 0 {

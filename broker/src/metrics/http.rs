@@ -35,7 +35,7 @@ pub async fn serve(listener: TcpListener, registry: Arc<Registry>, health: Healt
     serve_endpoints(listener, endpoints, stop).await;
 }
 
-/// Serves until `stop`.
+/// Serves the metrics and health endpoints over HTTP until `stop` is cancelled.
 pub(crate) async fn serve_endpoints(
     listener: TcpListener,
     endpoints: Arc<Endpoints>,

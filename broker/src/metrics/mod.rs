@@ -1,6 +1,6 @@
 //! HTTP endpoints: `/metrics` for Prometheus, and the liveness and readiness probes.
 //!
-//! Requests only add to counters. All else is computed at a scrape or in a background task.
+//! Request handling only increments counters. All other metrics are computed during a scrape or by a background task.
 
 mod changes;
 mod collector;

@@ -16,7 +16,7 @@ use crate::config::BrokerConfig;
 pub(crate) struct ProcessCollector {
     labels: [(&'static str, String); 3],
     started_at_s: u64,
-    /// Weak, because the endpoints own this collector.
+    /// The node's HTTP endpoints. The reference is weak to avoid a cycle, because the endpoints own this collector.
     endpoints: Weak<Endpoints>,
 }
 

@@ -14,8 +14,8 @@ pub(super) fn encode(encoder: &mut DescriptorEncoder<'_>, broker: &Broker) -> fm
     let help = "Producer ids that the replicas on this broker have state for, counted once in each replica";
     encoder.gauge("producer_ids", help, logs.iter().map(PartitionLog::producer_count).sum::<usize>())?;
 
-    // Also take the age of the oldest open transaction from the coordinators. They know when a transaction began,
-    // whereas only the partitions know about hanging transactions.
+    // Find the oldest open transaction using both the coordinators and the partition logs. Only the coordinators know
+    // when a transaction began, and only the logs know about hanging transactions.
     let coordinated = broker.coordinators.all_transactions(|transactions, now| {
         let open =
             transactions.iter().filter(|(_, it)| matches!(it.status, Status::Ongoing | Status::Prepare(_)));

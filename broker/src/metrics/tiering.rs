@@ -1,4 +1,4 @@
-//! Metrics of tiered storage. A broker without it has none.
+//! Tiered storage metrics. They are exported only if tiered storage is enabled.
 
 use std::fmt;
 

@@ -11,7 +11,8 @@ use wire::records::metadata::{ConfigRecord, FeatureLevelRecord, PartitionChangeR
 use super::MoveError;
 use crate::config::{TopicKey, broker_key, is_tiered, listener_key};
 
-/// A topic config that only Plimsoll has. Kafka rejects every config change to a topic with an unknown key.
+/// A Plimsoll-only topic config that is removed on export, because Kafka rejects every config change to a topic that
+/// has an unknown key.
 const OWN_TOPIC_KEY: &str = "disk.pressure.retention.ms";
 /// The highest `metadata.version` of each Kafka release.
 const RELEASES: [(i16, &str); 6] =
@@ -145,8 +146,9 @@ pub(crate) fn prepare_export(handover: &mut Handover) -> Vec<Finding> {
     Finding::of_remote_records(&image).chain(removed).collect()
 }
 
-/// Unassigns replicas from reserve ids, the extra directory ids that Plimsoll registers for full disks. Kafka
-/// never registers those, so the replicas would stay offline. It assigns their directories again at start-up.
+/// Unassigns replicas from reserve ids, the extra directory ids that Plimsoll registers for full disks. Kafka never
+/// registers these ids, so the replicas would stay offline. Kafka brokers assign directories to the unassigned
+/// replicas at start-up.
 fn unassign_reserves(image: &MetadataImage, handover: &mut Handover) {
     for topic in image.topics() {
         for (index, partition) in &topic.partitions {

@@ -14,7 +14,7 @@ pub(crate) use findings::{Finding, oldest_kafka, prepare_export, prepare_import}
 pub(crate) use room::Room;
 pub(crate) use stopped::{MetadataDirectory, Stopped};
 
-/// Why a node's metadata was not moved.
+/// The reason why a node's metadata could not be migrated.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum MoveError {
     #[error(transparent)]

@@ -18,7 +18,7 @@ const RESERVE_BYTES_MIN: u64 = 128 << 10;
 const FILE_SHARE: u64 = 8;
 
 enum Step {
-    /// A file of Kafka's metadata log that its newest snapshot replaces.
+    /// Deletes a file of Kafka's metadata log that the newest snapshot has made redundant.
     Remove(PathBuf),
     Truncate(Spare),
 }

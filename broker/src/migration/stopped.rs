@@ -1,4 +1,4 @@
-//! A node's metadata directory, and the locks that keep the node from starting.
+//! A node's metadata directory, and the locks that keep the node from starting during a migration.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,9 +19,9 @@ pub(crate) struct MetadataDirectory {
     pub(crate) path: PathBuf,
     /// The `__cluster_metadata-0` subdirectory.
     pub(crate) quorum: PathBuf,
-    /// Empty without the broker role.
+    /// The broker's log directories; empty on a controller-only node.
     pub(crate) log_dirs: Vec<PathBuf>,
-    /// Empty for a dynamic quorum.
+    /// The voters in `controller.quorum.voters`; empty for a dynamic quorum.
     pub(crate) static_voters: BTreeMap<BrokerId, Voter>,
 }
 
@@ -89,7 +89,7 @@ impl MetadataDirectory {
     }
 }
 
-/// A node whose directories no other process uses.
+/// A stopped node whose directories are locked, so that no other process can use them.
 #[derive(Debug)]
 pub(crate) struct Stopped {
     pub(crate) directory: MetadataDirectory,

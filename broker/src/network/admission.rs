@@ -14,8 +14,8 @@ use super::connection_limits::ConnectionLimits;
 use super::descriptors::Priority;
 use crate::memory::BUDGET;
 
-/// The lower bound of the memory limit for unsent responses, which is otherwise half of
-/// `queued.max.request.bytes`. It keeps a small setting from disconnecting slow consumers.
+/// The minimum memory limit for unsent responses. The limit is normally half of `queued.max.request.bytes`, and this
+/// floor keeps a small setting from disconnecting slow consumers.
 const RESPONSE_BYTES_MIN: usize = 16 << 20;
 
 /// The limits of a broker or of a controller, over all its listeners.
@@ -46,7 +46,7 @@ impl Default for Limits {
     }
 }
 
-/// Counts connections and the bytes of their requests.
+/// Enforces the limits on the number of connections and on request and response memory.
 #[derive(Debug)]
 pub struct Admission {
     limits: Limits,
@@ -99,7 +99,7 @@ impl Admission {
         Self::with_overrides(limits, HashMap::new())
     }
 
-    /// As [`new`](Self::new), with other connection limits for some addresses.
+    /// Like [`new`](Self::new), but `overrides` replaces the per-IP connection limit for the given addresses.
     pub(crate) fn with_overrides(limits: Limits, overrides: HashMap<IpAddr, usize>) -> Arc<Self> {
         Self::build(limits, overrides, false)
     }
@@ -131,12 +131,12 @@ impl Admission {
         &self.limits
     }
 
-    /// Replaces the static connection limits. Open connections stay.
+    /// Applies dynamic connection limits in place of the static ones. Existing connections are not closed.
     pub(crate) fn limit_connections(&self, limits: ConnectionLimits) {
         *self.dynamic.lock() = Some((limits, Instant::now()));
     }
 
-    /// The time that a new connection must wait to keep to the creation rate.
+    /// Returns how long a new connection must wait to respect `max.connection.creation.rate`.
     pub(super) fn delay(&self, listener: &str) -> Duration {
         let mut dynamic = self.dynamic.lock();
         dynamic.as_mut().map_or(Duration::ZERO, |(limits, turn)| limits.delay(listener, turn, Instant::now()))
@@ -172,15 +172,16 @@ impl Admission {
         RequestMemory { admission: Arc::clone(self), bytes: 0, exception: None, is_non_produce: false }
     }
 
-    /// As [`request`](Self::request), for one that is known not to be a Produce.
+    /// Like [`request`](Self::request), but for a request other than Produce, which may use the memory reserved for
+    /// non-Produce requests.
     pub(super) fn non_produce_request(self: &Arc<Self>) -> RequestMemory {
         let mut memory = self.request();
         memory.is_non_produce = true;
         memory
     }
 
-    /// The memory that is always available to requests other than Produce. A Produce request holds its memory
-    /// until followers have fetched its records, so their fetches must not wait for that memory.
+    /// The memory that is always available to requests other than Produce. Without it, Produce requests could use up
+    /// all memory while waiting for replication, and block the follower fetches that they are waiting for.
     fn non_produce_allowance_bytes(&self) -> usize {
         self.limits.queued_bytes_max.div_ceil(4)
     }
@@ -232,7 +233,7 @@ impl RequestMemory {
     pub(super) async fn wait_for_capacity(&mut self) {
         let admission = &self.admission;
         while self.exception.is_none() {
-            // Register before checking, so that a concurrent release is not missed.
+            // Register for notification before checking the limit, so that memory released in between is not missed.
             let has_room = admission.has_room.notified();
             if admission.queued_bytes() < admission.limits.queued_bytes_max {
                 return;
@@ -301,7 +302,7 @@ pub(super) fn subtract(count: &AtomicUsize, bytes: usize, max: usize, has_room: 
 
 pub(super) async fn wait_until(changed: &Notify, condition: impl Fn() -> bool) {
     while !condition() {
-        // Register before checking again, so that a concurrent release is not missed.
+        // Register for notification before checking the condition again, so that a change in between is not missed.
         let changed = changed.notified();
         if condition() {
             return;

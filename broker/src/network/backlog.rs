@@ -14,8 +14,8 @@ use super::admission::{Admission, subtract, wait_until};
 const UNSENT_BYTES_MAX: usize = 64 << 10;
 /// A connection's next request is read only while its in-flight requests are smaller than this in total.
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
-/// While response memory is exhausted, a response must be sent within this time plus its transfer time at the
-/// minimum rate.
+/// The grace period for a client to read its responses while the node's response memory is exhausted. The client gets
+/// this long plus the transfer time at `PACE_BYTES_PER_S` before it is disconnected.
 const GRACE: Duration = Duration::from_secs(5);
 const PACE_BYTES_PER_S: usize = 4 << 20;
 
@@ -110,7 +110,8 @@ impl Drop for ResponseMemory<'_> {
 /// group membership, broker liveness or the quorum depend on them.
 fn is_urgent(api_key: i16) -> bool {
     use ApiKey::*;
-    /// StreamsGroupHeartbeat, which kafka-protocol does not know, and the quorum's own API.
+    /// The API keys that kafka-protocol does not define: StreamsGroupHeartbeat, and Plimsoll's private API for Raft
+    /// RPCs.
     const OTHERS: [i16; 2] = [88, 10_000];
     let known = [
         Produce,

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-/// The first delay is short, because most failures mean that a peer has not applied the latest metadata yet.
+/// The delay before the first retry. It is short because most failures only mean that a peer has not applied the
+/// latest metadata yet.
 const INITIAL: Duration = Duration::from_millis(10);
-/// The default limit, which bounds the time that a retry adds to a failover.
+/// The default maximum delay. It bounds the time that a retry adds to a failover.
 const DEFAULT_MAX: Duration = Duration::from_millis(100);
 
 /// An exponential backoff: the delay doubles with each consecutive failure, up to a limit.
@@ -42,7 +43,7 @@ impl Backoff {
         self.failures
     }
 
-    /// Counts a success.
+    /// Resets the backoff after a successful attempt.
     pub(crate) const fn reset(&mut self) {
         self.failures = 0;
     }

@@ -12,8 +12,8 @@ use wire::frame::{FrameError, FrameReader};
 
 use super::admission::{Admission, RequestMemory};
 
-/// The minimum rate at which a frame must be transferred after a grace period, because it holds memory that others
-/// need.
+/// The minimum rate at which a peer must transfer a frame once its grace period is over. A slower peer would tie up
+/// memory that other connections need.
 pub(super) const PACE_BYTES_PER_S: u64 = 64 << 10;
 /// Receiving bytes extends a request's read deadline, but to no more than this far in the future.
 const CREDIT_MAX: Duration = Duration::from_secs(2);
@@ -21,8 +21,8 @@ const CREDIT_MAX: Duration = Duration::from_secs(2);
 /// Reads a frame whose length is known; `None` if the peer is too slow. A short frame that is already buffered does
 /// not wait for memory, so that heartbeats and fetches continue while producers wait.
 ///
-/// If waiting for memory uses up `max_wait`, a peer that sends at the minimum rate is still served, but a stalled
-/// peer gets no new timeout.
+/// Time spent waiting for memory counts against `max_wait`. After that deadline, reading continues only while the
+/// peer keeps sending at `PACE_BYTES_PER_S` or faster.
 pub(super) async fn read(
     frames: &mut FrameReader<impl AsyncRead + Unpin>,
     length: usize,

@@ -1,4 +1,4 @@
-//! One connection: frames in, responses out in the same order.
+//! Serves one connection: reads its requests, and writes the responses in request order.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -32,7 +32,8 @@ use super::task_queue::TaskQueue;
 use super::throttle::{Throttle, timed};
 use super::transport::Transport;
 
-/// The limit on a connection's queued responses. Mostly producers that pipeline reach it.
+/// The maximum number of queued responses per connection. Usually only producers that pipeline requests reach this
+/// limit.
 const IN_FLIGHT_MAX: usize = 64;
 /// The base timeout for receiving a request. Larger requests get additional time.
 const GRACE: Duration = Duration::from_secs(30);
@@ -81,7 +82,7 @@ pub(super) async fn serve<S: Service>(
     };
     let both = async {
         tokio::try_join!(
-            // The writer must be polled after the reader.
+            // Poll the writer after the reader, because pushing to `in_flight` does not wake the task.
             biased;
             read,
             responses::write(&mut sender, &in_flight, &backlog, &server.metrics, idle_max)
@@ -125,7 +126,8 @@ async fn read_requests<'a, S: Service>(
     let throttle = Throttle::default();
     let mut spans = RequestSpans::new(peer.address, S::APIS);
     let respond = |outcome| send_outcome(outcome, peer, &server.admission, in_flight);
-    // Reuse both futures across requests: registering one takes a lock, but postponing a timer does not.
+    // Reuse the cancellation future and the idle timer across requests. Registering new ones would take a lock each
+    // time, whereas postponing an existing timer does not.
     let mut stopped = pin!(stop.cancelled());
     let mut idle_timer = pin!(sleep(Duration::ZERO));
     loop {
@@ -211,7 +213,7 @@ async fn read_requests<'a, S: Service>(
     }
 }
 
-/// Runs `work`; `None` if it has to wait and `stopped` completes first.
+/// Returns the result of `work`, or `None` if `stopped` completes while `work` is still pending.
 async fn unless<T>(stopped: Pin<&mut impl Future>, work: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         biased;
@@ -270,10 +272,10 @@ async fn dispatch<S: Service>(
     }
 }
 
-/// The APIs of a service and of the connection itself, as ApiVersions lists them.
+/// Builds the API list of an ApiVersions response from `apis` and the SASL APIs, which every listener serves.
 pub(crate) fn advertised(apis: &[Api]) -> Vec<ApiVersion> {
     let entry = |api: &Api| {
-        // librdkafka disables compression unless Produce is advertised from version 0 (KAFKA-18659).
+        // Advertise Produce from version 0, because librdkafka otherwise disables compression (KAFKA-18659).
         let oldest = if api.key == ProduceRequest::KEY { 0 } else { api.versions.min };
         ApiVersion::default()
             .with_api_key(api.key)

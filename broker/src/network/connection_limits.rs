@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The burst allowed above the connection creation rate.
+/// The window over which `max.connection.creation.rate` is enforced. A whole window's quota of connections may be
+/// accepted in one burst.
 const BURST: Duration = Duration::from_secs(1);
 
 /// `max.connections` and its related keys.

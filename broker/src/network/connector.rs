@@ -1,7 +1,7 @@
-//! Opens every outgoing connection of a node and of its commands.
+//! Opens all outgoing Kafka protocol connections, both for nodes and for command-line tools.
 //!
-//! Each connection resolves its name anew, and closes itself after a request has timed out. So a node that returns
-//! under its name at another address is reached again.
+//! The host name is resolved again for each new connection, and a connection closes itself after a request times out.
+//! Together, these let a client reconnect to a node that has restarted with the same host name but a new IP address.
 
 use std::io;
 use std::sync::Arc;
@@ -27,22 +27,24 @@ use crate::config::SecurityProtocol;
 
 /// The timeout for connecting and authenticating, as Kafka's `socket.connection.setup.timeout.ms`.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
-/// The timeout of the TCP handshake: the first SYN and two retransmissions. Then the name is resolved again.
+/// The timeout of the TCP handshake, long enough for the first SYN and two retransmissions. The next attempt resolves
+/// the host name again.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(4);
-/// The delay before the next address is tried beside one that has not responded (RFC 8305).
+/// How long to wait for a connection attempt before trying the next address in parallel (RFC 8305).
 const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
 /// A request that has timed out may still get its response for this long before its connection is closed.
 const RESPONSE_GRACE: Duration = Duration::from_secs(2);
-/// From this version on, ApiVersions names the node that the client expects (KIP-1242).
+/// The first ApiVersions version in which the client states which node it expects to reach (KIP-1242).
 const EXPECTS_NODE_VERSION: i16 = 5;
 /// The minimum interval between warnings of one connector.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Connects with the security settings of one listener name. The default is PLAINTEXT.
+/// Opens outgoing connections using one listener's security settings. The default connector uses PLAINTEXT.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Connector {
     security: Arc<ListenerSecurity>,
-    /// The time of the last warning. Absent for a command, which prints its errors itself.
+    /// When the last connection warning was logged. The outer `Option` is `None` for command-line tools, which print
+    /// errors themselves and so log no warnings.
     warned: Option<Arc<Mutex<Option<Instant>>>>,
     /// The cluster that brokers must belong to, if it is known.
     cluster_id: Option<StrBytes>,
@@ -141,8 +143,8 @@ async fn dial(address: &str) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Begins the attempts in order, each when the previous one has failed or is slow. Returns the first success, or
-/// else the first error.
+/// Runs connection attempts in order, starting the next when the previous one fails or is slow. Returns the first
+/// success, or the first error if all attempts fail.
 pub(crate) async fn first_success<T>(attempts: Vec<impl Future<Output = io::Result<T>>>) -> io::Result<T> {
     let mut waiting = attempts.into_iter();
     let mut running = FuturesUnordered::new();
@@ -172,7 +174,7 @@ async fn open_tls(stream: TcpStream, host: &str, tls: &Tls, client_id: &str) -> 
     Client::over(reader, writer, client_id).await
 }
 
-/// Whether the host reports within `timeout` that nothing listens at the address.
+/// Whether a TCP connection to `address` is refused within `timeout`, which means that nothing listens there.
 pub(crate) async fn is_refused(address: impl ToSocketAddrs, timeout: Duration) -> bool {
     let connected = tokio::time::timeout(timeout, TcpStream::connect(address)).await;
     matches!(connected, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)

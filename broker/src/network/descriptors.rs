@@ -1,4 +1,5 @@
-//! Keeps the last file descriptors for new segments and for the quorum.
+//! Reserves some file descriptors for new log segments and the controller quorum, so that client connections cannot
+//! use them all.
 
 use std::os::fd::AsRawFd;
 
@@ -8,7 +9,7 @@ use rustix::process::{Resource, getrlimit};
 const KEPT_DIVISOR: u64 = 8;
 const KEPT_MAX: u64 = 1024;
 
-/// The class of a listener's connections, when file descriptors run low.
+/// Determines how many of the reserved file descriptors a listener's connections may use.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Priority {
     Client,

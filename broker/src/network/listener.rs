@@ -1,4 +1,4 @@
-//! One bound address and the connections made to it.
+//! Binds a listener's socket and accepts connections on it.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -43,7 +43,8 @@ impl Default for SocketOptions {
 }
 
 impl SocketOptions {
-    /// Listens at the first available address of `host:port`, and returns that with its real port.
+    /// Listens on the first address that `host:port` resolves to and that can be bound. Returns the socket and its
+    /// address, with the actual port if port 0 was requested.
     pub(crate) async fn bind(self, address: &str) -> io::Result<(TcpListener, SocketAddr)> {
         let mut error = io::ErrorKind::AddrNotAvailable.into();
         for mut address in lookup_host(address).await? {
@@ -87,7 +88,7 @@ impl SocketOptions {
     }
 }
 
-/// A named, bound address, not yet served.
+/// A listener whose socket is bound, but that is not serving connections yet.
 #[derive(Debug)]
 pub struct Listener {
     name: Arc<str>,
@@ -144,7 +145,8 @@ impl Listener {
                     (stream, SocketAddr::new(address.ip().to_canonical(), address.port()))
                 }
                 Err(error) => {
-                    // Usually EMFILE. Retrying at once would spin.
+                    // Sleep before retrying. The error is usually EMFILE, so an immediate retry would fail again in a
+                    // busy loop.
                     tracing::warn!(listener = %self.name, %error, "cannot accept a connection");
                     tokio::time::sleep(Duration::from_millis(100)).await;
                     continue;
@@ -179,8 +181,8 @@ impl Listener {
                 security: Arc::clone(&self.security),
                 client_id: Default::default(),
             };
-            // Give each connection its own cancellation token, because every request takes the token's lock
-            // several times.
+            // Give each connection its own cancellation token to avoid contention, because every request takes the
+            // token's lock several times.
             let served = connection::serve(stream, peer, Arc::clone(&server), stop.child_token());
             connections.spawn(async move {
                 if !delay.is_zero() {

@@ -16,7 +16,7 @@ use crate::credentials::client_step;
 #[derive(Debug)]
 pub(super) struct SaslLogin {
     pub(super) client: SaslClient,
-    /// The host that was dialled, for Kerberos.
+    /// The server's host name, which Kerberos needs for the service principal.
     pub(super) host: String,
 }
 

@@ -34,7 +34,7 @@ impl ServerMetrics {
     /// Registers the metrics of `apis`.
     #[must_use]
     pub fn new(registry: &mut Registry, apis: &[Api]) -> Self {
-        // 50 µs to 26 s.
+        // The latency buckets double from 50 µs to 26 s.
         let histogram = || Histogram::new((0..20).map(|power| 50e-6 * f64::from(1 << power)));
         let time = Family::<ApiLabel, Histogram, fn() -> Histogram>::new_with_constructor(histogram);
         let received = Family::<ApiLabel, Counter>::default();

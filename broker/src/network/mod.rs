@@ -55,7 +55,7 @@ pub(crate) use throttle::timed;
 pub struct Server<S> {
     /// The request handlers.
     pub service: Arc<S>,
-    /// The connection and memory limits, shared by all services of a node.
+    /// The connection and memory limits, shared by all listeners of this service.
     pub admission: Arc<Admission>,
     /// The request metrics.
     pub metrics: ServerMetrics,

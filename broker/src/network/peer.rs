@@ -28,7 +28,8 @@ impl Peer {
         format!("authentication failed: {reason}")
     }
 
-    /// Runs the TLS handshake, if the listener has one.
+    /// Sets up an accepted connection, running the TLS handshake if the listener uses TLS. Returns `None` if the
+    /// handshake fails.
     pub(super) async fn accept(&self, stream: TcpStream, max_wait: Duration) -> Option<(Transport, Session)> {
         let address = self.address;
         let listener = &self.listener;

@@ -1,4 +1,4 @@
-//! The authorization step between decoding a request and its handler.
+//! The authorization step that runs after a request is decoded and before its handler is called.
 
 use futures::FutureExt;
 use kafka_protocol::protocol::Request;
@@ -13,13 +13,14 @@ pub(crate) trait Policy<S>: Request {
 
 /// The outcome of a [`Policy`] for a request whose response is `T`.
 pub(crate) enum Screening<T> {
-    /// The handler's answer is sent as it is.
+    /// The request is authorized, and the handler's response is sent unchanged.
     Allow,
-    /// The handler is not called.
+    /// The request is denied. This response is sent without calling the handler.
     Refuse(Answer<T>),
-    /// The handler serves what is left of the request, and its response is changed before it is sent.
+    /// The handler serves the authorized part of the request, and this closure edits the response before it is sent.
     Amend(Box<dyn FnOnce(&mut T) + Send>),
-    /// The handler serves what is left of the request, and then the connection is closed for this reason.
+    /// The handler serves the authorized part of the request, and then the connection is closed with the given
+    /// reason.
     Disconnect(&'static str),
 }
 
@@ -53,7 +54,8 @@ impl<T: Send + 'static> Screening<T> {
     }
 }
 
-/// Reads the JSON response of one of Plimsoll's own APIs, or its refusal in the form `{"Err": "reason"}`.
+/// Parses the JSON response of a Plimsoll-specific API. A response of the form `{"Err": "reason"}` is returned as an
+/// error.
 pub(crate) fn from_json<T: serde::de::DeserializeOwned>(json: &[u8]) -> Result<T, serde_json::Error> {
     match serde_json::from_slice::<Result<(), String>>(json) {
         Ok(Err(reason)) => Err(serde::de::Error::custom(reason)),

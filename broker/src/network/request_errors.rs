@@ -127,7 +127,7 @@ fn error_name(code: i16) -> String {
     name
 }
 
-/// Whether clients meet an error in a healthy cluster, and handle it themselves.
+/// Whether an error is normal in a healthy cluster, and clients recover from it on their own.
 fn is_routine(api: &str, code: i16) -> bool {
     use ResponseError::*;
     match ResponseError::try_from_code(code) {

@@ -57,8 +57,8 @@ impl<'a> InFlightRequest<'a> {
         }
     }
 
-    /// Whether this is a Produce whose response is ready. Other replies are not polled before their turn, because
-    /// they could then hold a lock or much memory while the client does not read.
+    /// Whether this is a Produce request whose response is ready. Responses of other APIs are not polled until they
+    /// are next to be sent, because they could hold a lock or a lot of memory while the client is not reading.
     async fn is_completed_produce(&mut self, backlog: &'a Backlog<'a>) -> bool {
         self.api_key == ProduceRequest::KEY
             && poll_immediate(self.complete(backlog)).await.is_some()

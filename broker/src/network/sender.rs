@@ -40,7 +40,7 @@ impl Sender {
         Self { writer, socket: None }
     }
 
-    /// Takes the frames and sends them. It uses as few packets as possible, because each one wakes the reader.
+    /// Sends and drains `frames`. It uses as few packets as possible, because each packet wakes the receiving client.
     pub(super) async fn send(&mut self, frames: &mut Vec<Frame>) -> Result<(), SendError> {
         if let (Writer::Plaintext(writer), [Frame::Whole(bytes)]) = (&mut self.writer, frames.as_slice()) {
             writer.write_all(bytes).await?;
@@ -94,7 +94,8 @@ impl Sender {
         Ok(())
     }
 
-    /// Sends TLS's `close_notify` if the socket takes it at once, so that the client sees an orderly end.
+    /// Closes the write half. With TLS, it first sends `close_notify` if that is possible without blocking, so that
+    /// the client sees a clean shutdown.
     pub(super) fn close(self) {
         if let Writer::Tls(mut writer) = self.writer {
             let _ = futures::FutureExt::now_or_never(writer.shutdown());
@@ -142,7 +143,7 @@ async fn transfer(
     mut transfer: Transfer,
 ) -> Result<(), SendError> {
     while !transfer.is_over() {
-        // Wait for a slow reader here, so that it occupies no I/O thread.
+        // Wait here until the socket is writable, so that a slow client does not tie up an I/O thread.
         stream.async_io(Interest::WRITABLE, || is_writable(socket)).await?;
         let sent = transfer.go_on(socket).await;
         if sent.is_err() {
@@ -154,7 +155,8 @@ async fn transfer(
     Ok(())
 }
 
-/// Polls the socket, because Tokio's readiness does not reflect writes from the I/O threads.
+/// Returns `WouldBlock` unless the socket is writable. It calls `poll` directly, because Tokio's cached readiness
+/// does not reflect writes from the I/O threads.
 fn is_writable(socket: &OwnedFd) -> io::Result<()> {
     let mut sockets = [PollFd::new(socket, PollFlags::OUT)];
     match poll(&mut sockets, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }))? {

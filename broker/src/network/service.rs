@@ -49,7 +49,7 @@ pub struct RequestContext {
 /// An API and its supported versions.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Api {
-    /// The name of its request's type.
+    /// The name of the API's request type, such as `ProduceRequest`.
     pub request: &'static str,
     /// The API key.
     pub key: i16,
@@ -58,7 +58,7 @@ pub struct Api {
 }
 
 impl Api {
-    /// Its name in Kafka's documentation.
+    /// Returns the API's name as in Kafka's documentation, such as `Produce`.
     #[must_use]
     pub fn name(&self) -> &'static str {
         self.request.trim_end_matches("Request")
@@ -70,8 +70,8 @@ impl Api {
 pub enum Answer<T> {
     /// The response.
     Now(T),
-    /// The response follows later. Work that must stay in order, such as queuing an append, is done, so the
-    /// connection's next request may begin.
+    /// A future that yields the response. The handler has already done any order-sensitive work, such as queuing an
+    /// append, so the connection may start on its next request.
     Later(BoxFuture<'static, T>),
     /// No response is sent (`acks=0`).
     None,
@@ -89,7 +89,7 @@ impl<T> From<T> for Answer<T> {
 
 /// A response ready to be sent.
 pub enum Frame {
-    /// In memory.
+    /// A response that is entirely in memory.
     Whole(Bytes),
     /// A response whose records are sent directly from storage, without being copied into the frame.
     Spliced {
@@ -101,7 +101,7 @@ pub enum Frame {
 }
 
 impl Frame {
-    /// Its size on the wire.
+    /// Returns the frame's size on the wire.
     pub(super) fn size_bytes(&self) -> usize {
         match self {
             Self::Whole(bytes) => bytes.len(),
@@ -119,8 +119,8 @@ impl Frame {
         self.size_bytes() - in_files.map(|(_, records)| records.size_bytes()).sum::<usize>()
     }
 
-    /// Encodes a response to a request `R` that has a [placeholder](wire::splice) for each of `records` that
-    /// is not empty, in the same order.
+    /// Encodes a response whose records are sent directly from storage. `response` must contain one
+    /// [placeholder](wire::splice) for each non-empty item of `records`, in the same order.
     ///
     /// # Errors
     /// When the response cannot be encoded in the request's API version.
@@ -138,7 +138,7 @@ impl Frame {
 
 /// An encoded [`Answer`].
 pub enum Reply {
-    /// A frame.
+    /// A frame that is ready to be sent.
     Now(Result<Frame, CodecError>),
     /// A frame that is not ready yet.
     Later(BoxFuture<'static, Result<Frame, CodecError>>),
@@ -158,7 +158,7 @@ impl Reply {
         Self::encoded_by(answer, move |response| encode::<R>(&context, response))
     }
 
-    /// As [`new`](Self::new), and records the response's errors.
+    /// Like [`new`](Self::new), but also counts and logs the response's error codes in `errors`.
     pub(crate) fn recording<R: Request + 'static>(
         context: RequestContext,
         answer: Answer<R::Response>,
@@ -198,7 +198,7 @@ fn encode<R: Request + 'static>(
     encode_response::<R>(context.correlation_id, context.api_version, &response).map(Frame::Whole)
 }
 
-/// Serves requests: the broker's clients, or the controller's.
+/// The request handlers behind a listener. Both the broker and the controller implement this trait.
 pub trait Service: Send + Sync + 'static {
     /// The APIs that are served and advertised.
     const APIS: &[Api];
@@ -226,13 +226,12 @@ pub trait Service: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Reply, CodecError>> + Send;
 }
 
-/// Implements [`Service`] by a table: one line for each API, with its request type, the versions served and
-/// the module whose `handle(service: &Arc<Self>, context: &RequestContext, request)` returns the response or
-/// an [`Answer`]. The paths after the service are its [`permits`](Service::permits),
-/// [`left`](Service::left) and [`meter`](Service::meter).
-/// Each request type must have a [`Policy`](super::Policy) for the service, which runs
-/// before the handler. The service needs a field `request_errors`. A handler that encodes its response itself
-/// records the errors there.
+/// Implements [`Service`] from a table of APIs. Each row has a request type, the supported versions, and a module
+/// whose `handle(service: &Arc<Self>, context: &RequestContext, request)` returns the response or an [`Answer`]. The
+/// function paths after the service type implement [`permits`](Service::permits), [`left`](Service::left) and
+/// [`meter`](Service::meter). Each request type must implement [`Policy`](super::Policy), the authorization check
+/// that runs before the handler. The service must have a `request_errors` field. A handler that encodes its own
+/// response must record the response's errors in that field.
 macro_rules! apis {
     ($service:ty, $permits:path $(, $left:path, $meter:path)?: $($request:ident $min:literal..=$max:literal => $module:path,)*) => {
         $(const _: () = {

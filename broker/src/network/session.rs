@@ -19,7 +19,7 @@ use super::secure::Sasl;
 use super::service::{Api, Authentication, Principal};
 use crate::credentials::server_step;
 
-/// The APIs that a connection serves itself, on every listener.
+/// The SASL APIs. The connection layer handles them on every listener, without calling the service.
 pub const SASL_APIS: [Api; 2] = [
     Api {
         request: "SaslHandshakeRequest",
@@ -36,7 +36,8 @@ pub const SASL_APIS: [Api; 2] = [
 /// The result of a frame that the session handles itself.
 pub(super) enum Outcome {
     Respond(Bytes),
-    /// The connection is closed after the failure delay and the response, if there is one.
+    /// Authentication failed. After `connection.failed.authentication.delay.ms`, `response` is sent if there is one,
+    /// and the connection is closed.
     Fail {
         response: Option<Bytes>,
         reason: String,
@@ -45,7 +46,8 @@ pub(super) enum Outcome {
 
 enum Phase {
     AwaitingHandshake,
-    /// After SaslHandshake v0, tokens come as bare frames.
+    /// A SASL exchange is in progress. `is_bare` is set after SaslHandshake v0, whose tokens arrive without a Kafka
+    /// request header.
     Exchanging {
         exchange: Box<ServerExchange>,
         is_bare: bool,
@@ -60,7 +62,7 @@ pub(super) struct Session {
     pub(super) authentication: Authentication,
     sasl: Option<Arc<Sasl>>,
     phase: Phase,
-    /// The mechanism of the first authentication, which later ones must use too.
+    /// The mechanism of the first authentication. Reauthentication must use the same mechanism.
     mechanism: Option<Mechanism>,
     /// The time by which the first authentication must have finished.
     deadline: Option<Instant>,
@@ -84,12 +86,13 @@ impl Session {
         }
     }
 
-    /// The time left for the first authentication, if that is less than `limit`.
+    /// Returns `limit`, capped at the time left until the deadline for the first authentication.
     pub(super) fn max_wait(&self, limit: Duration) -> Duration {
         self.deadline.map_or(limit, |deadline| deadline.saturating_duration_since(Instant::now()).min(limit))
     }
 
-    /// Completes `grace` after the authentication deadline, unless the client has authenticated by then.
+    /// Returns a future that completes once the authentication deadline plus `grace` has passed, unless the client
+    /// has authenticated by then.
     pub(super) fn login_overdue(&self, grace: Duration) -> impl Future<Output = ()> + use<> {
         let deadline = self.deadline;
         let has_logged_in = Arc::clone(&self.has_logged_in);
@@ -123,7 +126,8 @@ impl Session {
         matches!(self.phase, Phase::Exchanging { is_bare: true, .. })
     }
 
-    /// Whether a request goes to the service. All others go to [`handle`](Self::handle).
+    /// Whether the authentication state allows passing a request with this API key to the service. If not, the
+    /// request must go to [`handle`](Self::handle).
     pub(super) fn passes(&self, api_key: i16) -> bool {
         match self.phase {
             Phase::AwaitingHandshake => api_key == ApiVersionsRequest::KEY,
@@ -135,7 +139,7 @@ impl Session {
         }
     }
 
-    /// Handles a SASL request or one sent before authentication. A raw SASL token has no header.
+    /// Handles a SASL request, or any request sent before authentication. `header` is `None` for a raw SASL token.
     pub(super) async fn handle(
         &mut self,
         header: Option<RequestHeader>,

@@ -12,7 +12,8 @@ use wire::request::RequestHeader;
 use super::request_errors::shortened;
 use super::service::Api;
 
-/// One connection's span for each API that it has used. They are reused, because creating one formats its fields.
+/// Caches a connection's tracing span for each API that it has used, to avoid formatting the span's fields for every
+/// request.
 pub(super) struct RequestSpans {
     peer: SocketAddr,
     apis: &'static [Api],

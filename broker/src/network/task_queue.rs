@@ -10,9 +10,9 @@ use tokio::sync::Notify;
 
 use super::admission::wait_until;
 
-/// A bounded queue between two futures of one task. The task must always poll the consumer after the producer,
-/// because neither `push` nor `close` wakes it. With a channel the task would wake itself, which costs another
-/// poll and wakes another of Tokio's worker threads.
+/// A bounded queue between two futures of one task. The task must always poll the popping future after the pushing
+/// one, because neither `push` nor `close` wakes it. With a channel the task would wake itself, which costs an extra
+/// poll and wakes another Tokio worker thread.
 pub(super) struct TaskQueue<T> {
     items: Mutex<VecDeque<T>>,
     capacity: usize,

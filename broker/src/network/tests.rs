@@ -273,7 +273,8 @@ async fn only_received_bytes_count_as_memory_and_short_requests_do_not_wait() {
     served.serving.await.unwrap();
 }
 
-/// Pipelines requests with large responses, reads none, and waits until the first response is counted.
+/// Pipelines requests that have large responses, without reading any response. Waits until the server has charged the
+/// first response to its memory limit.
 async fn pipeline_large(served: &Served, count: usize) -> TcpStream {
     let header = wire::request::RequestHeader {
         api_key: 3,

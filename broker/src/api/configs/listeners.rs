@@ -1,4 +1,4 @@
-//! The TLS and SASL keys in DescribeConfigs. No secret is returned, at any level.
+//! Describes the TLS and SASL configs in DescribeConfigs. Secret values are omitted, from synonyms as well.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::View;
 use crate::config::{Key, LISTENER, Setting, Source, is_sensitive, listener_key};
 
-/// The protocol's number of Kafka's type `PASSWORD`.
+/// The protocol's code for the config type `PASSWORD`.
 const PASSWORD: i8 = 9;
 
 impl View<'_> {

@@ -1,7 +1,7 @@
-//! Decides, without I/O, where the other controllers are dialled.
+//! Chooses the addresses at which to connect to the other controllers. This module does no I/O.
 //!
-//! The configuration comes first, because the addresses in the quorum's files may be outdated, or belong to the
-//! cluster that a backup was taken from.
+//! Configured addresses take precedence over those stored in the quorum's files. A stored address may be outdated or,
+//! after a backup is restored, may still point to the original cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,9 +51,9 @@ impl AddressBook {
 
     /// Whether to connect to `stored`, the address that the quorum's files have for controller `id`.
     ///
-    /// A bootstrap list that contains this controller's address is assumed to list the others too. A stored
-    /// address that is not in it is then dialled only if an operator added it, or every entry is known to
-    /// belong to another controller.
+    /// If the bootstrap list contains this controller's address, it is assumed to list all controllers. In that case,
+    /// a stored address missing from the list is used only if an operator added it, or if every entry in the list is
+    /// known to belong to a controller other than `id`.
     fn trusts(&self, id: BrokerId, stored: &str) -> bool {
         let is_another = |server: &String| self.owners.get(server).is_some_and(|owner| *owner != id);
         let is_unlisted = !self.bootstrap.contains(&self.own) || self.bootstrap.iter().all(is_another);
@@ -76,8 +76,8 @@ impl AddressBook {
         candidates
     }
 
-    /// The addresses to probe for the current holder of `id`, when a process at `claimed` claims it. The
-    /// first that responds is the holder.
+    /// Returns the addresses to probe, in order of trust, to find out which process is running as controller `id`.
+    /// `claimed` is the address of a connecting process that says it has this id.
     pub(super) fn witnesses(&mut self, id: BrokerId, stored: Option<&str>, claimed: &str) -> Vec<String> {
         let mut candidates = self.candidates(id, stored);
         if self.bootstrap.iter().any(|server| server == claimed) {
@@ -98,13 +98,13 @@ impl AddressBook {
         self.voters.values().chain(&self.bootstrap).any(|configured| configured == address)
     }
 
-    /// Every configured address, with its id where that is configured too.
+    /// Returns every configured address with its controller id. Bootstrap servers get [`BrokerId::NONE`].
     pub(super) fn all_configured(&self) -> Vec<(BrokerId, String)> {
         let servers = self.bootstrap.iter().map(|address| (BrokerId::NONE, address.clone()));
         self.voters.iter().map(|(id, address)| (*id, address.clone())).chain(servers).collect()
     }
 
-    /// Records that controller `id` has responded at `dialled`, and announces `address`.
+    /// Records that controller `id` responded on a connection to `dialled`, and that it advertises `address`.
     pub(super) fn reached(&mut self, dialled: &str, id: BrokerId, address: &str) {
         self.announce(id, address);
         self.note_owner(dialled, id);

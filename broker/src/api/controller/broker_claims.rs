@@ -7,8 +7,8 @@ use parking_lot::Mutex;
 use uuid::Uuid;
 use wire::ids::BrokerId;
 
-/// The longest time that a heartbeat may be in flight. One that arrives within this time of a duplicate
-/// registration does not prove that the registered broker is still running.
+/// The longest time that a heartbeat is assumed to be in flight. A heartbeat that arrives this soon after a duplicate
+/// registration may have been sent before it, and so does not prove that the registered broker is still running.
 const IN_FLIGHT_MAX: Duration = Duration::from_secs(1);
 /// A refused registration is forgotten if it is not retried within this time.
 const EXPIRY: Duration = Duration::from_secs(10);
@@ -51,7 +51,7 @@ impl BrokerClaims {
         }
     }
 
-    /// The ids that two running processes claim.
+    /// Returns the broker ids that two running processes are both trying to use.
     pub(super) fn conflicts(&self, now: Instant) -> BTreeSet<BrokerId> {
         let claims = self.0.lock();
         let current = claims.iter().filter(|(_, claim)| claim.is_conflict && now - claim.last < EXPIRY);

@@ -16,7 +16,7 @@ pub(crate) const FILE_BYTES: u64 = 4 << 20;
 pub(super) const AMPLE_BYTES: u64 = 20 * FILE_BYTES;
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// The space that this user may take on the filesystem of `path`; 0 if that is unknown.
+/// Returns the free bytes available to unprivileged users on the filesystem of `path`, or 0 if `statvfs` fails.
 pub(crate) fn free_bytes(path: &Path) -> u64 {
     rustix::fs::statvfs(path).map_or(0, |stat| stat.f_bavail.saturating_mul(stat.f_frsize))
 }

@@ -1,4 +1,4 @@
-//! Records the quorum's progress outside its own files.
+//! Records the last applied Raft index in a checkpoint file that is kept apart from the quorum's log and snapshots.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub(super) async fn maintain(member: Arc<Member>, checkpoint: Checkpoint) {
     }
 }
 
-/// Ends the effect of `--force-new-quorum` once the new quorum has committed its first records.
+/// Removes the marker file left by `--force-new-quorum` once the new quorum has committed its first records.
 pub(super) async fn finish_forced(member: Arc<Member>, directory: PathBuf) {
     let mut committed = member.log().committed();
     // Wait for `metadata.version`: the batch that sets it also sets the new quorum's first producer id.

@@ -25,7 +25,7 @@ const CONFLICT_EXPIRY: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Decision {
     Accepted,
-    /// Another process with that id may be running. The claimant tries again.
+    /// Another process with the same id may be running, so the connecting process must retry later.
     Undecided,
     /// Another running process has the same id and directory id.
     Duplicate,
@@ -44,7 +44,8 @@ enum Holder {
 /// Tracks the controller ids that connecting processes claim, to detect duplicates.
 #[derive(Debug, Default)]
 pub(super) struct ControllerClaims {
-    /// For each id whose holder is unresponsive, the latest claimant and the time of its first claim.
+    /// For each controller id whose current process is unresponsive: the incarnation id of the latest process to ask
+    /// for the id, and when it first asked.
     waiting: Mutex<BTreeMap<BrokerId, (Uuid, Instant)>>,
     /// When a second process last claimed each id.
     conflicts: Mutex<BTreeMap<BrokerId, Instant>>,
@@ -95,7 +96,7 @@ impl ControllerClaims {
         entry.1
     }
 
-    /// The ids that a second process has claimed lately.
+    /// Returns the controller ids that a duplicate process has tried to use within `CONFLICT_EXPIRY`.
     pub(super) fn conflicts(&self) -> Vec<BrokerId> {
         let mut conflicts = self.conflicts.lock();
         conflicts.retain(|_, at| at.elapsed() < CONFLICT_EXPIRY);
@@ -103,8 +104,8 @@ impl ControllerClaims {
     }
 }
 
-/// Finds the process that currently holds the claimant's id. Probes all addresses concurrently, and uses the most
-/// trusted address at which such a process is or may be running.
+/// Finds the process that is currently running with the node id of `claimant`. Probes all known addresses of that id
+/// concurrently, and returns the result from the most trusted address where the controller is or may be running.
 async fn find_holder(peers: &Peers, claimant: &Process, stored: Option<&Voter>) -> Holder {
     let probe = async |address: String| {
         let verdict = async { claim(&peers.connect(&address).await?, None).await };

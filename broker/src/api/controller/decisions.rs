@@ -1,4 +1,5 @@
-//! The requests that change the metadata. A function in the `metadata` crate decides each one.
+//! Handles the requests that change the metadata. For each request type, a function in the `metadata` crate generates
+//! the records and the response.
 
 use std::sync::Arc;
 
@@ -11,16 +12,16 @@ use wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 use super::{ControllerNode, not_controller};
 use crate::network::{Answer, RequestContext};
 
-/// A request that the active controller decides on.
+/// A request that the active controller handles by generating metadata records.
 pub(super) trait Decision: Request + Send + 'static {
-    /// Adds the request's records to the draft, and returns the response.
+    /// Adds the request's records to `draft`, the pending batch of metadata records, and returns the response.
     fn decide(self, draft: &mut Draft<'_>) -> Self::Response;
 
     /// The response of a controller that is not the active one.
     fn elsewhere(&self) -> Self::Response;
 
-    /// The response when leadership is lost before the records are committed. Without one the connection is
-    /// closed, because the outcome is unknown.
+    /// Returns the response to send if leadership is lost before the records are committed. The default, `None`,
+    /// closes the connection because the outcome is unknown.
     fn interrupted() -> Option<Self::Response> {
         None
     }
@@ -37,7 +38,7 @@ where
     handle_with(node, request, R::decide).await
 }
 
-/// As [`handle`], with `decide` in place of the request's own decision.
+/// Like [`handle`], but calls `decide` instead of [`Decision::decide`].
 pub(super) async fn handle_with<R: Decision>(
     node: &ControllerNode,
     request: R,

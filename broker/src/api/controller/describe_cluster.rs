@@ -1,4 +1,4 @@
-//! DescribeCluster: the controllers, for tools that ask one of them directly (KIP-919).
+//! DescribeCluster on a controller: lists the controllers for tools that connect to one directly (KIP-919).
 
 use std::sync::Arc;
 

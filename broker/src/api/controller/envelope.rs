@@ -72,7 +72,7 @@ async fn open(
     let frame = match reply {
         Reply::Now(frame) => frame,
         Reply::Later(frame) => frame.await,
-        // A handler gives no response only when this controller has lost its leadership.
+        // Report NOT_CONTROLLER, because a handler fails to respond only if this controller has lost leadership.
         Reply::None | Reply::Disconnect(_) => return Err(ResponseError::NotController),
     }
     .map_err(|_| ResponseError::UnknownServerError)?;
@@ -84,8 +84,8 @@ async fn open(
     }
 }
 
-/// Boxes the recursive call of the service, whose future would otherwise have no finite size and no provable
-/// `Send`.
+/// Calls the service and boxes its future. The call is recursive, so an unboxed future would have infinite size, and
+/// the compiler could not prove that it is `Send`.
 fn call<S: Service>(
     service: &Arc<S>,
     context: RequestContext,

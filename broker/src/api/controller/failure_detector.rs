@@ -19,8 +19,8 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// The timeout of a connection probe. A broker that has not refused the connection by then may be alive.
 const REFUSAL_MAX: Duration = Duration::from_millis(500);
 
-/// Fences brokers that have stopped fetching and refuse connections. One that hangs or is unreachable keeps
-/// its session until `broker.session.timeout.ms`.
+/// Fences brokers that have stopped fetching metadata and refuse connections. A broker that merely hangs or is
+/// unreachable keeps its session until `broker.session.timeout.ms` expires.
 pub(super) async fn watch(node: Arc<ControllerNode>) {
     let mut leadership = node.member.leadership();
     while leadership.wait_for(|leadership| leadership.active).await.is_ok() {

@@ -1,4 +1,4 @@
-//! Fetch: brokers follow the metadata log.
+//! Fetch on a controller: serves the metadata log to brokers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::describe_quorum::METADATA_TOPIC;
 use crate::network::{Answer, RequestContext};
 
 const METADATA_TOPIC_ID: uuid::Uuid = uuid::Uuid::from_u128(1);
-/// The longest time that a response is held back while there is nothing new.
+/// The longest time that a fetch waits for new records.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 pub(super) async fn handle(
@@ -66,7 +66,7 @@ fn is_metadata_log((topic, partition): &(&FetchTopic, &FetchPartition)) -> bool 
         && (topic.topic.is_empty() || *topic.topic == METADATA_TOPIC)
 }
 
-/// The leader's endpoint, for a client that contacted another controller.
+/// Returns the quorum leader's endpoint, so that a client that fetched from a standby controller can find the leader.
 fn endpoints(node: &ControllerNode, leadership: &Leadership) -> Vec<NodeEndpoint> {
     let endpoint = |(id, voter): &(BrokerId, metadata::quorum::Voter)| {
         let address = node.peers.current_address(*id, voter)?;
@@ -84,14 +84,14 @@ impl ControllerNode {
         let mut leadership = self.member.leadership();
         let known = (Offset(partition.fetch_offset), Offset(partition.high_watermark));
         let epoch = LeaderEpoch(partition.current_leader_epoch);
-        // An error means that the controller is stopping, which also ends the wait.
+        // Ignore errors from `wait_for`: they mean that the controller is stopping, so the wait should end anyway.
         let changed = async {
             tokio::select! {
                 _ = committed.wait_for(|log| log.end != known.0 || log.end > known.1) => {}
                 _ = leadership.wait_for(|now| !now.active || (epoch.0 >= 0 && now.epoch != epoch)) => {}
             }
         };
-        // A timeout is the normal outcome on an idle log.
+        // Ignore a timeout, which is the normal outcome on an idle log.
         let _ = tokio::time::timeout(wait, changed).await;
     }
 

@@ -1,7 +1,7 @@
 //! Keeps the quorum's files writable on a full copy-on-write filesystem, where even an overwrite needs space.
 //!
-//! On Btrfs, new files are marked to be overwritten in place. If an overwrite fails for lack of space, the
-//! log directories' ballast is released, and then a small reserve file.
+//! On Btrfs, copy-on-write is disabled for new files. If an overwrite fails for lack of space, the controller first
+//! frees the log directories' ballast (space reserved for a full disk), and then shrinks its own small reserve file.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind};

@@ -7,7 +7,7 @@ use metadata::quorum::{Member, StorageState, Voter};
 use super::ControllerNode;
 
 impl ControllerNode {
-    /// The reason why the controller is out of the quorum, if it is.
+    /// Returns an error with the reason if this controller is not taking part in the quorum.
     pub(crate) fn health(&self) -> Result<(), String> {
         self.conflict().map_or(Ok(()), Err)?;
         let reason = match self.member.storage_state() {
@@ -19,7 +19,8 @@ impl ControllerNode {
         Err(format!("the controller's metadata directory {reason}"))
     }
 
-    /// Describes the conflict, if this process has yielded its node id to another one.
+    /// Returns a message for the operator if this controller has left the quorum because another process has the same
+    /// node id.
     pub(crate) fn conflict(&self) -> Option<String> {
         (self.peers.is_withdrawn() || (self.peers.was_refused() && !self.member.has_leader())).then(|| {
             format!(

@@ -1,7 +1,8 @@
 //! The private API with which controllers identify themselves before they exchange Raft RPCs.
 //!
-//! A copy of a controller's disk has its node id and directory id, and could vote or lead in its name. So the
-//! receiver of a claim probes that controller's address, and rejects the claim if another process responds.
+//! A process started from a copy of a controller's disk has the same node id and directory id, so it could vote or
+//! lead in place of the original. To prevent that, the receiver of an Identify request probes the known address of
+//! the sender's node id, and rejects the sender if a different process responds there.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -25,11 +26,11 @@ const CLAIM_INTERVAL: Duration = Duration::from_secs(1);
 /// the original was unresponsive, notices when the original returns.
 const SETTLED_CLAIM_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A [`Claim`] in JSON.
+/// The body of an Identify request: a JSON-encoded [`Claim`] with the sender's identity.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct IdentifyRequest(Bytes);
 
-/// A [`Verdict`] in JSON.
+/// The body of an Identify response: a JSON-encoded [`Verdict`].
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct IdentifyResponse(Bytes);
 
@@ -40,7 +41,7 @@ impl Request for IdentifyRequest {
     type Response = IdentifyResponse;
 }
 
-/// A controller's process.
+/// The identity of a running controller process.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Process {
     pub(super) cluster_id: String,
@@ -68,7 +69,7 @@ impl Process {
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Claim {
-    /// Absent if the sender only asks who the receiver is.
+    /// The sender's identity, or `None` if the sender only wants to learn the receiver's identity.
     sender: Option<Process>,
 }
 

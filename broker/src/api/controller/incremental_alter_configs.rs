@@ -1,4 +1,4 @@
-//! IncrementalAlterConfigs of a controller, which also has log levels of its own.
+//! IncrementalAlterConfigs on a controller, including changes to the controller's own log levels.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! The controller listener's APIs, for brokers, other controllers and tools. The decisions are made in the
-//! `metadata` crate.
+//! The controller listener's APIs, for brokers, other controllers and tools. The logic that changes the metadata is
+//! in the `metadata` crate.
 
 mod acls;
 mod addresses;
@@ -119,7 +119,7 @@ apis! { ControllerNode, permits:
     UpdateRaftVoterRequest 0..=0 => voters::update,
 }
 
-/// Rejects no request up front: each is authorized after it is decoded.
+/// Always returns true, because the controller authorizes each request later, after decoding it.
 fn permits(_node: &ControllerNode, _context: &RequestContext) -> bool {
     true
 }
@@ -133,7 +133,7 @@ pub struct ControllerNode {
     has_dynamic_quorum: bool,
     quotas: Quotas,
     replica_key: ReplicaKey,
-    /// For connections to the other controllers.
+    /// Opens connections to the other controllers.
     connector: Connector,
     peers: Arc<Peers>,
     broker_claims: BrokerClaims,
@@ -144,7 +144,7 @@ pub struct ControllerNode {
     controller: Controller,
     images: Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>,
     authorization: Authorization,
-    /// The brokers that follow the metadata log from here.
+    /// The brokers that fetch the metadata log from this controller.
     observers: Mutex<BTreeMap<NodeId, Observer>>,
     contacts: Arc<Contacts>,
     pub(crate) request_errors: Arc<RequestErrors>,
@@ -154,7 +154,7 @@ pub struct ControllerNode {
 /// The settings of a controller.
 #[derive(Clone)]
 pub struct ControllerSettings {
-    /// The cluster that its directory was formatted for.
+    /// The cluster id that the controller's metadata directory was formatted with.
     pub cluster_id: String,
     /// The directory of the quorum's files.
     pub folder: PathBuf,
@@ -172,11 +172,12 @@ pub(crate) struct NodeServices {
     pub(crate) security: Option<Arc<NodeSecurity>>,
     pub(crate) release_ballast: Option<ReleaseBallast>,
     pub(crate) addresses: AddressBook,
-    /// The controller's directory and address in a static quorum, where [`ControllerSettings::own`] has none.
+    /// The controller's directory id and address in a static quorum, in which case [`ControllerSettings::own`] is
+    /// `None`.
     pub(crate) static_voter: Option<Voter>,
 }
 
-/// The properties are left out, because they hold passwords.
+/// Omits `properties` from the debug output, because it may contain passwords.
 impl std::fmt::Debug for ControllerSettings {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ControllerSettings")
@@ -189,7 +190,7 @@ impl std::fmt::Debug for ControllerSettings {
 }
 
 impl ControllerNode {
-    /// Starts the controller; it is served by a [`Listener`](crate::network::Listener).
+    /// Starts the controller. To serve requests, pass it to a [`Listener`](crate::network::Listener).
     ///
     /// # Errors
     /// When its log cannot be used.
@@ -250,7 +251,8 @@ impl ControllerNode {
         let rules = ConfigRules::new(config, settings.properties.clone());
         let images = Arc::new(member.newest_images().await);
 
-        // Errors can be ignored here: `CredentialStore::open` has already failed start-up if the file is damaged.
+        // Ignore read errors: if the bootstrap file were damaged, `CredentialStore::open` would already have failed
+        // start-up.
         let first_users = bootstrap::read(&metadata_dir(config)).unwrap_or_default();
         let first_levels = bootstrap::read_features(&metadata_dir(config)).unwrap_or_default();
         let first_records =
@@ -299,7 +301,8 @@ impl ControllerNode {
         let register = own_registration::register(Arc::clone(&node), incarnation, listener, own.clone());
         tokio::spawn(stop.clone().run_until_cancelled_owned(register));
         if let Some(mut own) = own {
-            // A static quorum accepts a voter with a new disk, so its directory id is not stored.
+            // Do not store the directory id in a static quorum, which accepts a voter even after its disk is
+            // replaced.
             if settings.own.is_none() {
                 own.directory = uuid::Uuid::nil();
             }
@@ -353,7 +356,7 @@ async fn guard(folder: Folder, disk: ReclaimingDisk) {
         let folder = folder.clone();
         let disk = disk.clone();
         let restore = move || folder.restore().inspect(|_| disk.fill_reserve());
-        // The task does not panic, so this fails only at shutdown.
+        // Stop on a join error: `restore` does not panic, so the runtime must be shutting down.
         let Ok(restored) = tokio::task::spawn_blocking(restore).await else { return };
         match &restored {
             Ok(restored) if !restored.is_empty() => {

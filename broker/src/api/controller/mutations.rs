@@ -1,4 +1,4 @@
-//! CreateTopics, CreatePartitions and DeleteTopics under the sender's `controller_mutation_rate` (KIP-599).
+//! Applies the `controller_mutation_rate` quota to CreateTopics, CreatePartitions and DeleteTopics (KIP-599).
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The responses of a controller that is not the active one. They make a client look for the active one.
+//! The error responses of a standby controller. They tell the client to retry on the active controller.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;

@@ -1,4 +1,5 @@
-//! Announces a controller's new address after a restart, since the others would keep dialling the old one.
+//! Announces a controller's new address after a restart. Otherwise the other controllers would keep connecting to its
+//! old address.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,8 +29,8 @@ pub(super) async fn announce(node: Arc<ControllerNode>, id: BrokerId, own: Voter
             // address.
             Some(state) if is_at(&state.voter) => {}
             Some(_) if node.member.update_voter(id, own.clone()).await.is_ok() => {}
-            // The leader cannot reach this controller yet and so may be unknown. Send the update to every
-            // voter.
+            // Send the update to every voter. This controller may not know who the leader is, because the leader
+            // cannot reach it yet.
             Some(_) => {
                 join_all(
                     others.iter().map(|other| timeout(RESPONSE_TIMEOUT, request_update(&node, &own, other))),

@@ -35,7 +35,7 @@ pub(super) struct Link {
 #[derive(Debug, Default)]
 struct Slot {
     link: Mutex<Option<Arc<Link>>>,
-    /// Held while it connects, so that only one attempt runs at a time.
+    /// Held while connecting, so that only one connection attempt runs at a time.
     connecting: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -128,8 +128,9 @@ impl Peers {
         self.slot(id, voter).link.lock().take();
     }
 
-    /// The address at which this controller reaches a voter, or is configured to. A stored address is not passed on
-    /// unchecked, because it may belong to the cluster that a backup was taken from.
+    /// Returns the address of the open connection to a voter, or else the voter's configured address. It does not
+    /// fall back to a peer's address in the quorum's files, which may point to the original cluster after a backup is
+    /// restored.
     pub(super) fn current_address(&self, id: BrokerId, voter: &Voter) -> Option<String> {
         if id.0 == self.own.id {
             return Some(if self.own.address.is_empty() {
@@ -175,9 +176,9 @@ impl Peers {
         Ok(Link { client, address, process: Some(receiver) })
     }
 
-    /// Stays out of the cluster at `address`, where another process has this controller's id. If `address` is not
-    /// configured, as after restoring a backup on other hosts, the controller keeps running with its configured
-    /// peers.
+    /// Drops all connections after the peer at `address` reports that another process has this controller's id. If
+    /// `address` is a configured peer, this controller leaves the quorum until it restarts. Otherwise, as after
+    /// restoring a backup on other hosts, it keeps running but connects only to configured addresses.
     fn give_way(&self, address: &str) {
         let mut addresses = self.addresses.lock();
         let is_news = if addresses.is_configured(address) {
@@ -215,7 +216,7 @@ impl Peers {
         self.addresses.lock().add(address_of(voter));
     }
 
-    /// The process to which this controller is connected under that id.
+    /// Returns the identity of controller `id`, if there is an open connection to it.
     pub(super) fn linked(&self, id: BrokerId, stored: Option<&Voter>) -> Option<Process> {
         self.slot(id, stored?).open_link()?.process.clone()
     }
@@ -237,8 +238,8 @@ impl Peers {
         }
     }
 
-    /// The voters whose configured and stored addresses differ, with both addresses. An alias at which the
-    /// voter responds does not count.
+    /// Returns the voters whose configured address differs from the one in the quorum's files, with both addresses. A
+    /// voter is omitted if the two addresses are known to be aliases of each other.
     pub(super) fn address_differences(&self, voters: &[VoterState]) -> Vec<(BrokerId, String, String)> {
         let difference = |VoterState { id, voter, .. }: &VoterState| {
             let stored = address_of(voter);

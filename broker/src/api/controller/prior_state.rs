@@ -1,4 +1,5 @@
-//! Evidence in a node's directories that its cluster is not new, which forbids bootstrapping a quorum.
+//! Looks in a node's directories for evidence that the cluster has run before. If it has, the node must not bootstrap
+//! a new quorum.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};

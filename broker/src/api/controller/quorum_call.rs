@@ -1,4 +1,4 @@
-//! The quorum's RPCs, as a private API in Kafka's framing.
+//! Carries Raft RPCs between controllers, as a private API over the Kafka wire protocol.
 
 use std::io;
 use std::sync::{Arc, Once};
@@ -26,7 +26,8 @@ pub(super) struct QuorumCallResponse(Bytes);
 opaque_message!(QuorumCallResponse: 0);
 
 impl Message for QuorumCallRequest {
-    /// API version `n` carries format version `n + 1`, so ApiVersions negotiates the format.
+    /// API version `n` carries version `n + 1` of the Raft RPC format, so that controllers can negotiate the format
+    /// with ApiVersions.
     const VERSIONS: VersionRange = VersionRange { min: 0, max: FORMAT_VERSION as i16 - 1 };
     const DEPRECATED_VERSIONS: Option<VersionRange> = None;
 }
@@ -92,7 +93,8 @@ impl Address {
 pub(super) struct ReplicaKey {
     id: BrokerId,
     own: Voter,
-    /// Rate-limits the warning, because a misdirected peer retries many times a second.
+    /// Ensures that the warning about an RPC meant for another controller is logged only once, because the sender
+    /// retries many times a second.
     complaint: Once,
 }
 

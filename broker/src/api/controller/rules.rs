@@ -1,4 +1,4 @@
-//! The controller's config rules: the table of keys and this node's static configuration.
+//! Validates config changes on the controller, using the config definitions and this node's static configuration.
 
 use kafka_protocol::ResponseError;
 use metadata::controller::{ApiError, EffectiveConfig, Rules};
@@ -27,7 +27,7 @@ pub(super) struct ConfigRules {
     topic_size: (i32, i16),
 }
 
-/// The properties are left out, because they hold passwords.
+/// Omits all fields from the debug output, because the configuration may contain passwords.
 impl std::fmt::Debug for ConfigRules {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ConfigRules").finish_non_exhaustive()

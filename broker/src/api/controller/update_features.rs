@@ -17,7 +17,7 @@ pub(super) async fn handle(
     let others = node.member.voters().into_iter().map(|state| state.id).filter(|id| *id != node.id);
     let others: Vec<_> = others.collect();
     match node.controller.decide(move |draft| update_features_of(draft, request, &others)).await {
-        // Version 2 has only the top-level error.
+        // Drop the per-feature results, because version 2 and later have only a top-level error.
         Ok(response) if context.api_version >= 2 => response.with_results(Vec::new()),
         Ok(response) => response,
         Err(_) => UpdateFeaturesResponse::default().with_error_code(ResponseError::NotController.code()),

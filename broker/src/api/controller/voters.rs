@@ -34,7 +34,7 @@ enum ChangeError {
     Membership(#[from] MembershipError),
 }
 
-/// The response's error and its text.
+/// Converts the result of a voter change to the response's error code and error message.
 fn outcome(changed: Result<(), ChangeError>) -> (i16, Option<StrBytes>) {
     use MembershipError::{Absent, Busy, Duplicate, Last, Needed, NotLeading, Unknown};
     let Err(error) = changed else { return (0, None) };

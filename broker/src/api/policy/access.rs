@@ -13,7 +13,7 @@ use wire::ids::{TopicId, TopicName};
 use super::authorization::Enforcer;
 use crate::network::{RequestContext, Screening};
 
-/// The limits of the audit log: lines for one request, and characters of a resource name.
+/// The maximum number of audit log lines per request. `NAME_CHARS_MAX` limits the length of a logged resource name.
 const AUDITED_MAX: u32 = 100;
 const NAME_CHARS_MAX: usize = 300;
 
@@ -44,12 +44,14 @@ impl Access {
         Self(Some(Arc::new(Subject { enforcer, image, is_decidable, context, denials })))
     }
 
-    /// False while the ACLs are loading, unless the sender is a super user. Everything is denied then.
+    /// Whether the request can be authorized yet. While the ACLs are loading, this is true only for super users, and
+    /// all other senders are denied.
     pub(super) fn is_decidable(&self) -> bool {
         self.0.as_ref().is_none_or(|subject| subject.is_decidable)
     }
 
-    /// The request's API version. Only for authorization checks, which run only if an authorizer is configured.
+    /// Returns the request's API version, or 0 if no authorizer is configured. Use it only in authorization checks,
+    /// which do not run without an authorizer.
     pub(crate) fn version(&self) -> i16 {
         self.0.as_ref().map_or(0, |subject| subject.context.api_version)
     }
@@ -59,7 +61,7 @@ impl Access {
         self.0.as_ref().map(|subject| &*subject.image)
     }
 
-    /// Decides on an operation that the client asked for, and logs a denial.
+    /// Returns whether the sender may perform `operation` on `resource`. A denial is written to the audit log.
     pub(crate) fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let Some(subject) = &self.0 else { return true };
         let decision = subject.decide(operation, resource);
@@ -73,7 +75,7 @@ impl Access {
         self.0.as_ref().is_none_or(|subject| subject.decide(operation, resource).is_allowed())
     }
 
-    /// Whether the operation is allowed on any topic, existing or not.
+    /// Whether the operation is allowed on at least one topic name, even if no topic with that name exists.
     pub(crate) fn allows_on_some_topic(&self, operation: Operation) -> bool {
         self.0.as_ref().is_none_or(|subject| {
             let authorizer = &subject.enforcer.index.read().authorizer;
@@ -88,7 +90,7 @@ impl Access {
             || self.allows(Operation::Create, Resource::topic(topic))
     }
 
-    /// Like [`allows`](Self::allows), with the error code of the resource's type.
+    /// Like [`allows`](Self::allows), but returns a denial as the authorization error for the resource's type.
     pub(crate) fn check(&self, operation: Operation, resource: Resource<'_>) -> Result<(), ResponseError> {
         self.allows(operation, resource).then_some(()).ok_or(match resource.kind {
             ResourceType::Topic => ResponseError::TopicAuthorizationFailed,
@@ -140,7 +142,7 @@ impl Access {
         allowed.fold(0, |bits, operation| bits | 1 << operation.code())
     }
 
-    /// The authorized operations on the cluster, which are hidden without Describe.
+    /// Returns the bit set of authorized operations on the cluster, or 0 if the sender lacks Describe permission.
     pub(crate) fn cluster_operations(&self) -> i32 {
         if self.allows(Operation::Describe, Resource::CLUSTER) {
             self.operations(Resource::CLUSTER)

@@ -1,4 +1,4 @@
-//! A node's authorizer, which follows the ACLs of the metadata image.
+//! A node's authorizer, which is kept in sync with the ACLs in the metadata image.
 
 use std::fmt;
 use std::sync::Arc;
@@ -86,7 +86,7 @@ impl Authorization {
         Access::new(Arc::clone(enforcer), enforcer.refresh(), is_loaded, context)
     }
 
-    /// Runs a request's policy, if an authorizer is configured.
+    /// Runs `policy`, the request's authorization check, if an authorizer is configured.
     pub(crate) fn screen<T>(
         &self,
         context: &RequestContext,

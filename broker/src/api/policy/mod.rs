@@ -1,7 +1,8 @@
-//! Authorization of requests: the parts that the broker's and the controller's policies share.
+//! The request authorization code that brokers and controllers share.
 //!
-//! A policy runs before its handler. It refuses the whole request, or removes the parts that are denied and
-//! adds their errors to the response. Without an authorizer no policy runs.
+//! Each request type has a policy: an authorization check that runs before the handler. A policy can reject the whole
+//! request, or remove the denied items and add their errors to the response. Policies run only if an authorizer is
+//! configured.
 
 mod access;
 mod authorization;

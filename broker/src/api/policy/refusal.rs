@@ -7,7 +7,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::network::Screening;
 
-/// A closure from an error to a default response with that top-level error code.
+/// Expands to a closure that takes an error and returns a default response with that top-level error code.
 macro_rules! with_error {
     ($response:ty) => {
         |error: kafka_protocol::ResponseError| {
@@ -19,7 +19,8 @@ macro_rules! with_error {
 }
 pub(in crate::api) use with_error;
 
-/// Returns from a policy with a refusal if `$check` fails. `$refusal` makes the response from the error.
+/// Returns early from an authorization check with an error response if `$check` fails. `$refusal` builds the response
+/// from the error.
 macro_rules! demand {
     ($check:expr, $refusal:expr) => {
         if let Err(error) = $check {
@@ -47,7 +48,7 @@ pub(in crate::api) fn message(error: ResponseError) -> Option<StrBytes> {
     }))
 }
 
-/// Removes the parts of a request that fail `check`, and returns their results.
+/// Removes the request items that fail `check`, and returns an error result for each removed item.
 pub(in crate::api) fn extract<P, R>(
     parts: &mut Vec<P>,
     check: impl Fn(&P) -> Result<(), ResponseError>,
@@ -70,7 +71,7 @@ pub(in crate::api) fn append<T: Send + 'static, R: Send + 'static>(
     }
 }
 
-/// The result of a partition that may not be fetched.
+/// Builds the error result for a partition that the client is not allowed to fetch.
 pub(in crate::api) fn refused_partition(index: i32, error: ResponseError) -> PartitionData {
     PartitionData::default().with_partition_index(index).with_error_code(error.code()).with_high_watermark(-1)
 }

@@ -1,4 +1,4 @@
-//! The permission to describe SCRAM users, on both listeners.
+//! Authorization of DescribeUserScramCredentials on brokers and controllers.
 
 use kafka_protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
 use security::acl::{Operation, Resource};

@@ -13,7 +13,7 @@ pub(in crate::cli) struct Style<'a> {
     pub(in crate::cli) is_for_script: bool,
 }
 
-/// A command of `plimsoll`.
+/// A `plimsoll` command line to suggest to the operator.
 #[derive(Clone, Debug)]
 pub(in crate::cli) struct Invocation {
     name: &'static str,
@@ -24,14 +24,15 @@ pub(in crate::cli) struct Invocation {
 }
 
 impl Invocation {
-    /// The words after `plimsoll`.
+    /// Returns the arguments that follow `plimsoll`. If `is_agreed` is set, adds `--yes` to a command that would
+    /// prompt.
     pub(in crate::cli) fn words(&self, is_agreed: bool) -> impl Iterator<Item = &str> {
         let connection = self.connection.iter().map(String::as_str);
         let yes = (self.asks && is_agreed).then_some("--yes");
         self.name.split(' ').chain(connection).chain(yes).chain(self.arguments.iter().map(String::as_str))
     }
 
-    /// The command for a shell.
+    /// Formats the full command line, quoted for a shell.
     pub(in crate::cli) fn line(&self, is_agreed: bool) -> String {
         self.words(is_agreed).fold("plimsoll".to_owned(), |line, word| format!("{line} {}", quote(word)))
     }

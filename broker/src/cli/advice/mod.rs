@@ -16,17 +16,17 @@ pub(super) use commands::{Invocation, Style};
 use output::DirectoryAdvice;
 pub(super) use output::{BrokerAdvice, Suggestion, heading};
 
-/// For a broker without disk watermarks, a directory is nearly full if its free space is below its size
-/// divided by this.
+/// On a broker without disk watermarks, a directory counts as nearly full if less than `1 / SCARCE` of it is free.
 const SCARCE: u64 = 10;
 
-/// The advice as text or JSON.
+/// Collects suggestions for freeing disk space on the broker, and formats them as text or JSON.
 pub(super) async fn advise(client: &Connection, json: bool) -> anyhow::Result<String> {
     let advice = gather(client, is_for_script(json), &[]).await?;
     Ok(if json { serde_json::to_string_pretty(&advice)? + "\n" } else { advice.to_string() })
 }
 
-/// Whether printed commands need `--yes`. They can ask for confirmation only at a terminal.
+/// Whether to add `--yes` to the suggested commands. It is added for JSON output and without a terminal, because a
+/// script cannot answer a confirmation prompt.
 pub(super) fn is_for_script(json: bool) -> bool {
     json || !is_interactive()
 }

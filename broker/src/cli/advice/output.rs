@@ -1,4 +1,4 @@
-//! The advice as text and as JSON.
+//! Formats the suggestions for freeing disk space as text or JSON.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ use crate::pressure::advice::groups::Unread;
 use crate::pressure::advice::{Action, Advice, Note, Remedy, Risk};
 use crate::pressure::report::{DirectoryPressure, InodePressure};
 
-/// The indentation of the lines below an option's size.
+/// The indentation of a suggestion's detail lines, which follow the line that shows how much space it frees.
 const INDENT: &str = "               ";
 
 #[derive(Serialize)]

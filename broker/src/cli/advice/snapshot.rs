@@ -78,8 +78,8 @@ pub(super) async fn take(
     Ok(snapshot)
 }
 
-/// Removes the target brokers to which `plimsoll hold` blocks reassignments, since the controller would refuse
-/// them.
+/// Removes a broker from the targets of replica moves if `plimsoll hold` blocks reassignments to it, because the
+/// controller would reject the move.
 fn remove_held_targets(snapshot: &mut Snapshot, holds: &Holds) {
     let source = snapshot.targets.source;
     let now = SystemTime::now();
@@ -91,7 +91,8 @@ pub(super) async fn within_timeout<T>(step: impl Future<Output = anyhow::Result<
     timeout(TIMEOUT, step).await.ok()?.ok()
 }
 
-/// The largest topics of each directory, and those with removed files or damage.
+/// Selects the topics to examine: the largest in each directory, and those that have deleted files or damaged
+/// records.
 fn topics(described: &[DescribeLogDirsResult], report: &Report, short: &[&Directory]) -> HashSet<String> {
     let detached = short.iter().flat_map(|directory| &directory.detached).map(|log| &log.partition);
     let partitions = detached.chain(report.damaged.iter().map(|damaged| &damaged.partition));

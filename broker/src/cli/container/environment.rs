@@ -1,4 +1,4 @@
-//! Turns the variables of the apache/kafka image into properties.
+//! Converts the environment variables of the apache/kafka container image to broker properties.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,8 +13,8 @@ pub(super) type Variables = BTreeMap<String, String>;
 
 /// The data directory of the container image.
 const VOLUME: &str = "/var/lib/kafka/data";
-/// The directories that the apache/kafka image uses without `log.dirs`. A volume that is mounted at one of
-/// them is meant for the data.
+/// The data directories that the apache/kafka image uses if `log.dirs` is unset. A volume mounted at either path is
+/// assumed to be the data volume.
 const KAFKA_DEFAULTS: [&str; 2] = ["/tmp/kraft-combined-logs", "/tmp/kafka-logs"];
 
 /// Prefixes, after `KAFKA_`, of the environment variables that configure the JVM or Log4j.
@@ -25,12 +25,14 @@ const NOT_PROPERTIES: [&str; 8] =
 const CLUSTER_KEYS: [&str; 4] =
     ["process.roles", "controller.quorum.voters", "controller.quorum.bootstrap.servers", "zookeeper.connect"];
 
-/// Keys that name a file in the secrets directory, each with the key that gets the file's path.
+/// Pairs of config keys. The first key names a file in the secrets directory, and the second is set to that file's
+/// path.
 const FILES: [(&str, &str); 2] = [
     ("ssl.keystore.filename", "ssl.keystore.location"),
     ("ssl.truststore.filename", "ssl.truststore.location"),
 ];
-/// Keys that name a file in the secrets directory, each with the key that is set to the file's content.
+/// Pairs of config keys. The first key names a file in the secrets directory, and the second is set to that file's
+/// content.
 const CREDENTIALS: [(&str, &str); 3] = [
     ("ssl.key.credentials", "ssl.key.password"),
     ("ssl.keystore.credentials", "ssl.keystore.password"),

@@ -1,4 +1,4 @@
-//! Refuses a container whose security or membership of a cluster is configured in a way that would be ignored.
+//! Refuses to start a container if its security or cluster membership settings would be silently ignored.
 
 use std::path::Path;
 
@@ -24,7 +24,7 @@ const BITNAMI_VARIABLES: [&str; 13] = [
     "KAFKA_TLS_TRUSTSTORE_FILE",
     "KAFKA_TLS_TYPE",
 ];
-/// The places where other images take a mounted configuration from.
+/// The paths from which other Kafka container images read a mounted server.properties.
 const OTHER_FILES: [&str; 3] = [
     "/bitnami/kafka/config/server.properties",
     "/opt/bitnami/kafka/config/server.properties",

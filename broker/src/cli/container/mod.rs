@@ -111,8 +111,9 @@ fn variables() -> anyhow::Result<Variables> {
     relevant.map(text).collect()
 }
 
-/// Returns whether all directories are unformatted, and the cluster id of the formatted ones. An empty or
-/// unreadable directory beside a formatted one may be an unmounted volume, so it is not formatted here.
+/// Returns whether all directories are unformatted, and the cluster id of the formatted ones. If any directory is
+/// formatted, the node does not count as new, because an empty or unreadable directory may just be an unmounted
+/// volume.
 fn survey(config: &BrokerConfig, cluster_id: Option<&str>) -> anyhow::Result<(bool, Option<String>)> {
     let mut is_new = true;
     let mut formatted_for = None;

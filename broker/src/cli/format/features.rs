@@ -15,7 +15,8 @@ const RELEASES: [&str; 33] = [
     "4.2-IV0", "4.2-IV1", "4.3-IV0", "4.4-IV0", "4.4-IV1", "4.4-IV2",
 ];
 
-/// Each feature level, with the `metadata.version` from which it is the default. Later rows win.
+/// The default feature levels. Each row has a feature, a level, and the first `metadata.version` at which that level
+/// is the default. Later rows override earlier ones.
 const DEFAULTS: [(&str, i16, i16); 6] = [
     ("group.version", 1, 22),
     ("transaction.version", 2, 24),

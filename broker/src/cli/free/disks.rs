@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::api::broker::log_dirs::LogDirsReportRequest;
 use crate::pressure::report::{PressureReport, PressureRequest};
 
-/// Names a log directory.
+/// Identifies a log directory by broker id and path.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize)]
 pub(super) struct Place {
     pub(super) broker: i32,
@@ -78,7 +78,8 @@ pub(super) async fn measure(admin: &Admin, failures: &mut Failures) -> anyhow::R
                 place: Place { broker: broker.0, path: directory.path },
                 state: directory.state,
                 total_bytes: directory.total_bytes,
-                // Take the free space from the same measurement as `has_room_to_return`.
+                // Prefer the free space in the disk pressure report, so that it is consistent with
+                // `has_room_to_return`, which comes from the same report.
                 usable_bytes: measured.map_or(directory.usable_bytes, |it| it.usable_bytes),
                 has_room_to_return: measured.is_some_and(|it| it.has_room_to_return),
                 is_full_without_logs: measured.is_some_and(|it| it.is_full_without_logs),

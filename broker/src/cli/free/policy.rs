@@ -8,15 +8,15 @@ use super::survey::{Choice, Gain, Survey};
 use crate::cli::advice::Invocation;
 use crate::pressure::advice::Risk;
 
-/// Unread records are deleted only if that frees at least this many bytes, all the bytes that the directory needs,
-/// or inodes that it lacks.
+/// The minimum gain that justifies deleting unread records. A smaller deletion is allowed only if it frees all the
+/// bytes that the directory needs, or frees inodes when the directory is short of them.
 const GAIN_BYTES_MIN: u64 = 1 << 20;
 
 pub(super) struct Policy {
     risk_max: Risk,
-    /// The bytes and inodes that each directory must still free to get below its high disk watermark. Used only if
-    /// no directory was full at the start. Based on estimates, because an online directory frees space only
-    /// minutes later.
+    /// The bytes and inodes that each directory must still free to get below its high disk watermark. The map is
+    /// empty if any directory was full at the start. It is updated from estimates rather than measurements, because
+    /// an online directory can take minutes to release deleted space.
     excess: HashMap<Place, (u64, u64)>,
     taken: Vec<Invocation>,
 }
@@ -93,7 +93,8 @@ mod tests {
         Place { broker, path: "/data".into() }
     }
 
-    /// Brokers 1 and 2, each 15 MiB past its disk watermark. Every option frees the same on both.
+    /// Builds a cluster state in which brokers 1 and 2 are each 15 MiB past their disk watermark. Every option frees
+    /// the same amount on both brokers.
     fn survey(states: [&str; 2]) -> Survey {
         let options = [
             (Risk::Lossless, "", Action::ReleaseHold, 0),

@@ -77,7 +77,8 @@ impl Run<'_> {
             }
 
             policy.note_taken(&choice);
-            // Stop after a failure, so that a destructive option does not replace a harmless one that failed.
+            // Stop if the command fails. Continuing could run a destructive command only because a harmless one
+            // failed.
             self.apply(choice).await?;
             self.look().await?;
         }
@@ -176,8 +177,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Waits for the saturated directories to come back online, if all now have enough space and none is blocked
-    /// by `plimsoll hold`.
+    /// Waits for the full directories to come back online. Returns at once if any of them still lacks space or is
+    /// blocked by `plimsoll hold`.
     async fn wait_for_return(&mut self) -> anyhow::Result<()> {
         let is_returning = |disk: &Disk| disk.has_room_to_return && !disk.is_return_held;
         if self.survey.full().next().is_none() || !self.survey.full().all(is_returning) {

@@ -35,7 +35,7 @@ pub(super) struct Choice {
     pub(super) directories: Vec<Gain>,
 }
 
-/// What a command frees in one directory.
+/// The space that a suggested command frees in one log directory.
 #[derive(Clone, Serialize)]
 pub(super) struct Gain {
     #[serde(flatten)]

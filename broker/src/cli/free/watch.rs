@@ -11,7 +11,7 @@ use super::survey::{Choice, Gain};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Free space must be stable for this long before it is trusted. Brokers measure it about once a second.
 const STEADY: Duration = Duration::from_secs(2);
-/// Smaller changes in free space are ignored: coordinator writes and checkpoints cause them.
+/// Changes in free space below this size are ignored, because routine coordinator writes and checkpoints cause them.
 const NOISE_BYTES: u64 = 64 << 10;
 /// The longest time that a broker waits before bringing a repeatedly full directory back online.
 const RETURN_DELAY_MAX: Duration = Duration::from_secs(60);
@@ -67,8 +67,8 @@ pub(super) async fn until_freed(
     }
 }
 
-/// Waits until all full directories are back online, or space has been lacking again for `timeout`. Returns false
-/// if neither happens in time.
+/// Waits for all full directories to come back online. Returns true once they have, or once some directory has again
+/// been short of space for `timeout`. Returns false if neither happens within `RETURN_DELAY_MAX` plus `timeout`.
 pub(super) async fn until_returned(admin: &Admin, timeout: Duration) -> anyhow::Result<bool> {
     let started = Instant::now();
     let mut progress = Progress::default();
@@ -76,7 +76,8 @@ pub(super) async fn until_returned(admin: &Admin, timeout: Duration) -> anyhow::
     while started.elapsed() < RETURN_DELAY_MAX.saturating_add(timeout) {
         let now = disks::measure(admin, &mut Failures::default()).await?;
         let full = now.iter().filter(|disk| disk.is_full()).count();
-        // Tolerate a brief lack of space: a directory appears full again while it rewrites its ballast file.
+        // Tolerate a brief lack of space. A directory appears full again while it recreates its ballast, the file
+        // that reserves space for recovering from a full disk.
         lacking_since = now.iter().any(Disk::lacks_room).then(|| lacking_since.unwrap_or_else(Instant::now));
         if full == 0 || lacking_since.is_some_and(|since| since.elapsed() >= timeout) {
             return Ok(true);

@@ -47,8 +47,8 @@ impl Transfer {
             finish_interrupted(quorum)?;
         }
         if node.directory.owner() == Some(target) {
-            // Let Kafka start again after an interrupted import, which leaves Kafka's metadata intact but blocks
-            // its start-up.
+            // Unblock Kafka's start-up. An interrupted import leaves Kafka's metadata intact, but prevents Kafka from
+            // starting.
             if target == Owner::Kafka && !self.dry_run {
                 admit_kafka(quorum).with_context(|| format!("cannot write {}", quorum.display()))?;
             }

@@ -1,4 +1,4 @@
-//! The connections to all brokers, and the requests that a rebuild sends.
+//! The broker connections and requests that `plimsoll rebuild-topics` uses.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -65,8 +65,8 @@ impl Brokers {
         result
     }
 
-    /// Creates the stray logs that are to be restored from remote storage, under the name `topic`. Returns both
-    /// the existing and the new stray logs.
+    /// Creates on the brokers those entries of `strays` that are to be restored from remote storage, as stray logs of
+    /// `topic`. Returns them together with the entries that already existed on disk.
     pub(super) async fn create_planned(
         &self,
         topic: &str,
@@ -88,7 +88,7 @@ impl Brokers {
         Ok(all)
     }
 
-    /// Asks each stray log's broker for the log's end, and returns the logs with that filled in.
+    /// Asks the brokers where each stray log ends, and returns the logs with their `end` field set.
     pub(super) async fn inspect(&self, strays: Vec<StrayLog>) -> anyhow::Result<Vec<StrayLog>> {
         let mut inspected = Vec::new();
         for StrayLog { broker, path, .. } in strays {
@@ -113,7 +113,7 @@ impl Brokers {
         Ok(())
     }
 
-    /// Waits until none of these logs is a stray any more.
+    /// Waits until the brokers no longer list any log in `adopted` as a stray log.
     pub(super) async fn wait_for_adoption(&self, adopted: &[StrayLog]) -> anyhow::Result<()> {
         let deadline = tokio::time::Instant::now() + ADOPTION_TIMEOUT;
         let is_pending =

@@ -71,7 +71,7 @@ impl Default for Options {
     }
 }
 
-/// The one topic that is rebuilt.
+/// Restricts `plimsoll rebuild-topics` or `--adopt-stray` to a single topic.
 pub(super) enum Selection {
     /// The topic that this stray log belongs to.
     Like(Box<StrayLog>),
@@ -193,8 +193,8 @@ async fn adopt(
     let name = options.new_name.as_deref().unwrap_or(name);
     let existing = describe(client, name).await?;
 
-    // When recovering logs under a new name, leave their remote segments with any existing topic that has the same
-    // topic id, because remote storage is keyed by topic id.
+    // When recovering logs under a new name, check whether an existing topic has their topic id. Remote storage is
+    // keyed by topic id, so that topic keeps the remote segments and only the local records are recovered.
     let owner = if options.new_name.is_some() { topic_with_id_of(client, &strays).await? } else { None };
     if let Some(owner) = &owner {
         println!("{name} gets the local records of these logs; their remote records stay with {owner}");
@@ -264,7 +264,8 @@ fn stored_id(strays: &[StrayLog]) -> anyhow::Result<Option<TopicId>> {
     Ok(ids.first().map(|id| id.parse()).transpose()?)
 }
 
-/// Checks that the strays replace no log of an existing topic, and returns its number of partitions.
+/// Checks that the stray logs can be added to the existing `topic` without replacing any of its logs. Returns the
+/// topic's partition count.
 fn check_existing(
     topic: &MetadataResponseTopic,
     topic_id: TopicId,

@@ -54,7 +54,8 @@ pub(super) fn from_store(
     Ok(planned)
 }
 
-/// Assigns the partitions from `first` on to the brokers that have their logs, the most complete log first.
+/// Builds the replica assignment of each partition numbered `first` or higher. The replicas are the brokers that have
+/// a log of the partition, with the most complete log first.
 pub(super) fn assignments(
     strays: &[StrayLog],
     first: i32,

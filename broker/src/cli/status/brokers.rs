@@ -15,7 +15,8 @@ use crate::api::broker::log_dirs::LogDirsReportRequest;
 use crate::cli::connection::Connection;
 use crate::pressure::report::PressureReport;
 
-/// Returns the broker's status and its replicas in saturated directories. The caller fills in partition counts.
+/// Returns the broker's status, and its replicas in saturated (full) log directories. The caller fills in the
+/// partition counts.
 pub(super) async fn describe(via: &Connection, listed: &DescribeClusterBroker) -> (Broker, Vec<Replica>) {
     let address = wire::address::join(&listed.host, listed.port.try_into().unwrap_or_default());
     let mut broker = Broker {

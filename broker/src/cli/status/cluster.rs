@@ -15,7 +15,7 @@ use super::{brokers, connect, in_time, now, partitions};
 use crate::cli::connection::{CommandConfig, Connection};
 use crate::cli::{describe, hold};
 
-/// A voter counts as not responding after this long.
+/// A voter is reported as unresponsive if the quorum leader has not heard from it for this long.
 const SILENCE_MAX_MS: i64 = 5000;
 
 /// Collects the cluster's status. Fails only if the broker at `address` cannot list the brokers or the partitions.
@@ -71,7 +71,8 @@ async fn quorum(config: &CommandConfig, address: &str) -> anyhow::Result<Quorum>
         Some(error) => bail!("no active controller responds ({error})"),
     }
     let log = log.context("the controller's response is empty")?;
-    // Use the leader's clock: its own entry reports its current time as the last fetch timestamp.
+    // Take the current time from the quorum leader's clock. The leader reports its current time as its own last fetch
+    // timestamp, so that is the latest timestamp in the response.
     let now_ms = log.current_voters.iter().map(|voter| voter.last_fetch_timestamp).max().unwrap_or_default();
     let voters = log.current_voters.iter().map(|voter| Voter {
         id: voter.replica_id.0,

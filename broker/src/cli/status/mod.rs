@@ -96,7 +96,7 @@ impl Status {
 }
 
 fn interval(text: &str) -> anyhow::Result<Duration> {
-    // As for watch(1), a number alone is in seconds.
+    // Interpret a number without a unit as seconds, as watch(1) does.
     let interval = match text.parse() {
         Ok(seconds) => Duration::try_from_secs_f64(seconds)?,
         Err(_) => humantime::parse_duration(text)?,

@@ -13,7 +13,7 @@ use super::report::{Partition, Partitions, Risk};
 /// The resource type of topics.
 const TOPIC: i8 = 2;
 
-/// Topic, partition and broker.
+/// Identifies a replica by topic name, partition index and broker id.
 pub(super) type Replica = (String, i32, i32);
 
 /// Every partition of the cluster that the user may describe.

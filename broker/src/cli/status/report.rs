@@ -53,7 +53,7 @@ pub(super) struct Broker {
     pub(super) replicas: usize,
     pub(super) damaged_replicas: usize,
     pub(super) directories: Vec<Directory>,
-    /// Absent without tiered storage.
+    /// The state of the broker's remote storage; `None` if tiered storage is disabled.
     pub(super) remote_storage: Option<RemoteStorageReport>,
     /// The problems that the broker reports for its coordinators, its node's controller and the active controller.
     pub(super) problems: Vec<String>,
@@ -153,7 +153,7 @@ impl Directory {
 }
 
 impl Partitions {
-    /// The number of partitions with each risk that occurs.
+    /// Counts the at-risk partitions by kind of risk, omitting kinds that no partition has.
     pub(super) fn counts(&self) -> impl Iterator<Item = (usize, Risk)> {
         self.at_risk
             .chunk_by(|a, b| a.risk == b.risk)

@@ -46,8 +46,8 @@ fn rows_per_table(tables: &[Table], room: usize) -> usize {
     (1..=longest.min(room)).rev().find(fits).unwrap_or(1)
 }
 
-/// Removes control characters, and shortens a long line in the middle, because its end distinguishes paths
-/// and partitions.
+/// Replaces control characters with `?`, and shortens the line to fit `columns`. It cuts from the middle, because
+/// paths and partition names often differ only at the end.
 fn fitted(line: &str, columns: usize) -> String {
     const END: usize = 14;
     let letters = Vec::from_iter(line.chars().map(|letter| if letter.is_control() { '?' } else { letter }));

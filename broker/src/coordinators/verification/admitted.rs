@@ -1,4 +1,5 @@
-//! The transactions that were verified for local partitions, and the ordering of their writes and markers.
+//! Caches which transactions have been verified for local partitions, and ensures that a transaction's writes reach
+//! the log before its marker.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +10,8 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 use wire::ids::{LeaderEpoch, ProducerId, TopicId, TopicPartition};
 
-/// The cache size above which idle transaction verifications are evicted. Those transactions are verified again.
+/// The cache size above which idle transaction verifications are evicted. An evicted transaction is verified again on
+/// its next write.
 const KNOWN_MAX: usize = 1 << 16;
 
 /// The verification state of a transaction in one partition.
@@ -23,10 +25,11 @@ pub enum VerificationState {
     Over,
 }
 
-/// A partition's topic id and leader epoch. After either changes, this broker may have missed a marker.
+/// A partition's topic id and leader epoch. A cached verification becomes stale when either changes, because this
+/// broker may have missed the transaction's marker.
 pub(super) type Leadership = Option<(TopicId, LeaderEpoch)>;
 
-/// One transaction in one partition.
+/// The cached verification of one transaction in one partition.
 #[derive(Debug)]
 struct Verification {
     leadership: Leadership,
@@ -43,8 +46,8 @@ pub type VerificationGuard = OwnedRwLockReadGuard<VerificationState>;
 pub(in crate::coordinators) struct Admitted(Mutex<BTreeMap<(TopicPartition, ProducerId, i16), Verification>>);
 
 impl Admitted {
-    /// Returns a transaction's entry, creating it if needed. Call this before asking the coordinator, or a
-    /// marker could arrive unnoticed between its response and the write.
+    /// Returns a transaction's verification state, creating it if needed. Call this before asking the coordinator.
+    /// Otherwise a marker that arrives between the coordinator's response and the write would go unnoticed.
     pub(super) fn entry(
         &self,
         partition: &TopicPartition,
@@ -80,8 +83,8 @@ impl Admitted {
     ) -> T {
         let is_in_use = |entry: &Verification| Arc::strong_count(&entry.state) > 1;
         let mut entries = self.0.lock();
-        // Evict idle entries only when the count is a multiple of `KNOWN_MAX`. A large request can keep more
-        // entries than that in use, and every insertion would then scan the whole map.
+        // Evict idle entries only when the count is a multiple of `KNOWN_MAX`. A large request can keep more than
+        // `KNOWN_MAX` entries in use, so a simple threshold would scan the whole map on every insertion.
         if entries.len() >= KNOWN_MAX && entries.len().is_multiple_of(KNOWN_MAX) {
             entries.retain(|_, entry| is_in_use(entry));
         }

@@ -1,7 +1,7 @@
 //! Verifies that a transaction may write to a partition (KIP-890).
 //!
-//! The coordinator must know every partition of a transaction. One that it does not know would get no marker,
-//! and the transaction would hang there forever.
+//! The coordinator must know every partition that a transaction writes to. Otherwise the partition would never get a
+//! commit or abort marker, and would be left with a hanging transaction.
 
 mod admitted;
 
@@ -89,9 +89,9 @@ impl Coordinators {
         verifications
     }
 
-    /// Records the base sequence of a batch that awaits verification, and returns the transaction's lowest in this
-    /// partition. This keeps a later batch from being appended before the retry of an earlier batch that failed
-    /// verification.
+    /// Records the base sequence of a batch that awaits verification, and returns the lowest base sequence seen for
+    /// this transaction and partition. The caller uses it to keep a later batch from overtaking the retry of a batch
+    /// that failed verification.
     pub(crate) fn note_sequence(&self, partition: &TopicPartition, producer: Producer, sequence: i32) -> i32 {
         self.admitted.note_sequence(partition, producer, self.leadership(partition), sequence)
     }

@@ -1,4 +1,4 @@
-//! The current security settings of one listener name. A connection keeps those that it began with.
+//! A listener's current security settings. A reload affects only new connections.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -67,7 +67,8 @@ impl ListenerSecurity {
         self.loaded.read().clone()
     }
 
-    /// The inputs of [`prepare`](Self::prepare). A failed load is retried when they change.
+    /// Returns the configs and file metadata that [`prepare`](Self::prepare) depends on. The caller compares them
+    /// over time, to retry a failed load as soon as they change.
     pub(super) async fn sources(
         &self,
         properties: &Properties,

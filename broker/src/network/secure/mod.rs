@@ -26,7 +26,7 @@ pub(crate) enum SecurityError {
     Interrupted(#[from] tokio::task::JoinError),
 }
 
-/// The ways in which a node uses a listener name.
+/// Describes how a node uses a listener: to accept connections, to connect to other nodes, or both.
 #[derive(Clone, Debug, Default)]
 struct Usage {
     name: String,

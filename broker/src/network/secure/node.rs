@@ -126,8 +126,8 @@ impl NodeSecurity {
         Connector::new(self.controller_names.first().and_then(|name| self.find(name)).unwrap_or_default())
     }
 
-    /// Validates this node's configs as they would be after a dynamic change, by loading them. It reads the
-    /// files that they name, so the sender must be authorized first.
+    /// Validates a dynamic config change by loading the resulting TLS and SASL settings. Authorize the request before
+    /// calling this, because it reads the files that the configs name.
     pub(crate) async fn check(&self, levels: &Levels) -> Result<(), ConfigError> {
         let config = levels.effective()?;
         let properties = security_properties(levels);

@@ -14,11 +14,11 @@ const MAX_REAUTH: &str = "connections.max.reauth.ms";
 
 #[derive(Default)]
 pub(in crate::network) struct Sasl {
-    /// The listener's SASL keys. A change calls for a reload.
+    /// The SASL configs that these settings were loaded from. The settings are reloaded when the configs change.
     pub(super) source: Properties,
-    /// Absent if the node does not serve the listener.
+    /// The SASL server; `None` if the node does not accept connections on this listener.
     pub(in crate::network) server: Option<Arc<SaslServer>>,
-    /// `None` if the node does not connect to this listener on other nodes.
+    /// The SASL client; `None` if the node does not connect to this listener on other nodes.
     pub(in crate::network) client: Option<SaslClient>,
     pub(in crate::network) message_bytes_max: usize,
     session_limits: Vec<(Mechanism, Duration)>,

@@ -11,11 +11,12 @@ use security::tls::{ClientAuth, MappingRules, STORE_LOCATIONS, Settings, TlsCont
 use super::Usage;
 use crate::config::{ConfigError, Properties, with_jvm_options};
 
-/// The `ssl.*` keys, the JVM options and the state of the files that they name. A change of either calls for a reload.
+/// The inputs of a listener's TLS settings: the `ssl.*` configs, the JVM options, and the metadata of the files that
+/// they name. The settings are reloaded when any input changes.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Source {
     settings: Settings,
-    /// Inode, size and change time.
+    /// The inode, size and change time of each file that the settings name, used to detect modifications.
     files: Vec<Option<(u64, u64, i64, i64)>>,
 }
 
@@ -43,7 +44,7 @@ pub(in crate::network) struct Tls {
     pub(super) source: Source,
     pub(super) context: TlsContext,
     client_auth: ClientAuth,
-    /// Absent if the node does not serve the listener.
+    /// The TLS server config; `None` if the node does not accept connections on this listener.
     pub(in crate::network) server: Option<Arc<ServerConfig>>,
     pub(in crate::network) client: Arc<ClientConfig>,
     pub(in crate::network) rules: MappingRules,
@@ -93,7 +94,8 @@ impl Tls {
         let previous =
             previous.filter(|previous| usage.connects_to_itself || trusts_itself(previous).is_ok());
         match trusts_itself(self) {
-            // Only warn, because a quorum's only controller connects to no peer and needs no trust store.
+            // Warn instead of failing, because the controller of a single-voter quorum connects to no peer and needs
+            // no trust store.
             Err(error) if !usage.connects_to_itself && previous.is_none() => {
                 tracing::warn!(listener = usage.name, %error, "other controllers may be unable to connect");
             }

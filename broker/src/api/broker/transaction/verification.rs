@@ -12,12 +12,12 @@ use wire::ids::TopicPartition;
 use crate::api::broker::Broker;
 use crate::coordinators::{VerificationGuard, VerificationRequest};
 
-/// The first version with the error TRANSACTION_ABORTABLE.
+/// The first Produce version that supports the error TRANSACTION_ABORTABLE.
 const ABORTABLE: i16 = 11;
-/// The first version in which the broker adds the partitions to the transaction.
+/// The first Produce version in which the broker, rather than the client, adds partitions to the transaction.
 const ADDS_ITSELF: i16 = 12;
 
-/// The permission to write to a partition in a transaction.
+/// Proof that a partition is part of the producer's transaction, so that the producer may write to it.
 #[derive(Clone, Debug)]
 pub(in crate::api::broker) struct Verified {
     /// The highest base sequence that a producer without state in the log may start with.
@@ -75,7 +75,7 @@ const fn for_producer(error: ResponseError, version: i16) -> ResponseError {
     }
 }
 
-/// The message for an error of [`verify`].
+/// Returns the client-facing message for an error from [`verify`].
 pub(in crate::api::broker) const fn explain(error: ResponseError) -> &'static str {
     match error {
         ResponseError::NotEnoughReplicas => "the transaction coordinator cannot verify the partition now",

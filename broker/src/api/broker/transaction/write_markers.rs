@@ -26,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The first transaction version whose markers carry the producer's next epoch (KIP-890).
 const EPOCH_PER_TRANSACTION: i8 = 2;
 
-/// The end of a transaction.
+/// A commit or abort marker to write, and the producer whose transaction it ends.
 #[derive(Clone, Copy)]
 struct End {
     producer: Producer,

@@ -1,4 +1,4 @@
-//! DeleteAcls. Each filter reports all the ACLs that it selects, also those that another filter selects.
+//! DeleteAcls. Each filter's result lists every ACL that the filter matches, even if another filter also matches it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

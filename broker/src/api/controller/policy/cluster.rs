@@ -1,4 +1,5 @@
-//! Authorization of requests that need one operation on the cluster and have an API-specific error response.
+//! Authorization of requests that need a single ACL permission on the cluster resource and have an API-specific error
+//! response.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_partition_reassignments_response::{
@@ -41,7 +42,8 @@ fn screen_controller<R>(access: &Access) -> Screening<R> {
 
 impl ControllerPolicy for FetchRequest {
     fn screen(&mut self, access: &Access) -> Screening<FetchResponse> {
-        /// From this version on, a failed request has only the top-level error.
+        /// The first Fetch version in which a denied request gets only a top-level error, without per-partition
+        /// errors.
         const TOPIC_ID_VERSION: i16 = 13;
         access.require(ClusterAction, Resource::CLUSTER, |error| {
             let response = if access.version() < TOPIC_ID_VERSION {
@@ -54,7 +56,8 @@ impl ControllerPolicy for FetchRequest {
     }
 }
 
-/// Requires ClusterAction for a heartbeat, including the reports on the broker's logs that it carries.
+/// Requires ClusterAction for a heartbeat. The check also covers the reports about the broker's logs that are sent
+/// with the heartbeat.
 impl ControllerPolicy for BrokerHeartbeat {
     fn screen(&mut self, access: &Access) -> Screening<BrokerHeartbeatReply> {
         let refusal = with_error!(BrokerHeartbeatResponse);
@@ -90,7 +93,7 @@ impl ControllerPolicy for ElectLeadersRequest {
                     .with_topic(topic.topic.clone())
                     .with_partition_result(partitions.collect())
             });
-            // Version 0 has no top-level error.
+            // Leave the top-level error code at 0 in version 0, which does not have the field.
             let error_code = if access.version() > 0 { error.code() } else { 0 };
             ElectLeadersResponse::default()
                 .with_error_code(error_code)

@@ -64,8 +64,8 @@ macro_rules! by_handler {
     )*};
 }
 
-/// Implements `ControllerPolicy` for requests that need one operation on the cluster, and whose responses have a
-/// top-level error code.
+/// Implements `ControllerPolicy` for requests that need a single ACL permission on the cluster resource, and whose
+/// responses have a top-level error code.
 macro_rules! on_cluster {
     ($($request:ty: $operation:ident,)*) => {$(
         impl ControllerPolicy for $request {
