@@ -1,6 +1,7 @@
 //! An admin client for Kafka's public APIs, and the commands that use it.
 
-// The print macros of `anstream` ignore a closed pipe, so a command finishes its work and keeps its exit code.
+// Use the print macros from `anstream`, which do not panic on a closed pipe. A command whose output is closed can
+// then still finish its work and exit with the right code.
 #[macro_use(eprint, eprintln, print, println)]
 extern crate anstream;
 

@@ -16,7 +16,7 @@ use crate::Growth::{Constant, Linear};
 use crate::metadata::create_topics;
 use crate::node::{Node, name, repeat, until};
 
-/// The number of the group that all benchmark members join.
+/// The numeric suffix of the name of the group that all benchmark members join.
 const GROUP: usize = 1;
 const TIMEOUT_MS: i32 = 300_000;
 

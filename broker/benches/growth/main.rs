@@ -1,6 +1,7 @@
 //! Measures a node's CPU time per operation at sizes N and 10 N, to expose operations that scan unrelated state.
 //!
-//! Arguments select dimensions by name. `PLIMSOLL` names another binary to measure.
+//! Pass benchmark names as arguments to run only those benchmarks. Set the `PLIMSOLL` environment variable to measure
+//! a different broker binary.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a benchmark fails by panicking")]
 
 mod groups;
@@ -17,7 +18,7 @@ use node::Node;
 
 const ROUNDS: usize = 3;
 
-/// The expected growth of a job's cost with the size.
+/// How an operation's CPU cost is expected to grow with the amount of state, such as the number of topics.
 #[derive(Clone, Copy)]
 enum Growth {
     Constant,

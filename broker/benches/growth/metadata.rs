@@ -18,7 +18,7 @@ const TOPIC_RESOURCE: i8 = 2;
 const LITERAL: i8 = 3;
 const ALL_OPERATIONS: i8 = 2;
 const ALLOW: i8 = 3;
-/// The topics or ACLs in one request.
+/// The number of topics or ACLs to create per request.
 const CHUNK: usize = 1000;
 
 fn chunk(number: usize) -> Range<usize> {

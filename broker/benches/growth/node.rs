@@ -1,4 +1,4 @@
-//! A single-node cluster in a process of its own, and its CPU time.
+//! Runs a single-node cluster in a child process, and measures that process's CPU time.
 
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, se
 use tempfile::TempDir;
 use wire::client::Client;
 
-/// The number of runs of a job whose cost should be constant.
+/// How many times a constant-cost operation is repeated to measure its mean CPU time.
 pub(crate) const REPEATS: usize = 200;
 
 const SETTINGS: [&str; 8] = [
@@ -134,7 +134,7 @@ pub(crate) async fn repeat(count: usize, mut job: impl AsyncFnMut(usize)) {
     }
 }
 
-/// A numbered name, as any of the protocol's string types.
+/// Returns `name-{number}`, converted to whichever protocol string type the caller needs.
 pub(crate) fn name<T: From<StrBytes>>(number: usize) -> T {
     StrBytes::from_string(format!("name-{number}")).into()
 }

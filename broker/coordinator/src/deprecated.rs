@@ -1,7 +1,9 @@
-//! Released names that have been replaced. Each submodule is re-exported by the module of the same name.
+//! Deprecated aliases for public items that were renamed after a release. Each submodule is re-exported by the
+//! crate's module of the same name.
 //!
-//! Enums and traits stay re-exports, although rustc gives no deprecation warning for those: a type alias
-//! would break `use Verdict::*`, and cannot name a trait.
+//! Renamed enums and traits are re-exported under their old names instead of aliased, even though rustc gives no
+//! deprecation warning for a re-export. A type alias would break imports such as `use Verdict::*`, and cannot refer
+//! to a trait.
 
 use crate::group::{Groups, PersisterRequest};
 

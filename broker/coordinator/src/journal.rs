@@ -1,4 +1,5 @@
-//! The records that a state machine wants appended, and the actions that follow their commit.
+//! The interface between a coordinator state machine and the broker: the records to append to the log, and the
+//! actions to run once they are committed.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
@@ -30,7 +31,7 @@ impl<T> Reply<T> {
     }
 }
 
-/// The idempotent producer in whose transaction records are written.
+/// The id and epoch of a transactional producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Producer {
     /// `producer.id`
@@ -64,7 +65,7 @@ pub enum Content {
     },
 }
 
-/// One batch to append, and the action that waits for it.
+/// A batch to append to the log, and the action to run when the append completes.
 #[derive(Debug)]
 pub struct Entry<T> {
     /// The batch.
@@ -78,7 +79,7 @@ pub struct Entry<T> {
 /// The broker replays the log into it once. It then appends the entries from [`Self::take_entries`] in order,
 /// and reports each outcome to [`Self::appended`] in the same order.
 pub trait CoordinatorShard: Send + 'static {
-    /// The action that waits for an append.
+    /// The follow-up action attached to each entry, which is passed to [`Self::appended`] when the append completes.
     type Then: Send;
 
     /// Applies the record at offset `at`. `producer` is set if it is transactional.
@@ -87,7 +88,7 @@ pub trait CoordinatorShard: Send + 'static {
     /// Applies a transaction marker, which commits or aborts the producer's records.
     fn end_transaction(&mut self, producer: ProducerId, committed: bool);
 
-    /// The whole log has been replayed.
+    /// Called once after the whole log has been replayed.
     fn loaded(&mut self, now: Millis);
 
     /// Sets how far the wall clock is ahead of the caller's monotonic clock. Stored timestamps use the wall
@@ -97,7 +98,7 @@ pub trait CoordinatorShard: Send + 'static {
     /// Fires the timers that are due.
     fn tick(&mut self, now: Millis);
 
-    /// When [`Self::tick`] has something to do.
+    /// Returns the time at which [`Self::tick`] must next be called, if any timer is set.
     fn deadline(&self) -> Option<Millis>;
 
     /// Takes the entries queued since the last call.
@@ -106,8 +107,8 @@ pub trait CoordinatorShard: Send + 'static {
     /// Handles the outcome of an append.
     fn appended(&mut self, then: Self::Then, appended: Appended, now: Millis);
 
-    /// Whether the broker has work other than appends: persister requests, transaction markers or log
-    /// pruning.
+    /// Whether the state machine has queued work for the broker other than log appends: sending persister requests,
+    /// writing transaction markers or pruning the log.
     fn has_errands(&self) -> bool;
 
     /// Whether committing the entry with this action lets the broker free disk space. A nearly full disk still

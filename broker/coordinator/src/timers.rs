@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::journal::Millis;
 
-/// One timer per key. A postponed deadline needs no update: the timer fires early and is then set again.
+/// A set of timers with at most one per key. Timers are only ever moved earlier. If a deadline is postponed, the
+/// timer still fires at the old time, and the caller sets it again.
 #[derive(Debug)]
 pub(crate) struct Timers<K> {
     by_time: BTreeSet<(Millis, K)>,

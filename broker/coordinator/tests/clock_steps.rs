@@ -1,4 +1,5 @@
-//! The wall clock is stepped while a coordinator runs: timeouts ignore that, and stored times follow it.
+//! Tests jumps of the wall clock while a coordinator runs. Timeouts must be unaffected, and persisted timestamps must
+//! use the new time.
 
 use std::sync::Arc;
 

@@ -26,7 +26,7 @@ enum Event {
     Wait(Millis),
     /// A topic gets another partition, or is created.
     Grow(usize),
-    /// Another broker takes over.
+    /// The group coordinator fails over to another broker.
     Failover,
 }
 

@@ -69,7 +69,8 @@ struct RecordModel {
     deliveries: usize,
     /// An Accept or Reject of the record has succeeded.
     is_final: bool,
-    /// The record was deleted, or an acknowledgement has an unknown outcome.
+    /// Whether the model allows the record never to be delivered again, because it was deleted or its acknowledgement
+    /// has an unknown outcome.
     may_be_final: bool,
 }
 
@@ -81,7 +82,7 @@ struct PendingAck {
 
 struct World {
     now: Millis,
-    /// Each batch from its first to its last offset.
+    /// The first and last offset of each batch in the log.
     batches: Vec<(i64, i64)>,
     start: i64,
     models: BTreeMap<i64, RecordModel>,
@@ -155,7 +156,7 @@ impl World {
         let upto = Offset(found.last().expect("the log goes on").1 + 1);
         let found: Vec<_> = found.iter().map(|(first, last)| (Offset(*first), Offset(*last))).collect();
         let size = AcquireSize { records_max, is_limit_strict, portion: 4 };
-        // The member does not acknowledge records whose locks have expired.
+        // Forget the records whose locks have expired, so that the member does not acknowledge them later.
         self.held[member].retain(|(_, until)| *until > self.now);
         let acquired = self.deliveries.acquire(&name(member), (from, upto), &found, size, self.now);
         let count: i64 = acquired.iter().map(|got| got.last.0 - got.first.0 + 1).sum();

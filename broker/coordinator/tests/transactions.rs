@@ -285,7 +285,8 @@ fn after(error: ResponseError, otherwise: Phase) -> Phase {
         | ResponseError::InvalidProducerIdMapping
         | ResponseError::InvalidTxnState
         | ResponseError::TransactionAbortable => Phase::Fenced,
-        // Clients retry this, although `is_retriable` is false for it.
+        // Treat `CONCURRENT_TRANSACTIONS` as retriable, as real clients do, even though `is_retriable` returns
+        // `false` for it.
         ResponseError::ConcurrentTransactions => otherwise,
         error if error.is_retriable() => otherwise,
         error => panic!("unexpected: {error}"),
@@ -300,7 +301,7 @@ enum Event {
     Append(bool),
     Mark,
     Wait(Millis),
-    /// Another broker takes over, whose clock differs by this much.
+    /// The coordinator fails over to a broker whose clock differs by the given number of milliseconds.
     Failover(Millis),
 }
 

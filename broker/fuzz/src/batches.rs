@@ -1,4 +1,4 @@
-//! Record batches in every codec, and messages of magic 0 and 1.
+//! Fuzzes the parsing of record batches with every compression codec, and of legacy messages (magic 0 and 1).
 
 use bytes::Bytes;
 use wire::batch::{Batch, BatchBuilder, Compression, Header, Marker, Record, legacy};

@@ -25,7 +25,7 @@ const CONTENTS: [&str; 6] = [
     "7\n",
 ];
 
-/// A valid content of each file.
+/// Returns the seed inputs: one valid example of each file.
 pub fn seeds() -> Vec<Vec<u8>> {
     let written = (0..).zip(CONTENTS).map(|(choice, content)| [&[choice], content.as_bytes()].concat());
     written.chain(log_directory::seeds(&NAMES)).collect()

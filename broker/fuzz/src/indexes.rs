@@ -12,7 +12,7 @@ const NAMES: [&str; 6] = [
     "t-0/00000000000000000007.txnindex",
 ];
 
-/// The indexes of a closed segment and of the active one.
+/// Returns the seed inputs: the index files of a closed segment and of the active segment.
 pub fn seeds() -> Vec<Vec<u8>> {
     let seeds = log_directory::seeds(&NAMES);
     assert_eq!(seeds.len(), NAMES.len());

@@ -1,4 +1,5 @@
-//! A small log directory in which the storage targets replace one file.
+//! A small, valid log directory for the storage fuzz targets. Each run replaces one of its files with the fuzzer's
+//! input.
 
 use std::collections::BTreeMap;
 use std::fs;

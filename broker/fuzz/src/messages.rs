@@ -13,7 +13,7 @@ use wire::request::{RequestHeader, count_elements, decode, decode_response, enco
 
 const RECORDED: &str = include_str!("../../wire/tests/kafka_messages/recorded.txt");
 
-/// What the Java client writes for every version of every message.
+/// Returns the seed inputs: every version of every message, as encoded by Kafka's Java client.
 pub fn seeds() -> Vec<Vec<u8>> {
     let versions = |line: &str| {
         let fields: Vec<_> = line.split(' ').collect();
@@ -32,7 +32,8 @@ pub fn run(input: &[u8]) {
     let is_request = is_request & 1 == 1;
     let version = i16::from(*version);
     let frame = Bytes::copy_from_slice(frame);
-    // The broker's own definitions take the place of kafka-protocol's.
+    // These imports shadow the `kafka-protocol` types of the same name, so that the broker's own message definitions
+    // are fuzzed.
     use wire::messages::streams::*;
     use wire::messages::*;
     macro_rules! dispatch {

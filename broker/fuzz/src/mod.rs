@@ -1,5 +1,5 @@
-//! The fuzz targets. Each has `seeds`, which are valid inputs, and `run`, which panics on a fault. The
-//! broker's test `fuzz` includes this module too.
+//! The fuzz targets. Each module has a `seeds` function that returns valid inputs, and a `run` function that panics
+//! if an input exposes a bug. The broker's `fuzz` test also includes this module.
 
 pub mod batches;
 pub mod checkpoints;
@@ -27,7 +27,7 @@ pub fn write_corpus(target: &str, seeds: Vec<Vec<u8>>) {
     }
 }
 
-/// A directory in memory if there is one, where a sync takes no time.
+/// Creates a temporary directory, in `/dev/shm` if possible so that fsync is fast.
 fn scratch() -> TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }

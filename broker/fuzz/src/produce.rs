@@ -15,14 +15,15 @@ const CONFIGS: [(&str, &str); 5] = [
     ("message.timestamp.type", "LogAppendTime"),
 ];
 
-/// The seeds of [`batches`], with each config.
+/// Returns the seed inputs: every seed of [`batches`], combined with every topic config.
 pub fn seeds() -> Vec<Vec<u8>> {
     let with_configs =
         |seed: Vec<u8>| (0..CONFIGS.len() as u8).map(move |config| [&[config], &seed[..]].concat());
     batches::seeds().into_iter().flat_map(with_configs).collect()
 }
 
-/// A batch that is accepted must read back with consecutive offsets and its largest timestamp.
+/// Appends the input as a batch. If the log accepts it, checks that it reads back with consecutive offsets and the
+/// correct max timestamp.
 pub fn run(input: &[u8]) {
     let Some(((key, value), input)) = super::choose(&CONFIGS, input) else { return };
     let scratch = super::scratch();

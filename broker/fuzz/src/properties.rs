@@ -1,4 +1,4 @@
-//! Properties files, and the values of broker, topic and group configs in them.
+//! Fuzzes the parsing of properties files, and of the broker, topic and group config values in them.
 
 use broker::config::{BrokerConfig, NodeConfig, check_group};
 use storage::LogConfig;

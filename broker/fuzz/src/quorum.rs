@@ -15,7 +15,7 @@ const NAMES: [&str; 7] =
 const SEALED: usize = 3;
 const HEADER_BYTES: usize = 4096;
 
-/// A valid content of each file, and a vote request.
+/// Returns the seed inputs: one valid example of each file, and a vote request.
 pub fn seeds() -> Vec<Vec<u8>> {
     let scratch = super::scratch();
     let voter =

@@ -18,7 +18,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// A record that decodes must survive encoding and decoding again.
+/// Checks that any record that decodes successfully survives an encode and decode round trip.
 pub fn run(input: &[u8]) {
     let split = input.split_first().and_then(|(length, rest)| rest.split_at_checked(usize::from(*length)));
     let Some((key, value)) = split else { return };

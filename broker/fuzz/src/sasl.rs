@@ -1,4 +1,4 @@
-//! SASL messages from clients, JAAS text, and Kerberos name rules.
+//! Fuzzes the parsing of client SASL messages, JAAS configs and Kerberos name rules.
 
 use std::sync::{Arc, LazyLock};
 
@@ -53,7 +53,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     seeds.map(Vec::from).into()
 }
 
-/// No input may cause a panic, or log in.
+/// Checks that the input neither causes a panic nor authenticates successfully.
 pub fn run(input: &[u8]) {
     for mechanism in SERVER.mechanisms() {
         let mut exchange = SERVER.begin(mechanism.name()).unwrap();

@@ -11,7 +11,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
     log_directory::seeds(&NAMES)
 }
 
-/// Recomputes the CRCs unless bit 1 of the first byte is set, to cover corruption with and without valid CRCs.
+/// Opens a log with the input as one of its segments. The batch CRCs are recomputed first unless bit 1 of the first
+/// byte is set, so that corruption is tested both with and without valid CRCs.
 pub fn run(input: &[u8]) {
     let Some((name, content)) = super::choose(&NAMES, input) else { return };
     let mut content = content.to_vec();

@@ -9,7 +9,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     log_directory::seeds(&NAMES)
 }
 
-/// No snapshot may make a record unreadable, even with a correct CRC.
+/// Checks that all records stay readable whatever the producer snapshot contains, even if its CRC is valid.
 pub fn run(input: &[u8]) {
     let Some((name, content)) = super::choose(&NAMES, input) else { return };
     let mut content = content.to_vec();

@@ -1,4 +1,5 @@
-//! The controller's time and the image's memory for growing numbers of partitions, without logs or a quorum.
+//! Benchmarks the controller's processing time and the metadata image's memory use at increasing partition counts. It
+//! runs without logs or a quorum.
 #![allow(clippy::unwrap_used, reason = "a benchmark fails by panicking")]
 
 use std::time::{Duration, Instant};
@@ -82,7 +83,7 @@ impl Controller {
         self.decide(|draft| drop(controller::create_topics(draft, request)));
     }
 
-    /// The time to decide on fencing a broker. The decision is discarded.
+    /// Measures the median time to generate the records that fence a broker. The records are discarded.
     fn fence_ms(&mut self, id: i32) -> f64 {
         median_ms(|| {
             let mut draft =

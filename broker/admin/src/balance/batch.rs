@@ -1,4 +1,5 @@
-//! Divides a plan's moves into batches, and checks each against the space that is free when it begins.
+//! Divides a plan's replica moves into batches, and checks that each batch fits into the disk space that is free when
+//! the batch starts.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,8 @@ use super::plan::Plan;
 use super::survey::Measured;
 use crate::client::Reassignment;
 
-/// The most moves in one batch, so that a topic's list of throttled replicas fits into one config value.
+/// The maximum number of moves in one batch. The limit keeps a topic's list of throttled replicas short enough to fit
+/// into one config value.
 const MOVES_MAX: usize = 500;
 
 /// The target duration of a batch at the throttled rate. A single large replica may exceed it. Short batches limit
@@ -23,7 +25,7 @@ pub(super) struct Move {
     pub(super) bytes: u64,
     pub(super) before: Vec<BrokerId>,
     pub(super) after: Vec<BrokerId>,
-    /// The broker and the directory of each new copy.
+    /// The target broker and log directory of each replica that the move creates.
     pub(super) copies: Vec<(BrokerId, String)>,
 }
 
@@ -90,7 +92,8 @@ pub(super) fn batches(moves: Vec<Move>, bytes_per_second: u64) -> Vec<Vec<Move>>
 /// Tracks the free space of target directories. Each move reserves the bytes that it has yet to copy.
 pub(super) struct Rooms<'a> {
     measured: &'a BTreeMap<BrokerId, Vec<Measured>>,
-    /// The reserved bytes, by broker and filesystem size, since directories of equal size may share a filesystem.
+    /// The reserved bytes, keyed by broker and filesystem size. Directories that report the same size may be on the
+    /// same filesystem, so they share one entry.
     taken: BTreeMap<(BrokerId, Option<u64>), u64>,
 }
 

@@ -23,8 +23,8 @@ impl Session<'_> {
                 if !self.is_held().await? {
                     let moves = self.admit(&planned, &mut failures).await?;
                     let throttles = Throttles::prepare(self.admin, &moves).await?;
-                    // Refuse to overlap with another command: its throttle rates would be mistaken for the
-                    // operator's and never be removed.
+                    // Fail if another command has throttles in place. This command would mistake that command's rates
+                    // for the operator's own settings and restore them afterwards, so they would never be removed.
                     ensure!(Throttles::find(self.admin).await?.is_empty(), "other moves are throttled");
                     admitted = Some((throttles, moves));
                 }

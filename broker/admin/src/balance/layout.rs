@@ -42,7 +42,7 @@ pub(super) struct Partition {
     pub(super) name: TopicPartition,
     /// The size of the partition's largest replica.
     pub(super) bytes: u64,
-    /// The preferred leader comes first.
+    /// The partition's replicas, with the preferred leader first.
     pub(super) replicas: Vec<Replica>,
     pub(super) leader: Option<BrokerId>,
     pub(super) is_in_sync: bool,
@@ -60,12 +60,12 @@ pub(super) fn brokers(replicas: &[Replica]) -> Vec<BrokerId> {
     replicas.iter().map(|replica| replica.broker).collect()
 }
 
-/// The replicas in one directory.
+/// The total size and the number of the replicas in one log directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Usage {
     pub(super) bytes: u64,
     pub(super) replicas: usize,
-    /// The partitions whose preferred leader is here.
+    /// The number of partitions whose preferred leader replica is in this directory.
     pub(super) leaders: usize,
 }
 

@@ -8,7 +8,7 @@ use super::throttle::without_deleted;
 use crate::client::Election;
 use crate::terminal::Failures;
 
-/// The partitions whose preferred leader could lead, and does not.
+/// Returns the partitions whose preferred leader is eligible for election but is not the current leader.
 pub(super) fn misplaced(layout: &Layout) -> Vec<TopicPartition> {
     let misplaced = layout.partitions.iter().filter(|partition| {
         let preferred = partition.replicas.first().map(|replica| replica.broker);

@@ -32,7 +32,7 @@ pub trait Watermarks: Sync {
     fn room<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, Result<BTreeMap<String, u64>, Error>>;
 }
 
-/// The options of both commands.
+/// The options that `plimsoll rebalance` and `plimsoll broker drain` share.
 #[derive(Clone, Copy, Debug, Args)]
 #[command(about = None, long_about = None)]
 struct Pace {
@@ -92,7 +92,7 @@ impl Drain {
     /// Cordons the brokers or their directory, and moves every replica away.
     ///
     /// # Errors
-    /// If the plan is declined, or a replica is left.
+    /// If the user declines the plan, or a replica could not be moved away.
     pub async fn run(self, admin: &Admin, watermarks: &dyn Watermarks, output: Output) -> anyhow::Result<()> {
         let goal = Goal::Drain {
             brokers: self.brokers.into_iter().map(BrokerId).collect(),

@@ -1,4 +1,4 @@
-//! A plan as text and as JSON.
+//! Formats a rebalance or drain plan as text or JSON.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -27,7 +27,7 @@ pub(super) struct Report {
     /// directories that accept new replicas count.
     spread: Change<f64>,
     pub(super) elections: usize,
-    /// Whether the goal is reached, as far as it can be.
+    /// Whether the command finished without an error. Always `false` in a dry run.
     pub(super) is_done: bool,
 }
 

@@ -189,7 +189,8 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Ends the command once no replica is left to move.
+    /// Runs the final steps once no replica is left to move: elects preferred leaders, cordons the drained
+    /// directories, and prints the outcome.
     async fn conclude(
         &self,
         goal: &Goal,
@@ -219,7 +220,8 @@ impl Session<'_> {
     }
 }
 
-/// Refuses a drain of something that does not exist, which would otherwise succeed at once.
+/// Fails if the broker or directory to drain does not exist. Without this check, the drain would find no replicas to
+/// move and report success.
 fn check(goal: &Goal, layout: &Layout) -> anyhow::Result<()> {
     let Goal::Drain { brokers, directory, .. } = goal else { return Ok(()) };
     let hosts: BTreeSet<BrokerId> =

@@ -11,10 +11,11 @@ use super::run::Session;
 use crate::client::{self, LogDir, Resource};
 use crate::terminal::Failures;
 
-/// The part of a filesystem that moves leave free on a broker that has no watermarks, or has just started.
+/// The fraction of a filesystem that moves must leave free if the broker reports no disk watermarks, either because
+/// it has none or because it has just started.
 const DEFAULT_FREE_RATIO: f64 = 0.15;
 
-/// A log directory, and the bytes that it can take before its low watermark.
+/// A log directory, and how many more bytes it can store before it reaches its low disk watermark.
 pub(super) struct Measured {
     pub(super) directory: LogDir,
     pub(super) room_bytes: u64,

@@ -1,8 +1,8 @@
 //! Sets and removes the replication throttles of a batch (KIP-73).
 //!
-//! The topics' lists of throttled replicas are set before the brokers' rates, and cleared after them. A non-empty
-//! list therefore means that a killed command may have left rates behind. Rates without a list belong to the
-//! operator.
+//! The topics' lists of throttled replicas are set before the brokers' throttle rates, and cleared after them. A
+//! non-empty list therefore means that a killed command may have left its rates behind. If there are rates but no
+//! lists, the operator set the rates, and they are kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,12 +24,12 @@ const RATES: [&str; 3] = [
 
 type Changes = BTreeMap<Resource, BTreeMap<String, ConfigChange>>;
 
-/// The throttles of a batch.
+/// The replication throttle configs for one batch of replica moves.
 #[derive(Debug, Default)]
 pub(super) struct Throttles {
     /// The config changes that add the batch's replicas to the lists of throttled replicas.
     listing: Changes,
-    /// The changes that remove the throttles again.
+    /// The config changes that restore the brokers' throttle rates when the batch has finished.
     brokers: Changes,
     topics: Changes,
 }

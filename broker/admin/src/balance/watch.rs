@@ -15,7 +15,8 @@ use super::throttle::without_deleted;
 use crate::client::{Reassignment, Replica};
 use crate::terminal::{Failures, Progress, bytes, count, duration, list};
 
-/// The minimum polling interval. In a large cluster, the interval is four times the duration of a poll.
+/// The minimum delay between polls. If polls are slow, as in a large cluster, the delay grows to four times the
+/// duration of the last poll.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// The most attempts to move a replica into its target log directory.
@@ -26,7 +27,7 @@ const ATTEMPTS_MAX: usize = 3;
 pub(super) struct Remaining {
     pub(super) moves: usize,
     pub(super) bytes: u64,
-    /// Brokers that are to get a replica, and are down.
+    /// The target brokers of these moves that are currently down.
     down: BTreeSet<BrokerId>,
 }
 
@@ -45,7 +46,8 @@ fn copies(measured: &BTreeMap<BrokerId, Vec<Measured>>) -> Copies<'_> {
     copies
 }
 
-/// A batch's moves in flight, each with the number of times that its target directories were requested.
+/// The unfinished moves of a batch. Each is paired with the number of attempts made to move its replicas into their
+/// target log directories.
 pub(super) struct InFlight<'a> {
     pub(super) moves: Vec<(Move, usize)>,
     pub(super) failures: &'a mut Failures,
@@ -191,7 +193,7 @@ impl Session<'_> {
             failures.keep("cancelling", without_deleted(self.admin.reassign(&steps.cancellations).await));
         }
         for (broker, directories) in &steps.directories {
-            // A refused request is retried at the next poll.
+            // Only print errors here, because the next poll retries any request that was refused.
             for (name, result) in self.admin.move_to_directories(*broker, directories).await {
                 if let Err(error) = result {
                     eprintln!("Broker {broker} does not move {name} between its directories: {error}");

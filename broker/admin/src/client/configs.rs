@@ -106,7 +106,7 @@ pub struct Config {
     pub is_sensitive: bool,
     /// Whether changing the config requires a restart.
     pub is_read_only: bool,
-    /// The key and the value that would apply if the resource did not set it.
+    /// The name and value of the config that this one would fall back to if the resource did not override it.
     #[serde(skip)]
     pub inherited: Option<(String, String)>,
 }
@@ -117,7 +117,7 @@ pub struct Config {
 pub enum ConfigChange {
     /// Sets the value.
     Set(String),
-    /// Returns to the inherited value.
+    /// Removes the override, so that the inherited value applies.
     Unset,
     /// Adds items, separated by commas, to a list.
     Append(String),
@@ -151,7 +151,8 @@ impl Admin {
         self.call_each(resources, Resource::route, send).await
     }
 
-    /// Changes the keys of each resource, all or none. With `validate_only`, the changes are only checked.
+    /// Applies the config changes, atomically for each resource. With `validate_only`, the changes are only
+    /// validated.
     pub async fn alter_configs(
         &self,
         changes: &BTreeMap<Resource, BTreeMap<String, ConfigChange>>,

@@ -30,7 +30,7 @@ impl Peer {
         &self.address
     }
 
-    /// The connection itself, whose requests have no timeout.
+    /// Returns the underlying client. Requests sent directly through it have no timeout.
     #[must_use]
     pub fn client(&self) -> &Client {
         &self.client
@@ -56,10 +56,10 @@ impl Peer {
         }
     }
 
-    /// The version in which the request is sent.
+    /// Returns the API version that this connection uses for requests of type `R`.
     ///
     /// # Errors
-    /// If the broker does not serve it.
+    /// If the broker does not support this API.
     pub fn version<R: Request>(&self) -> Result<i16, Error> {
         self.client.version::<R>().map_err(|cause| self.failed(cause))
     }

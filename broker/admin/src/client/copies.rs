@@ -30,7 +30,7 @@ pub struct NewReplica {
     pub broker: BrokerId,
     /// The target log directory, once the broker has created the replica.
     pub directory: Option<String>,
-    /// For a move within the broker, the directory that it leaves.
+    /// The source log directory, if the replica is moving between two directories of the same broker.
     pub source_directory: Option<String>,
     /// The bytes copied so far.
     pub copied_bytes: u64,
@@ -69,8 +69,9 @@ impl Admin {
         Ok(Moves { copies: copies(&reassignments, &directories), reassignments, gaps, down })
     }
 
-    /// Checks that cancelling each reassignment keeps an in-sync replica. Where unclean elections are enabled, the
-    /// controller accepts a cancellation that does not, and records are lost.
+    /// Checks that each partition would still have an in-sync replica if its reassignment were cancelled. With
+    /// unclean leader election enabled, the controller would accept an unsafe cancellation, and records would be
+    /// lost.
     pub(crate) async fn check_cancellations<'a>(
         &self,
         reassignments: impl IntoIterator<Item = (&'a TopicPartition, &'a Reassignment)> + Clone,

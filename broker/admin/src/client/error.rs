@@ -19,18 +19,18 @@ pub enum Error {
     Connect {
         /// The broker's address.
         address: String,
-        /// What failed.
+        /// The underlying connection or authentication error.
         cause: Arc<ConnectError>,
     },
     /// Connecting failed for every address. Holds the error for each address.
     #[error("no broker responds: {}", join(.0))]
     Unreachable(Vec<Error>),
-    /// The request brought no response.
+    /// The request failed before a valid response was received.
     #[error("{address}: {cause}")]
     Call {
         /// The broker's address.
         address: String,
-        /// What failed.
+        /// The underlying error.
         cause: Arc<CallError>,
     },
     /// The broker did not respond in time. The request may still take effect.
@@ -38,7 +38,7 @@ pub enum Error {
     Timeout {
         /// The broker's address.
         address: String,
-        /// The time that was waited.
+        /// How long the client waited for the response.
         after: Duration,
     },
     /// The response has an error code.
@@ -104,7 +104,8 @@ impl Error {
             Self::Unreachable(errors) => errors.iter().any(Self::is_retriable),
             Self::Call { cause, .. } => matches!(**cause, CallError::Closed),
             Self::Timeout { .. } | Self::BrokerDown(_) | Self::NoLeader => true,
-            // Kafka classifies these errors as retriable, but for an admin command they are a final result.
+            // Do not retry these errors. Kafka classifies them as retriable, but an admin command should report them
+            // to the user immediately.
             Self::Refused {
                 code:
                     Code::UnknownTopicOrPartition

@@ -1,4 +1,4 @@
-//! Reads and sets the offsets of groups. Share groups have requests of their own for both.
+//! Reads and sets the committed offsets of groups. Share groups use separate APIs for these operations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,7 +69,7 @@ impl Admin {
         self.call_each(names, |name| Route::Group(name.clone()), send).await
     }
 
-    /// Sets offsets of a group without members.
+    /// Sets a group's committed offsets. The group must have no active members.
     pub(crate) async fn set_group_offsets(
         &self,
         group: &Group,

@@ -111,7 +111,8 @@ impl Admin {
         Ok(listing)
     }
 
-    /// Reports the leaderless partitions of a coordinator topic. No broker lists their groups or transactions.
+    /// Returns an error for each leaderless partition of a coordinator's internal topic, because the groups or
+    /// transactions stored in that partition are missing from every broker's listing.
     async fn missing_coordinators(&self, topic: &str, cluster: &Cluster) -> Vec<(String, Error)> {
         let is_running = |leader: BrokerId| cluster.running().any(|broker| broker == leader);
         match self.topic(topic).await {

@@ -31,9 +31,11 @@ pub struct Replica {
     pub partition: TopicPartition,
     /// The size of its local segments.
     pub size_bytes: u64,
-    /// The lag behind the high watermark or, for a future replica, behind the current one.
+    /// The number of offsets by which the replica trails the high watermark. For a future replica, this is the lag
+    /// behind the replica that it will replace.
     pub offset_lag: i64,
-    /// Whether it is the copy that will replace the replica in another directory of the broker.
+    /// Whether this is a future replica, that is, the destination copy of a move between two log directories of the
+    /// broker.
     pub is_future: bool,
 }
 

@@ -75,7 +75,7 @@ impl Admin {
     /// Connects to the first of the addresses in `options` that responds.
     ///
     /// # Errors
-    /// If none does. This is not retried, so that a wrong address or login is reported at once.
+    /// If no address responds. Connecting is not retried, so that a wrong address or login is reported at once.
     pub async fn connect(connector: impl Connect + 'static, options: &Options) -> Result<Self, Error> {
         let state = State { candidates: options.addresses(), ..State::default() };
         let admin = Self { connector: Box::new(connector), options: options.clone(), state: state.into() };

@@ -139,7 +139,7 @@ impl Admin {
         self.call_each(directories.keys().cloned(), |_| Route::Broker(broker), send).await
     }
 
-    /// Holds an election for each partition. The result is `false` where none was needed.
+    /// Triggers a leader election for each partition. A partition's result is `false` if it needed no election.
     pub async fn elect_leaders(
         &self,
         election: Election,

@@ -10,14 +10,14 @@ use wire::messages::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic}
 
 use super::{Admin, Error, Peer, Results, Route, by_topic, check, topic_name};
 
-/// Whether the records of open and aborted transactions count.
+/// The isolation level, which decides whether records of open and aborted transactions are visible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Isolation {
     ReadUncommitted = 0,
     ReadCommitted = 1,
 }
 
-/// The offset that is looked for.
+/// Selects which offset a `ListOffsets` request looks up.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Lookup {
     Start,

@@ -1,4 +1,4 @@
-//! The options with which a command reaches a cluster.
+//! The command-line options for connecting to a cluster.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// The options for one broker.
+    /// Creates options with `address` as the only bootstrap broker.
     #[must_use]
     pub fn new(address: String, command_config: Option<PathBuf>, timeout: Duration) -> Self {
         Self { broker: vec![address], command_config, timeout }

@@ -53,7 +53,8 @@ impl Admin {
                 response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(Error::Omitted)?;
             check(log.error_code, log.error_message.as_deref())?;
 
-            // Use the leader's clock: its own entry has its current time as the last fetch timestamp.
+            // Take the current time from the quorum leader's clock, to avoid clock skew. The leader reports its
+            // current time as its own last fetch timestamp, so that is the newest timestamp in the list.
             let now_ms =
                 log.current_voters.iter().map(|voter| voter.last_fetch_timestamp).max().unwrap_or_default();
             let member = |state: &ReplicaState| QuorumMember {

@@ -16,8 +16,8 @@ const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// The most items in one request. Kafka's controller refuses operations of more than 10,000 records.
 const SUBJECTS_MAX: usize = 2000;
-/// Requests for an offline partition or a fenced broker are retried for only the timeout divided by this number,
-/// because recovery usually needs an operator.
+/// The timeout is divided by this number to get the retry period for an offline partition or a fenced broker. These
+/// requests give up early because recovery usually needs an operator.
 const OFFLINE_DIVISOR: u32 = 6;
 
 /// The key types of FindCoordinator.
@@ -30,7 +30,7 @@ const TRANSACTION: i8 = 1;
 pub enum Route {
     /// Any broker. Also used for controller APIs, which brokers forward to the controller.
     Any,
-    /// This broker.
+    /// The broker with the given id.
     Broker(BrokerId),
     /// The leader of this partition.
     Leader(TopicPartition),
@@ -59,8 +59,8 @@ struct Attempt<T> {
 }
 
 impl Admin {
-    /// Sends `request` along `route`. `read` turns the response into the result, and its retriable errors are
-    /// retried like those of the connection.
+    /// Sends `request` to the broker that `route` selects, and converts the response with `read`. The request is
+    /// retried if either the connection or `read` returns a retriable error.
     ///
     /// # Errors
     /// The first error that is not retriable, or the last one before the timeout.
@@ -266,8 +266,8 @@ impl Admin {
         exchange(&peer).await.inspect_err(|error| self.avoid_if_retriable(&peer, error))
     }
 
-    /// Runs `exchange` with all of `brokers` at once. A broker that cannot be reached is not retried, so that it
-    /// does not delay the view of the others.
+    /// Runs `exchange` against all of `brokers` concurrently. An unreachable broker is not retried, so that it does
+    /// not delay the results from the reachable brokers.
     pub async fn on_brokers<T>(
         &self,
         brokers: impl IntoIterator<Item = BrokerId>,
@@ -291,8 +291,8 @@ impl Admin {
         join_all(results).await.into_iter().collect()
     }
 
-    /// Gives the running brokers a moment to apply a change that the controller has committed, so that the next
-    /// command sees it at any of them. The change stands even if a broker is slower.
+    /// Waits briefly for all running brokers to apply a change that the controller has committed, so that the next
+    /// command sees the change on any broker. Timing out is not an error, because the change is already committed.
     pub(crate) async fn until_applied(&self, is_applied: impl AsyncFn(&Peer) -> Result<bool, Error>) {
         let everywhere = async {
             let Ok(cluster) = self.cluster().await else { return };

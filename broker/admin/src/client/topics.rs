@@ -17,7 +17,7 @@ pub struct Topic {
     pub id: TopicId,
     /// Whether this is an internal topic, such as `__consumer_offsets`.
     pub is_internal: bool,
-    /// Sorted by index.
+    /// The topic's partitions, sorted by index.
     pub partitions: Vec<Partition>,
 }
 
@@ -81,8 +81,9 @@ impl Admin {
 
     /// Describes the named topics, or all topics if `names` is empty, and caches their partition leaders.
     ///
-    /// This avoids the Metadata API, in which Plimsoll reports a placeholder leader for a leaderless partition so
-    /// that clients get an error with the cause.
+    /// This does not use the Metadata API, because its leaders can be misleading: for a leaderless partition,
+    /// Plimsoll reports a placeholder leader there, so that clients contact a broker and get an error that explains
+    /// the outage.
     pub(crate) async fn describe_topics(
         &self,
         peer: &Peer,

@@ -1,4 +1,4 @@
-//! Transactions as their coordinators see them, and as the partitions do.
+//! Inspects and aborts transactions, both through their coordinators and directly on the partition leaders.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
@@ -19,7 +19,7 @@ const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 /// The transaction states in which commit or abort markers may not have been written to all partitions yet.
 const UNFINISHED: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 
-/// A transactional id at its coordinator.
+/// The state of a transactional id, as reported by its transaction coordinator.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transaction {
     pub(crate) id: String,
@@ -53,7 +53,8 @@ pub(crate) struct OpenTransaction {
 }
 
 impl Admin {
-    /// Whether an authorizer may leave transactional ids out of a listing. No response says that it has done so.
+    /// Returns whether an authorizer may be hiding transactional ids from this user. `ListTransactions` omits
+    /// unauthorized ids silently, so a separate check is needed.
     pub(crate) async fn may_hide_transactions(&self) -> bool {
         // Probe for an authorizer with DescribeAcls. The default, empty resource name matches no ACL.
         let request = DescribeAclsRequest::default()
@@ -65,7 +66,7 @@ impl Admin {
         code.ok() != Some(ResponseError::SecurityDisabled.code())
     }
 
-    /// The unfinished transactions or, with `is_all`, every transactional id.
+    /// Lists the unfinished transactions, or every transactional id if `is_all` is set.
     pub(crate) async fn all_transactions(&self, is_all: bool) -> Result<Listing<Transaction>, Error> {
         let states = if is_all { Vec::new() } else { UNFINISHED.map(text).into() };
         let list = async |peer: &Peer| {
@@ -131,7 +132,8 @@ impl Admin {
         self.call_each(partitions, |name| Route::Leader(name.clone()), send).await
     }
 
-    /// Has the coordinator abort the transaction in all its partitions, and fences its producer.
+    /// Fences the transaction's producer with `InitProducerId`, which makes the coordinator abort the transaction in
+    /// all its partitions.
     pub(crate) async fn fence_producer(&self, transaction: &Transaction) -> Result<(), Error> {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(text(&transaction.id).into()))

@@ -47,7 +47,8 @@ pub(super) fn partition_offset(text: &str) -> anyhow::Result<(i32, i64)> {
     Ok((index(partition)?, offset))
 }
 
-/// Parses `KEY=VALUE`, with the value in the form that brokers take.
+/// Parses a `KEY=VALUE` config, and converts a value with a unit, such as `7d`, to the plain number that brokers
+/// expect.
 pub(super) fn setting(text: &str) -> anyhow::Result<(String, String)> {
     let split = text.split_once('=').filter(|(key, _)| !key.is_empty());
     let (key, value) = split.context("KEY=VALUE is expected, such as retention.ms=7d")?;

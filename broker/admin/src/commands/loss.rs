@@ -10,7 +10,7 @@ use super::position::Bounds;
 use super::readers::Readers;
 use crate::terminal::{Failures, Table, count};
 
-/// The most partitions that the text lists. The JSON has all.
+/// The maximum number of partitions in the text output. The JSON output lists all partitions.
 const ROWS_MAX: usize = 20;
 
 /// The records that a command would delete. Counts are offset differences, so they include transaction markers and

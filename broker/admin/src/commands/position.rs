@@ -11,7 +11,7 @@ use wire::ids::TopicPartition;
 use super::now_ms;
 use crate::client::{Admin, Lookup, Results, Topic};
 
-/// The offsets that each partition holds.
+/// The range from the log start offset to the end offset of each partition.
 pub(super) type Bounds = BTreeMap<TopicPartition, Range<i64>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub(super) enum Position {
     Start,
     End,
     Offset(i64),
-    /// The first record from this time on, in milliseconds.
+    /// The first record at or after this Unix timestamp, in milliseconds.
     Time(i64),
 }
 
@@ -68,7 +68,8 @@ impl Position {
                 let mut found = admin.list_offsets(bounds.keys().cloned(), Lookup::Time(time_ms)).await;
                 for (offset, range) in found.values_mut().zip(bounds.values()) {
                     if let Ok(offset) = offset {
-                        // Without a record that is new enough, the position is the end.
+                        // A negative offset means that every record is older than the timestamp, so use the
+                        // partition's end offset.
                         *offset = if *offset < 0 { range.end } else { clamp(*offset, range) };
                     }
                 }
@@ -78,7 +79,8 @@ impl Position {
     }
 }
 
-/// Splits off an offset from UTC such as +09:00 or -0500, in milliseconds. humantime would ignore or refuse it.
+/// Splits a time zone suffix such as +09:00 or -0500 off a timestamp, and returns the remaining text and the zone's
+/// offset in milliseconds. This is needed because `humantime` would ignore or reject the suffix.
 fn split_zone(text: &str) -> Option<(&str, i64)> {
     const DATE: &str = "2030-01-31";
     let sign = text.match_indices(['+', '-']).find(|(at, _)| *at >= DATE.len());

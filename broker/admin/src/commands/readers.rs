@@ -67,14 +67,16 @@ impl Readers {
         offsets.extend(offset.map(|offset| (partition.partition, offset)));
     }
 
-    /// Each topic and group that reads it, with the group's offsets by partition.
+    /// Iterates over each pair of a topic and a group that consumes it, along with the group's committed offsets by
+    /// partition.
     pub fn iter(&self) -> impl Iterator<Item = (&TopicName, &str, &BTreeMap<i32, i64>)> {
         self.0
             .iter()
             .flat_map(|(topic, groups)| groups.iter().map(move |(group, it)| (topic, group.as_str(), it)))
     }
 
-    /// The offset of each group that reads the topic. It is 0 in a partition where the group has committed nothing.
+    /// Returns the committed offset in `partition` of each group that consumes its topic, or 0 for a group that has
+    /// not committed one.
     pub(super) fn offsets(&self, partition: &TopicPartition) -> impl Iterator<Item = (&str, i64)> {
         let groups = self.0.get(&partition.topic).into_iter().flatten();
         groups

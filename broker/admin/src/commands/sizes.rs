@@ -13,7 +13,7 @@ pub(super) struct Sizes(HashMap<TopicPartition, Size>);
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct Size {
-    /// The size of one replica: the largest.
+    /// The size of the partition's largest replica.
     pub(super) replica_bytes: u64,
     /// The size of all replicas.
     pub(super) total_bytes: u64,
@@ -45,7 +45,7 @@ impl Sizes {
         self.0.get(name).copied()
     }
 
-    /// The sum over the topic's partitions. It is absent if no replica's size is known.
+    /// Sums the sizes of the topic's partitions. Returns `None` if no replica's size is known.
     pub(super) fn topic(&self, topic: &Topic) -> Option<Size> {
         topic.partitions.iter().filter_map(|partition| self.partition(&partition.name)).reduce(|a, b| Size {
             replica_bytes: a.replica_bytes + b.replica_bytes,

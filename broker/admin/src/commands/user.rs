@@ -16,7 +16,7 @@ use crate::terminal::{Consent, Output, Table, list, printable, read_password};
 
 const SALT_BYTES: usize = 32;
 
-/// The verbs of `plimsoll user`.
+/// The subcommands of `plimsoll user`.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 #[command(about = None, long_about = None)]

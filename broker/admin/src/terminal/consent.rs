@@ -1,11 +1,11 @@
-//! The confirmation of changes that cannot be undone.
+//! Asks the user to confirm changes that cannot be undone.
 
 use std::io::{IsTerminal as _, stdin};
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
 
-/// Whether a command may carry out the plan that it has printed.
+/// The `--dry-run` and `--yes` options, which decide whether a command applies the changes that it has previewed.
 #[derive(Clone, Copy, Debug, Default, Args)]
 #[command(about = None, long_about = None)]
 pub struct Consent {
@@ -18,7 +18,7 @@ pub struct Consent {
 }
 
 impl Consent {
-    /// Whether nothing may be changed.
+    /// Whether `--dry-run` was given.
     #[must_use]
     pub const fn is_dry_run(self) -> bool {
         self.dry_run
@@ -30,7 +30,8 @@ impl Consent {
         self.yes
     }
 
-    /// Whether to go on: `false` in a dry run, and `true` with `--yes` or the user's agreement to `question`.
+    /// Asks the user `question`, and returns `true` if they agree. No prompt is shown with `--dry-run`, which returns
+    /// `false`, or with `--yes`, which returns `true`.
     ///
     /// # Errors
     /// If the user declines, or there is no terminal to ask on.
@@ -45,7 +46,8 @@ impl Consent {
         Ok(true)
     }
 
-    /// Like [`confirm`](Self::confirm), for a change that needs no agreement.
+    /// Returns `true` unless this is a dry run. Use it instead of [`confirm`](Self::confirm) for a change that needs
+    /// no confirmation prompt.
     #[must_use]
     pub fn proceed(self) -> bool {
         if self.dry_run {
@@ -55,13 +57,13 @@ impl Consent {
     }
 }
 
-/// Whether a person can reply to questions.
+/// Whether standard input is a terminal, so that the user can answer prompts.
 #[must_use]
 pub fn is_interactive() -> bool {
     stdin().is_terminal()
 }
 
-/// Prints `prompt` on standard error, and reads the reply. It is absent at the end of the input.
+/// Prints `prompt` to standard error and reads one line from standard input. Returns `None` at the end of the input.
 ///
 /// # Errors
 /// If standard input cannot be read.

@@ -1,4 +1,4 @@
-//! The parts of a command that failed.
+//! Collects and reports a command's partial failures.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -8,10 +8,11 @@ use crate::client::Results;
 
 /// The most failed items, such as topics, that are listed for one error message.
 const SUBJECTS_MAX: usize = 5;
-/// The most causes that are printed.
+/// The maximum number of distinct error messages to print.
 const CAUSES_MAX: usize = 20;
 
-/// Collects failures, so that a command does what it can and then exits with all their causes.
+/// Collects per-item failures, so that a command can continue with its remaining items and report all errors when it
+/// exits.
 #[derive(Debug, Default)]
 #[must_use]
 pub struct Failures {
@@ -36,7 +37,8 @@ impl Failures {
         }
     }
 
-    /// Notes the failure of `subject`, or returns its value.
+    /// Returns the value if `result` is `Ok`. Otherwise records the error as a failure of `subject` and returns
+    /// `None`.
     pub fn check<T>(&mut self, subject: impl Display, result: Result<T, impl Display>) -> Option<T> {
         result.map_err(|cause| self.add(subject, cause)).ok()
     }

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use clap::Args;
 use serde::Serialize;
 
-/// The format of standard output. With JSON, it holds one document and nothing else.
+/// Selects text or JSON output. With `--json`, standard output contains a single JSON document and nothing else.
 #[derive(Clone, Copy, Debug, Default, Args)]
 #[command(next_help_heading = "Common options", about = None, long_about = None)]
 pub struct Output {
@@ -34,7 +34,8 @@ impl Output {
         Ok(())
     }
 
-    /// Prints whole lines for people. With JSON they go to standard error.
+    /// Prints human-readable text, ending it with a newline. With `--json` the text goes to standard error, so that
+    /// standard output stays valid JSON.
     pub fn text(self, text: impl Display) {
         let text = text.to_string();
         let ending = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };

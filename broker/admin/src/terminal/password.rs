@@ -1,4 +1,5 @@
-//! Reads a password, which as an argument would show in `ps` and in the shell's history.
+//! Reads a password from the terminal or standard input. Passwords are not taken as arguments, because they would be
+//! visible in `ps` and in the shell history.
 
 use std::io::stdin;
 

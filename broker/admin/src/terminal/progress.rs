@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 
 use super::printable;
 
-/// Without a terminal, the least time between two lines.
+/// The minimum interval between progress lines when standard error is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(2);
-/// Clears the line and the screen below it, with wrapping off so that a long line can be redrawn.
+/// The ANSI escape sequence that clears the current line and everything below it. It also disables line wrapping, so
+/// that a long line stays on one row and can be redrawn.
 const REDRAW: &str = "\r\x1b[J\x1b[?7l";
 const WRAP: &str = "\x1b[?7h";
 
@@ -19,7 +20,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Shows the present state.
+    /// Displays `line` as the current progress message.
     pub fn show(&mut self, line: &str) {
         let line = printable(line);
         if stderr().is_terminal() {

@@ -24,7 +24,7 @@ pub fn duration(duration: Duration) -> String {
     exact.split(' ').take(2).collect::<Vec<_>>().join(" ")
 }
 
-/// A number with a regular noun, such as `1 record` or `2 records`.
+/// Formats a count followed by `noun`, pluralized with an `s` if needed, such as `1 record` or `2 records`.
 #[must_use]
 pub fn count(number: impl Display, noun: &str) -> String {
     let number = number.to_string();
@@ -42,7 +42,8 @@ pub fn or_dash(value: Option<impl Display>) -> String {
     list(value)
 }
 
-/// Whether a terminal would act on the character, or reorder the text around it.
+/// Whether the character is unsafe to print on a terminal: a control character, a Unicode line separator, or a
+/// character that changes the text direction.
 fn is_unprintable(letter: char) -> bool {
     letter.is_control()
         || matches!(letter, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
@@ -66,7 +67,8 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     escaped.into()
 }
 
-/// Quotes a word for a shell. One with control characters gets the form `$'…'`, so that it can be printed.
+/// Quotes a word for use in a shell command. A word with control characters is escaped with the `$'…'` syntax, so
+/// that it is safe to print.
 #[must_use]
 pub fn quote(word: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "+,-./:=@_".contains(letter);

@@ -25,13 +25,13 @@ const TXN_COMMIT_WITH_EPOCHS: i16 = 6;
 pub struct Commit {
     /// The group.
     pub group_id: StrBytes,
-    /// Empty for a consumer that uses manual assignment.
+    /// The id of the committing member. It is empty for a consumer that uses manual assignment.
     pub member_id: StrBytes,
     /// `group.instance.id`
     pub instance_id: Option<StrBytes>,
     /// The generation or member epoch; negative if `member_id` is empty.
     pub generation: i32,
-    /// The transaction that the commit is part of.
+    /// The transactional producer, or `None` if the commit is not part of a transaction.
     pub producer: Option<Producer>,
     /// The offsets to commit.
     pub offsets: Vec<(TopicPartition, CommittedOffset)>,
@@ -50,7 +50,8 @@ impl Groups {
         self.commit_with_version(commit, i16::MAX, reply, now);
     }
 
-    /// OffsetCommit, or TxnOffsetCommit if there is a producer. Responds once the write is committed.
+    /// Handles `OffsetCommit`, or `TxnOffsetCommit` if `commit.producer` is set. Responds once the write is
+    /// committed.
     pub fn commit_with_version(
         &mut self,
         commit: Commit,
@@ -127,7 +128,8 @@ impl Groups {
         }
     }
 
-    /// Removes the offsets of a deleted topic. Those that were committed for a new topic of that name stay.
+    /// Removes all groups' offsets for a deleted topic. If the topic has been recreated, offsets committed for the
+    /// new topic are kept.
     pub fn forget_topic(&mut self, topic: &TopicName) {
         let successor = self.topics.by_name(topic.as_str()).map(|topic| topic.id);
         let obsolete = |(group_id, group): (&StrBytes, &Group)| {
@@ -142,8 +144,9 @@ impl Groups {
         }
     }
 
-    /// Calls `read` with the group's offsets, including writes in flight. `reply` gets the outcome of those
-    /// writes; a fetch of stable offsets must wait for it.
+    /// Calls `read` on a view in which the group's in-flight offset writes are already applied. `reply` later
+    /// receives the outcome of those writes, and an `OffsetFetch` that requires stable offsets must wait for that
+    /// outcome before responding.
     pub fn read_latest_offsets<T>(
         &mut self,
         group_id: &StrBytes,
@@ -189,8 +192,8 @@ impl Groups {
         group.map(|group| group.offsets.partitions(&*self.topics)).unwrap_or_default()
     }
 
-    /// Writes a transaction marker, which commits or aborts the producer's pending offsets.
-    /// `is_of_next_epoch` is as in [`Content::Marker`].
+    /// Writes a transaction marker, which commits or aborts the producer's pending offsets. `is_of_next_epoch` means
+    /// that the marker's producer epoch is one above the transaction's (KIP-890); see [`Content::Marker`].
     pub fn write_end(
         &mut self,
         producer: Producer,
@@ -243,7 +246,7 @@ impl Groups {
         }
     }
 
-    /// The subscribed topics, whose offsets cannot be deleted.
+    /// Returns the topics that the group subscribes to. `OffsetDelete` must not delete the offsets of these topics.
     ///
     /// # Errors
     /// When there is no such group, or its subscriptions cannot be parsed.
@@ -253,7 +256,7 @@ impl Groups {
         group.kind.subscribed_topics().ok_or(ResponseError::NonEmptyGroup)
     }
 
-    /// OffsetDelete. Responds once the tombstones are committed.
+    /// Handles `OffsetDelete`, and responds once the tombstones are committed.
     pub fn delete_offsets(
         &mut self,
         group_id: &StrBytes,
@@ -304,8 +307,9 @@ impl Groups {
         reply: Option<ResultReply>,
     ) {
         let Some(group) = self.groups.get_mut(group_id).filter(|_| !partitions.is_empty()) else {
-            // Nothing to delete. Still wait for pending writes before responding, because partitions may have been
-            // rejected due to a subscription that is not committed yet.
+            // There is nothing to delete, but still wait for pending writes before responding. The response may
+            // reject partitions because the group subscribes to their topic, and that subscription may not be
+            // committed yet.
             return reply.into_iter().for_each(|reply| self.after_changes(group_id, reply));
         };
         let records = offsets::tombstones(group_id, &partitions);

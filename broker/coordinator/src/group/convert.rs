@@ -17,7 +17,7 @@ use super::{ConsumerHeartbeat, Context, TopicFilter, Topics};
 use crate::journal::{Millis, Reply};
 
 impl Kind {
-    /// JoinGroup. An empty consumer or streams group becomes a classic one.
+    /// Handles `JoinGroup`. An empty consumer or streams group is first converted to a classic group.
     pub(super) fn join(&mut self, join: Join, reply: Reply<JoinGroupResponse>, context: &mut Context<'_>) {
         if matches!(self, Self::Consumer(_) | Self::Streams(_)) && self.has_no_members() {
             self.replace(Self::unused(self.id().clone(), context.wall), context);
@@ -144,7 +144,7 @@ impl ConsumerGroup {
                 session_timeout_ms: classic_metadata.session_timeout_ms,
                 expires_at: context.now + Millis::from(classic_metadata.session_timeout_ms),
                 protocols: classic_metadata.protocols,
-                // The member keeps consuming its assigned partitions until it rejoins.
+                // Carry over the member's assignment, because it keeps consuming those partitions until it rejoins.
                 assignment: member.classic_assignment(context.topics),
                 phase: Phase::Idle,
                 is_new: false,

@@ -1,5 +1,5 @@
-//! Lists and describes groups. These requests read the committed state, except for the members of a classic
-//! group, which the log gets only at the end of a rebalance.
+//! Lists and describes groups. These requests normally read the committed state. A classic group's members are read
+//! from the latest in-memory state instead, because they are only written to the log when a rebalance ends.
 
 use kafka_protocol::messages::consumer_group_describe_response::DescribedGroup as DescribedConsumerGroup;
 use kafka_protocol::messages::describe_groups_response::DescribedGroup;
@@ -16,27 +16,27 @@ use super::kind::Kind;
 use super::runtime::Stored;
 
 impl Groups {
-    /// DescribeGroups, for one group.
+    /// Handles `DescribeGroups` for one group.
     #[must_use]
     pub fn describe(&self, group_id: &StrBytes) -> Option<DescribedGroup> {
         self.visible(group_id)?.read_classic(ClassicGroup::describe)
     }
 
-    /// ConsumerGroupDescribe, for one group.
+    /// Handles `ConsumerGroupDescribe` for one group.
     #[must_use]
     pub fn describe_consumer_group(&self, group_id: &StrBytes) -> Option<DescribedConsumerGroup> {
         let Stored::Consumer(state) = self.visible(group_id)?.runtime.committed() else { return None };
         Some(state.describe(group_id, &*self.topics))
     }
 
-    /// ShareGroupDescribe, for one group.
+    /// Handles `ShareGroupDescribe` for one group.
     #[must_use]
     pub fn describe_share_group(&self, group_id: &StrBytes) -> Option<DescribedShareGroup> {
         let Stored::Share(state) = self.visible(group_id)?.runtime.committed() else { return None };
         Some(state.describe(group_id, &*self.topics))
     }
 
-    /// StreamsGroupDescribe, for one group.
+    /// Handles `StreamsGroupDescribe` for one group.
     #[must_use]
     pub fn describe_streams_group(
         &self,
@@ -62,7 +62,7 @@ impl Groups {
         }
     }
 
-    /// ListGroups.
+    /// Returns this coordinator's groups for a `ListGroups` response.
     pub fn list(&self) -> impl Iterator<Item = ListedGroup> {
         self.groups.values().filter(|group| group.is_visible).filter_map(Group::list)
     }

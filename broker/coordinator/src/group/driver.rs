@@ -17,13 +17,16 @@ pub(super) struct Group {
     pub(super) kind: Kind,
     pub(super) offsets: Offsets,
     pub(super) runtime: Runtime,
-    /// Whether clients can list and describe the group, which is so after a commit or a JoinGroup.
+    /// Whether clients can list and describe the group. A group becomes visible once its state or offsets are
+    /// committed to the log, or as soon as it receives a classic `JoinGroup`.
     pub(super) is_visible: bool,
     /// Whether the write in flight deletes the group and its offsets.
     is_deleting: bool,
-    /// DeleteGroups requests that wait for the write in flight. If it fails, the rollback may restore members.
+    /// `DeleteGroups` requests that are queued behind the write in flight. They must wait because a failed write is
+    /// rolled back, which can make the group non-empty again.
     pub(super) deletions: Vec<ResultReply>,
-    /// OffsetDelete requests that wait for the write in flight. If it fails, the rollback may restore members.
+    /// `OffsetDelete` requests that are queued behind the write in flight. They must wait because a failed write is
+    /// rolled back, which can restore members that subscribe to the topics.
     pub(super) offset_deletions: Vec<OffsetDeletion>,
 }
 
@@ -31,8 +34,8 @@ pub(super) struct Group {
 pub(super) struct OffsetDeletion {
     pub(super) partitions: Vec<TopicPartition>,
     pub(super) reply: ResultReply,
-    /// Whether a write has completed since the request arrived. If so, the next write covers all remaining changes
-    /// that preceded the request.
+    /// Whether the request has already waited for one write of the group's state. It waits for at most two, because
+    /// the second write includes every remaining change made before the request arrived.
     pub(super) has_waited: bool,
 }
 
@@ -42,8 +45,8 @@ impl Group {
         self.is_deleting && self.kind.is_unused() && self.offsets.will_be_empty()
     }
 
-    /// Whether a deletion of this partition's offset is queued. A new commit would be written first, and then be
-    /// deleted.
+    /// Whether a deletion of this partition's offset is queued. New commits must be rejected in the meantime, because
+    /// they would reach the log before the tombstone and be erased by it.
     pub(super) fn awaits_deletion_of(&self, partition: &TopicPartition) -> bool {
         !self.deletions.is_empty()
             || self.offset_deletions.iter().any(|it| it.partitions.binary_search(partition).is_ok())
@@ -183,7 +186,7 @@ impl Groups {
         }
     }
 
-    /// DeleteGroups, for one group. Responds once the tombstones are committed.
+    /// Handles `DeleteGroups` for one group, and responds once the tombstones are committed.
     pub fn delete(&mut self, group_id: &StrBytes, reply: Reply<Result<(), ResponseError>>, now: Millis) {
         let Some(group) = self.groups.get_mut(group_id) else {
             return reply.send(Err(ResponseError::GroupIdNotFound));
@@ -221,8 +224,8 @@ impl Groups {
         self.flush(group_id, records, now);
     }
 
-    /// Responds once the changes that the group's members have made so far are committed, as [`Self::leave`]
-    /// and [`Self::heartbeat`] need.
+    /// Completes `reply` once all changes made so far to the group's state are committed. Callers of [`Self::leave`]
+    /// and [`Self::heartbeat`] must wait for this before they respond to the client.
     pub fn after_changes(&mut self, group_id: &StrBytes, reply: Reply<Result<(), ResponseError>>) {
         match self.groups.get_mut(group_id).filter(|group| group.runtime.is_writing()) {
             Some(group) => {

@@ -18,7 +18,7 @@ impl Groups {
         for (group_id, group) in self.groups.iter().filter(|(_, group)| !group.is_writing()) {
             let expired = group.expired(&self.config, now + self.wall_offset_ms);
             let keeps_offsets = group.offsets.iter().count() > expired.len() || group.offsets.has_open();
-            // A share group's offsets do not expire.
+            // Never delete an empty share group here, because a share group's offsets do not expire.
             let is_share = matches!(group.kind, Kind::Share(_));
             let is_dead = group.kind.has_no_members() && !keeps_offsets && !is_share;
             if is_dead || !expired.is_empty() {

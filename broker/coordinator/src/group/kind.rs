@@ -23,7 +23,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// The state machine of a group that has had no member.
+    /// Creates the placeholder for a group that has never had a member, which is an empty classic group.
     pub(crate) fn unused(id: StrBytes, wall: Millis) -> Self {
         Self::Classic(ClassicGroup::new(id, wall))
     }
@@ -116,7 +116,7 @@ impl Kind {
         }
     }
 
-    /// The time at which [`Self::tick`] has something to do.
+    /// Returns the time at which [`Self::tick`] must next be called, if any timeout is pending.
     pub(crate) fn deadline(&self, runtime: &Runtime) -> Option<Millis> {
         match self {
             Self::Classic(group) => group.deadline(),
@@ -144,7 +144,7 @@ impl Kind {
         }
     }
 
-    /// Returns to the committed state.
+    /// Rolls the group back to its last committed state after a failed log write.
     pub(crate) fn roll_back(&mut self, failure: Failure, context: &mut Context<'_>) {
         let Failure { error, mut is_replaced } = failure;
         tracing::warn!(group = %self.id(), %error, "cannot write the group's state; rolling back");
@@ -186,7 +186,8 @@ impl Kind {
         }
     }
 
-    /// Refuses the requests that wait for other members or for the persister.
+    /// Fails the pending requests with `error`: a classic group's joins and syncs, or a share group's queued
+    /// heartbeats and admin requests.
     fn refuse_waiting(&mut self, error: ResponseError) {
         match self {
             Self::Classic(group) => group.refuse_waiting(error),

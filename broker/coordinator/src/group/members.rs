@@ -1,5 +1,5 @@
-//! The members of a group with server-side assignment, with the indexes that keep a heartbeat's cost
-//! independent of their number.
+//! Stores the members of a consumer, share or streams group, with indexes so that a heartbeat does not have to scan
+//! all of them.
 
 use std::borrow::Borrow;
 use std::sync::Arc;
@@ -13,8 +13,8 @@ pub(crate) type ByMember<V> = OrdMap<StrBytes, Arc<V>>;
 
 /// A secondary index over a group's members, which avoids scanning them.
 pub(crate) trait Index<M>: Default {
-    /// Updates the index for a changed member. `before` is the default value for a new member, and `after` for a
-    /// removed one.
+    /// Updates the index when a member changes from `before` to `after`. For a new member, `before` is
+    /// `M::default()`. For a removed member, `after` is `M::default()`.
     fn update(&mut self, member_id: &StrBytes, before: &M, after: &M);
 }
 
@@ -70,7 +70,7 @@ impl<M: Clone + Default + Eq, I: Index<M>> IndexedMembers<M, I> {
         }
     }
 
-    /// Changes a member, which starts from the default if it is new.
+    /// Applies `change` to a member, first creating the member with default values if it does not exist.
     pub(crate) fn upsert(&mut self, member_id: StrBytes, change: impl FnOnce(&mut M)) {
         let mut member = self.get(&member_id).map(|member| M::clone(member)).unwrap_or_default();
         change(&mut member);
@@ -83,7 +83,7 @@ impl<M: Clone + Default + Eq, I: Index<M>> IndexedMembers<M, I> {
         Some(member)
     }
 
-    /// The members that differ in `next`.
+    /// Returns the members that were added, removed or changed between `self` and `next`.
     pub(crate) fn differences<'a>(&'a self, next: &'a Self) -> Vec<Difference<'a, M>> {
         differences(&self.by_id, &next.by_id)
     }
@@ -96,7 +96,7 @@ impl<M: Clone + Default + Eq, I: Index<M>> IndexedMembers<M, I> {
     }
 }
 
-/// The number of members that have each key.
+/// Counts members by key, for example the number of subscribers of each topic.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Counts<K: Ord>(OrdMap<K, usize>);
 
@@ -119,7 +119,8 @@ impl<K: Ord + Clone> Counts<K> {
         self.0.iter().map(|(key, count)| (key, *count))
     }
 
-    /// Replaces a member's keys `before` by `after` in the counts.
+    /// Updates the counts when one member's keys change: decrements the keys in `before` and increments those in
+    /// `after`.
     pub(crate) fn exchange<Q: Borrow<K> + PartialEq>(
         &mut self,
         before: impl Iterator<Item = Q> + Clone,

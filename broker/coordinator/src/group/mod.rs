@@ -1,7 +1,7 @@
 //! The group coordinator for one partition of `__consumer_offsets`.
 //!
-//! [`Groups`] is a state machine without I/O. It decides each request on a state that includes the writes in
-//! flight, and responds once they are committed.
+//! [`Groups`] is a state machine without I/O. It handles each request against the latest state, including uncommitted
+//! writes, and delays the response until those writes are committed.
 
 mod classic;
 mod commit;
@@ -63,11 +63,11 @@ pub struct PostCommit(Step);
 
 #[derive(Debug)]
 enum Step {
-    /// Nothing waits for the records.
+    /// No follow-up action is needed.
     Nothing,
-    /// The group's runtime has written its state.
+    /// Completes the in-flight write of the group's state.
     State { group_id: StrBytes },
-    /// The oldest pending write of the group's offsets has ended.
+    /// Completes the oldest pending write of the group's offsets.
     Offsets { group_id: StrBytes, producer: Option<ProducerId>, reply: Option<ResultReply> },
     /// A transaction marker was written. This completes the oldest pending offset write of each of these groups.
     Marker { producer: ProducerId, group_ids: Vec<StrBytes>, reply: ResultReply },
@@ -125,11 +125,11 @@ pub struct Groups {
     topics: Arc<dyn Topics>,
     groups: BTreeMap<StrBytes, Group>,
     timers: Timers<StrBytes>,
-    /// When expired offsets are next looked for.
+    /// The time of the next check for expired offsets.
     expiry_at: Millis,
     wall_offset_ms: Millis,
     entries: Vec<Entry<PostCommit>>,
-    /// The groups in which each producer may have the offsets of an open transaction.
+    /// For each producer, the groups in which it may have pending transactional offset commits.
     transactions: BTreeMap<ProducerId, BTreeSet<StrBytes>>,
     persister_requests: Vec<PersisterRequest>,
     /// The groups for which log replay found an obsolete record type. Those records get tombstones after loading.
@@ -155,7 +155,7 @@ impl Groups {
         }
     }
 
-    /// JoinGroup. The response comes when the group's next generation begins.
+    /// Handles `JoinGroup`. The response is sent when the group's next generation begins.
     pub fn join(&mut self, join: Join, reply: Reply<JoinGroupResponse>, now: Millis) {
         let request = &join.request;
         let timeouts_ms = self.config.session_timeout_min_ms..=self.config.session_timeout_max_ms;
@@ -175,7 +175,7 @@ impl Groups {
         reply.send(refusal(join.request.member_id, error));
     }
 
-    /// SyncGroup. Responds once the leader's assignment is committed.
+    /// Handles `SyncGroup`, and responds once the leader's assignment is committed.
     pub fn sync(&mut self, request: SyncGroupRequest, reply: Reply<SyncGroupResponse>, now: Millis) {
         let refused = |error: ResponseError| SyncGroupResponse::default().with_error_code(error.code());
         let group_id = request.group_id.0.clone();
@@ -189,7 +189,7 @@ impl Groups {
         });
     }
 
-    /// Heartbeat. The caller must await [`Self::after_changes`] before it responds.
+    /// Handles a classic Heartbeat request. The caller must await [`Self::after_changes`] before it responds.
     ///
     /// # Errors
     /// The error that tells the member to continue the rebalance or to rejoin.
@@ -202,7 +202,7 @@ impl Groups {
         outcome.unwrap_or(Err(ResponseError::UnknownMemberId))
     }
 
-    /// LeaveGroup, for one member. The caller must await [`Self::after_changes`] before it responds.
+    /// Handles `LeaveGroup` for one member. The caller must await [`Self::after_changes`] before it responds.
     ///
     /// # Errors
     /// When there is no such member.
@@ -220,7 +220,7 @@ impl Groups {
         outcome.unwrap_or(Err(ResponseError::UnknownMemberId))
     }
 
-    /// ConsumerGroupHeartbeat. Responds once the resulting changes are committed.
+    /// Handles `ConsumerGroupHeartbeat`, and responds once the resulting changes are committed.
     pub fn consumer_heartbeat(&mut self, heartbeat: ConsumerHeartbeat, now: Millis) {
         self.consumer_heartbeat_with(heartbeat, TopicFilter::default(), now);
     }

@@ -27,7 +27,8 @@ pub struct CommittedOffset {
     pub expires_at: Option<Millis>,
 }
 
-/// A committed offset and its topic id, which tells a recreated topic from the deleted one.
+/// A committed offset together with its topic id. The id keeps an offset of a deleted topic from applying to a new
+/// topic with the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TopicOffset {
     /// The topic id. Nil if the log record has none, as in earlier releases; the offset then applies to any topic
@@ -44,15 +45,16 @@ impl TopicOffset {
     }
 }
 
-/// A committed offset and the log offset of its record. Of two commits, the later record wins.
+/// A committed offset and the position of its record in `__consumer_offsets`. If two commits for a partition
+/// conflict, the one with the later position wins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Recorded {
     at: Offset,
     offset: TopicOffset,
 }
 
-/// A batch that changes a group's offsets. No such write depends on another, so each takes effect when it is
-/// committed.
+/// A record batch that changes a group's offsets. Offset writes are independent of each other, so several can be in
+/// flight, and each is applied when it commits.
 #[derive(Clone, Debug)]
 pub(crate) enum OffsetWrite {
     Commit { offsets: Vec<(TopicPartition, TopicOffset)>, producer: Option<ProducerId> },
@@ -97,7 +99,7 @@ impl Offsets {
             || self.pending_commits().any(|(it, offset)| it == partition && offset.topic_id == topic_id)
     }
 
-    /// Whether a transaction may yet change the partition's offset.
+    /// Whether an open transaction has a pending offset commit for the partition.
     pub(crate) fn is_open(&self, partition: &TopicPartition) -> bool {
         self.open.values().any(|offsets| offsets.contains_key(partition))
     }
@@ -168,11 +170,12 @@ impl Offsets {
         self.pending.push_back(PendingWrite { write, readers: Vec::new() });
     }
 
-    /// The offsets once the writes in flight are committed.
+    /// Returns a copy of the offsets with all in-flight writes applied.
     pub(crate) fn with_pending_writes(&self) -> Self {
         let mut latest =
             Self { committed: self.committed.clone(), open: self.open.clone(), ..Self::default() };
-        // In-flight records must sort after every committed one.
+        // In-flight writes have no log offsets yet. Give them very large placeholder offsets, so that they count as
+        // newer than every committed record.
         let mut at = Offset(i64::MAX / 2);
         for PendingWrite { write, .. } in &self.pending {
             latest.apply(write.clone(), at);
@@ -189,7 +192,8 @@ impl Offsets {
         }
     }
 
-    /// Handles the outcome of the oldest write. Appends end in the order in which they began.
+    /// Handles the outcome of the oldest in-flight write. Appends complete in order, so `appended` always belongs to
+    /// that write.
     pub(crate) fn finish_write(&mut self, appended: Appended) {
         debug_assert!(self.is_writing(), "each write ends once");
         let Some(PendingWrite { write, mut readers }) = self.pending.pop_front() else { return };
@@ -227,7 +231,8 @@ impl Offsets {
         offsets.insert(partition, Recorded { at, offset });
     }
 
-    /// Applies a tombstone. It also covers earlier commits of open transactions, as compaction does.
+    /// Applies an offset tombstone. This also removes the partition's pending offsets from open transactions, because
+    /// log compaction would remove those earlier records too.
     pub(crate) fn forget(&mut self, partition: &TopicPartition) {
         self.committed.remove(partition);
         self.open.retain(|_, offsets| {

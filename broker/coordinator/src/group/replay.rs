@@ -124,7 +124,8 @@ impl Groups {
 
     /// Finishes loading and starts the session timers.
     pub(super) fn begin(&mut self, now: Millis) {
-        // Write tombstones for the obsolete records. In Kafka's coordinator they would resurrect a deleted group.
+        // Write tombstones for the records of an obsolete type that replay found. If they stayed in the log, an
+        // Apache Kafka coordinator replaying it would recreate the group even after its deletion.
         for group_id in std::mem::take(&mut self.obsolete) {
             let key = ConsumerGroupMetadataKey { group_id };
             let tombstone = ObsoleteGroupRecord::ConsumerGroupPartitionMetadata(key, None);

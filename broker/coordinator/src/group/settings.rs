@@ -1,4 +1,4 @@
-//! The settings of the protocols with server-side assignment, as they apply to one group.
+//! The per-group settings of the consumer, share and streams protocols.
 
 use crate::journal::Millis;
 
@@ -34,7 +34,7 @@ impl Default for ProtocolSettings {
     }
 }
 
-/// The conversions between the classic and the consumer protocol that a group with members may undergo.
+/// The directions in which a non-empty group may be converted between the classic and consumer protocols.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MigrationPolicy {
     /// From classic to consumer, and back.
@@ -100,8 +100,8 @@ impl Default for StreamsSettings {
     }
 }
 
-/// Whether the assignment interval has passed since the last assignment (KIP-1263). An `assigned_at` in the
-/// future, from a coordinator whose clock was ahead, causes no delay.
+/// Whether the assignment interval has passed since the last assignment (KIP-1263). Also returns `true` if
+/// `assigned_at` is in the future, which happens when the previous coordinator's clock was ahead.
 pub(super) fn may_assign(assigned_at: Millis, interval_ms: Millis, now: Millis) -> bool {
     assigned_at == 0 || !(assigned_at..assigned_at.saturating_add(interval_ms)).contains(&now)
 }

@@ -15,7 +15,7 @@ use super::share::{PersisterRequest, ShareGroup};
 use super::{Context, Groups, ShareHeartbeat};
 
 impl Groups {
-    /// ShareGroupHeartbeat. Responds once the resulting changes are committed.
+    /// Handles `ShareGroupHeartbeat`, and responds once the resulting changes are committed.
     pub fn share_heartbeat(&mut self, heartbeat: ShareHeartbeat, now: Millis) {
         let group_id = heartbeat.request.group_id.0.clone();
         if heartbeat.request.member_epoch == 0 {
@@ -42,7 +42,7 @@ impl Groups {
         self.share(group_id).map(ShareGroup::initialized).ok_or(ResponseError::GroupIdNotFound)
     }
 
-    /// DeleteShareGroupOffsets. Responds once the change is committed.
+    /// Handles `DeleteShareGroupOffsets`, and responds once the change is committed.
     pub fn forget_shared(
         &mut self,
         group_id: &StrBytes,
@@ -56,7 +56,7 @@ impl Groups {
         self.step_share(group_id, now, |group, context| group.delete_offsets(topics, reply, context));
     }
 
-    /// AlterShareGroupOffsets. The group must be empty, and is created if it does not exist.
+    /// Handles `AlterShareGroupOffsets`. The group must be empty, and is created if it does not exist.
     pub fn reset_shared(
         &mut self,
         group_id: &StrBytes,

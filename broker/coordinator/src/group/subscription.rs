@@ -8,7 +8,8 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 /// The protocol type of consumers; Connect and others have their own.
 pub(crate) const CONSUMER: &str = "consumer";
 
-/// The maximum number of topics in a list. A decoded name takes many times its encoded size.
+/// The maximum number of topics in a subscription or assignment. This bounds memory use, because a decoded topic name
+/// can take many times its encoded size.
 const TOPICS_MAX: i32 = 500_000;
 
 /// A consumer's subscribed topics and owned partitions.
@@ -32,8 +33,8 @@ impl Subscription {
         Some(Self { topics, owned: read_partitions(&mut bytes)? })
     }
 
-    /// Reads only the topics. As in Kafka, the fields of later versions may be missing: some clients claim a
-    /// version whose fields they do not write.
+    /// Parses only the topic list of a subscription. As in Kafka, the remaining fields are ignored, because some
+    /// clients declare a newer version without writing that version's fields.
     pub(crate) fn read_topics(mut bytes: Bytes) -> Option<Vec<String>> {
         let _version = bytes.try_get_i16().ok()?;
         read_names(&mut bytes)

@@ -30,11 +30,12 @@ pub struct DeliveryLimits {
 }
 
 impl DeliveryLimits {
-    /// How many of the `available` records one fetch may redeliver on delivery attempt number `delivery`; `None`
-    /// for no limit. A fetch that is limited this way acquires no other records.
+    /// Returns how many of the `available` records one fetch may acquire for their delivery attempt number
+    /// `delivery`, or `None` if there is no limit. When a limit applies, the fetch acquires only those records.
     ///
-    /// As in Kafka, the limit halves with each attempt past half of the delivery count limit, and the last
-    /// attempt delivers one record. This keeps a poison record from getting its neighbours archived.
+    /// As in Kafka, once records have used half of their allowed attempts, each further attempt delivers half as many
+    /// at a time, and the last attempt delivers a single record. This isolates a poison record, so that the records
+    /// around it are not archived with it.
     fn redelivery_limit(&self, delivery: i16, available: i64) -> Option<i64> {
         let last_full = (self.deliveries_max - self.deliveries_max / 2).max(2);
         if self.deliveries_max <= 2 || delivery <= last_full {
@@ -199,7 +200,8 @@ impl Deliveries {
         self.has_dead_letter_queue = is_enabled;
     }
 
-    /// The oldest records that wait for the dead-letter queue. The start offset does not pass them.
+    /// Returns the oldest range of records waiting to be written to the dead-letter queue. The start offset cannot
+    /// advance past them until they are archived.
     #[must_use]
     pub fn next_dead_letters(&self) -> Option<DeadLetters> {
         self.records.iter().find_map(|(first, last, delivery)| {
@@ -221,7 +223,7 @@ impl Deliveries {
         self.advance();
     }
 
-    /// The number of records from `start` on that need no further delivery, for the group's lag.
+    /// Counts the acknowledged or archived records at or after `start`. The count is used to compute the group's lag.
     #[must_use]
     pub fn complete_count(&self, start: Offset) -> i32 {
         let complete = self.records.within(start.0, self.end).filter(|(.., delivery)| delivery.is_complete());
@@ -243,8 +245,8 @@ impl Deliveries {
         self.advance();
     }
 
-    /// Acquires available records for a member. `batches` holds the first and last offset of each batch that
-    /// a read of `from..upto` found. The gaps between them are archived.
+    /// Acquires available records for a member. `batches` holds the first and last offset of each batch read from the
+    /// log range `from..upto`. Offsets in the gaps between batches have no deliverable records, so they are archived.
     pub fn acquire(
         &mut self,
         member: &StrBytes,
@@ -352,8 +354,8 @@ impl Deliveries {
             && self.records.within(first.max(self.start), last).all(|(.., delivery)| is_held_by(delivery))
     }
 
-    /// Releases the records of a member that is gone. The attempt still counts, since a record may have
-    /// crashed the member.
+    /// Releases the records held by a member that has left or disconnected. The delivery still counts towards the
+    /// delivery limit, because one of the records may have crashed the member.
     pub fn abandon(&mut self, member: &StrBytes) {
         self.records.change(self.start, self.end, |delivery| match &delivery.state {
             RecordState::Acquired(lock) if lock.member == *member => {
@@ -421,8 +423,8 @@ impl Deliveries {
         Some(DeliveryChange { start: Offset(start), batches: batches.collect() })
     }
 
-    /// Completes the write from [`take_write`](Self::take_write). After a failure, members own their records
-    /// again.
+    /// Handles the outcome of the write from [`take_write`](Self::take_write). If it failed, records that a member
+    /// had accepted or rejected go back to being acquired by that member.
     pub fn written(&mut self, outcome: Result<(), ResponseError>, now: Millis) {
         let Some(Writing { start, ranges, replies }) = self.writing.take() else { return };
         for (first, last) in ranges {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// Values for ranges of offsets that do not overlap. Neighbours with the same value are one range.
+/// Maps non-overlapping offset ranges to values. Adjacent ranges with equal values are merged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Ranges<V>(BTreeMap<i64, (i64, V)>);
 

@@ -6,10 +6,10 @@ use wire::records::share_state::{ShareSnapshotValue, StateBatch};
 use super::ranges::Ranges;
 use crate::journal::Millis;
 
-/// The start offset until the partition's leader has chosen one.
+/// The placeholder start offset that is stored until the partition leader has chosen a real one.
 pub(super) const UNINITIALIZED_OFFSET: Offset = Offset(-1);
 
-/// The count of completed deliveries from a leader that does not report one.
+/// The sentinel for an unknown count of completed deliveries, used when the partition leader does not report one.
 pub(super) const UNKNOWN_COUNT: i32 = -1;
 
 /// The highest fencing token that `write_token` returns. It is negative, so tokens cannot collide with state
@@ -59,7 +59,8 @@ impl ShareState {
         state_epoch <= TOKEN_MAX
     }
 
-    /// Whether a write with this state epoch or token comes from a leader that has read an earlier state.
+    /// Whether a write with this state epoch or write token must be rejected, because the share partition has been
+    /// reinitialized since the writer read it.
     pub(super) fn fences(&self, state_epoch: i32) -> bool {
         if Self::is_write_token(state_epoch) {
             state_epoch != self.write_token()

@@ -1,8 +1,8 @@
 //! The share coordinator for one partition of `__share_group_state`.
 //!
-//! The log holds a snapshot of each share partition, followed by updates. Records before the oldest current
-//! snapshot are redundant, and [`ShareStates::take_redundant`] lets the broker delete them. Old snapshots are
-//! rewritten so that this offset advances.
+//! The log holds a snapshot of each share partition, followed by updates. Records that precede every share
+//! partition's latest snapshot are redundant, and [`ShareStates::take_redundant`] tells the broker to delete them.
+//! Old snapshots are rewritten at the end of the log, so that an idle share partition does not block this pruning.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -17,7 +17,8 @@ use crate::journal::{AppendError, Appended, Content, CoordinatorShard, Entry, Mi
 /// The number of updates between snapshots (`share.coordinator.snapshot.update.records.per.snapshot`).
 const CHANGES_MAX: u32 = 500;
 
-/// The most old snapshots to rewrite at once. Rewriting them singly could not keep up with many share partitions.
+/// The maximum number of old snapshots to rewrite at once. With many share partitions, rewriting one at a time would
+/// not keep up with the log's growth.
 const RENEWALS_MAX: usize = 64;
 
 /// The default of Kafka's `share.coordinator.state.topic.prune.interval.ms`.
@@ -28,8 +29,9 @@ const PRUNE_INTERVAL_MS: Millis = 300_000;
 struct PruneLimits {
     /// A snapshot this many records behind the log end is rewritten, so that the log can be pruned.
     behind_max: usize,
-    /// The minimum number of records, per share partition, by which a snapshot must trail the log end to be
-    /// rewritten. Without it, many snapshots would keep triggering each other's rewrites.
+    /// Scales the rewrite threshold with the number of share partitions: a snapshot is too old only if it trails
+    /// the log end by this many records per share partition. Otherwise the rewrites alone could push other snapshots
+    /// over the threshold, in an endless loop.
     behind_per_snapshot: usize,
     /// The minimum number of records to prune at once.
     trim_min: i64,
@@ -108,7 +110,7 @@ pub struct ShareStates {
     /// The last offset that [`Self::take_redundant`] returned.
     pruned_to: Offset,
     is_short_of_space: bool,
-    /// When the log is next pruned, however little it has grown.
+    /// The time of the next periodic pruning, which runs even if the log has grown very little.
     prune_at: Option<Millis>,
     /// The offset up to which the periodic pruning deletes the log.
     prune_target: Offset,
@@ -132,7 +134,8 @@ impl ShareStates {
         self.enqueue(key, Operation::Initialize { state_epoch, start, created_at, reply }, now);
     }
 
-    /// ReadShareGroupState for the leader of `leader_epoch`. It fences earlier leaders.
+    /// Handles `ReadShareGroupState` from the partition leader with `leader_epoch`, and fences leaders with older
+    /// epochs.
     pub fn read(
         &mut self,
         key: SharePartitionKey,
@@ -143,12 +146,13 @@ impl ShareStates {
         self.enqueue(key, Operation::Read { leader_epoch, reply }, now);
     }
 
-    /// WriteShareGroupState version 0, which has no count of completed deliveries.
+    /// Handles version 0 of `WriteShareGroupState`, which has no count of completed deliveries.
     pub fn write(&mut self, key: SharePartitionKey, write: StateWrite, reply: ResultReply<()>, now: Millis) {
         self.write_with_count(key, write, UNKNOWN_COUNT, reply, now);
     }
 
-    /// WriteShareGroupState, with the number of completed deliveries from the start offset on.
+    /// Handles `WriteShareGroupState`. `complete_count` is the number of acknowledged or archived records at or after
+    /// the start offset.
     pub fn write_with_count(
         &mut self,
         key: SharePartitionKey,
@@ -160,12 +164,12 @@ impl ShareStates {
         self.enqueue(key, Operation::Write { write, complete_count, reply }, now);
     }
 
-    /// DeleteShareGroupState. It succeeds if the state does not exist.
+    /// Handles `DeleteShareGroupState`. Deleting state that does not exist also succeeds.
     pub fn delete(&mut self, key: SharePartitionKey, reply: ResultReply<()>, now: Millis) {
         self.enqueue(key, Operation::Delete { reply }, now);
     }
 
-    /// ReadShareGroupStateSummary.
+    /// Returns a share partition's committed state, as needed for `ReadShareGroupStateSummary`.
     #[must_use]
     pub fn get(&self, key: &SharePartitionKey) -> Option<&ShareState> {
         self.slots.get(key)?.state.as_ref()
@@ -192,7 +196,8 @@ impl ShareStates {
         is_due.then_some(self.pruned_to)
     }
 
-    /// Sets whether a replica of the log is on a full disk. The log then keeps few obsolete records.
+    /// Sets whether any replica of this log is on a full disk. While one is, the log is pruned more aggressively to
+    /// free space.
     pub fn set_short_of_space(&mut self, is_short: bool, now: Millis) {
         self.is_short_of_space = is_short;
         self.renew_oldest(now);
@@ -246,13 +251,14 @@ impl ShareStates {
         (slot.state, slot.snapshot_at, slot.changes) = (state, at, 0);
     }
 
-    /// Snapshots below this offset are rewritten at the log end, so that the log can be pruned.
+    /// Returns the offset below which snapshots are too old, and must be rewritten at the log end so that the log can
+    /// be pruned.
     fn oldest_kept(&self, prune_limits: PruneLimits) -> Offset {
         let behind_max = prune_limits.behind_max.max(self.snapshots.len() * prune_limits.behind_per_snapshot);
         Offset(self.end.0.saturating_sub(i64::try_from(behind_max).unwrap_or(i64::MAX)))
     }
 
-    /// Writes the oldest snapshots again when they keep too much of the log from being deleted.
+    /// Rewrites the oldest snapshots at the end of the log if they are holding back log pruning.
     fn renew_oldest(&mut self, now: Millis) {
         let oldest_kept = self.oldest_kept(self.prune_limits()).max(self.prune_target);
         let old: Vec<_> = self
@@ -466,8 +472,9 @@ impl CoordinatorShard for ShareStates {
             Step::Update { value, update_reply } => self.updated(&key, &value, update_reply, outcome),
         }
 
-        // Rewrite old snapshots before running queued operations, or a busy share partition would never get a new
-        // one. After a failed append, the next write or the next call of `set_short_of_space` tries again.
+        // Rewrite old snapshots before running queued operations. Otherwise a busy share partition would always have
+        // a write in flight, and its snapshot would never be rewritten. If this append failed, leave the rewrite to
+        // the next write or the next call of `set_short_of_space`.
         if outcome.is_ok() {
             self.renew_oldest(now);
         }

@@ -14,10 +14,11 @@ pub struct TransactionConfig {
 }
 
 impl TransactionConfig {
-    /// The checks of InitProducerId that need no state, which any broker makes.
+    /// Validates the transactional id and timeout of an `InitProducerId` request. These checks need no coordinator
+    /// state, so any broker can run them.
     ///
     /// # Errors
-    /// The error for the producer.
+    /// If the transactional id is empty or the timeout is out of range.
     pub fn check_init(&self, transactional_id: &str, timeout_ms: i32) -> Result<(), ResponseError> {
         if transactional_id.is_empty() {
             Err(ResponseError::InvalidRequest)

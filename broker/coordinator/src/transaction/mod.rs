@@ -1,7 +1,7 @@
 //! The transaction coordinator for one partition of `__transaction_state` (KIP-98, KIP-890).
 //!
-//! [`Transactions`] is a state machine without I/O. A transactional id changes only once the change is
-//! committed; until then other requests get CONCURRENT_TRANSACTIONS.
+//! [`Transactions`] is a state machine without I/O. A change to a transactional id's state takes effect only after it
+//! is committed to the log. Until then, other requests to change that id get `CONCURRENT_TRANSACTIONS`.
 
 mod config;
 mod record;
@@ -32,7 +32,8 @@ pub use version::TransactionVersion;
 
 pub use crate::deprecated::transaction::*;
 
-/// The backoff before a failed write that no client will retry is attempted again.
+/// The backoff before retrying a failed write that the coordinator started on its own, such as the abort of a
+/// timed-out transaction.
 const RETRY_MS: Millis = 1_000;
 
 /// The producer id and epoch to continue with, or the error for the client.
@@ -42,7 +43,7 @@ pub type Answer = Result<Producer, ResponseError>;
 #[derive(Debug)]
 pub struct PostCommit {
     transactional_id: StrBytes,
-    /// `None` deletes the transactional id.
+    /// The state that is being written, or `None` if the transactional id is being deleted.
     next: Option<Transaction>,
     reply: Option<(Reply<Answer>, Answer)>,
 }
@@ -71,12 +72,12 @@ pub struct Init {
     pub timeout_ms: i32,
     /// The producer's current id and epoch, if it is recovering from an error.
     pub expected: Option<Producer>,
-    /// An unused producer id. It may be [`ProducerId::NONE`] for a known transactional id, unless
-    /// [`Transactions::needs_producer_id`].
+    /// An unused producer id that the coordinator can assign. It is required if the transactional id is new or
+    /// [`Transactions::needs_producer_id`] returns `true`, and may otherwise be [`ProducerId::NONE`].
     pub fresh: ProducerId,
 }
 
-/// EndTxn.
+/// The parameters of an `EndTxn` request.
 #[derive(Clone, Debug)]
 pub struct EndRequest {
     /// The transactional id.
@@ -87,7 +88,8 @@ pub struct EndRequest {
     pub decision: Decision,
     /// Whether the producer takes a new epoch from the response (since version 5).
     pub new_epoch: bool,
-    /// An unused producer id, if [`Transactions::needs_producer_id`].
+    /// An unused producer id that the coordinator can assign. It is required only if
+    /// [`Transactions::needs_producer_id`] returns `true`.
     pub fresh: Option<ProducerId>,
 }
 
@@ -100,8 +102,8 @@ pub struct Transactions {
     timers: Timers<StrBytes>,
     endings: Vec<Ending>,
     entries: Vec<Entry<PostCommit>>,
-    /// The wall clock minus the monotonic clock. Times in memory are monotonic, so a clock step affects no
-    /// timeout.
+    /// The wall-clock time minus the monotonic time, used to convert timestamps for the log. In-memory times are
+    /// monotonic, so that a jump of the wall clock does not affect timeouts.
     wall_offset_ms: Millis,
 }
 
@@ -121,13 +123,14 @@ impl Transactions {
         at.saturating_add(self.wall_offset_ms)
     }
 
-    /// Follows the cluster's `transaction.version` instead of assuming the latest.
+    /// Makes the coordinator read the cluster's `transaction.version` from `version`. By default it assumes the
+    /// latest level.
     #[must_use]
     pub fn following(self, version: TransactionVersion) -> Self {
         Self { version, ..self }
     }
 
-    /// InitProducerId. Responds with the new producer id and epoch.
+    /// Handles `InitProducerId`, and responds with the new producer id and epoch.
     pub fn init(&mut self, init: Init, reply: Reply<Answer>, now: Millis) {
         if let Err(error) = self.config.check_init(&init.transactional_id, init.timeout_ms) {
             return reply.send(Err(error));
@@ -148,7 +151,8 @@ impl Transactions {
             Err(error) => reply.send(Err(error)),
             Ok(next) => {
                 let begins = next.status == Status::Empty;
-                // The open transaction is aborted first, and the client retries until that completes.
+                // If an open transaction has to be aborted first, respond with `CONCURRENT_TRANSACTIONS` so that the
+                // client retries until the abort completes.
                 let response =
                     if begins { Ok(next.producer) } else { Err(ResponseError::ConcurrentTransactions) };
                 self.write(&id, Some(next), Some((reply, response)));
@@ -156,7 +160,7 @@ impl Transactions {
         }
     }
 
-    /// Makes partitions part of the open transaction, or opens one.
+    /// Adds partitions to the producer's open transaction, starting a new transaction if none is open.
     pub fn add_partitions(
         &mut self,
         transactional_id: &StrBytes,
@@ -177,7 +181,7 @@ impl Transactions {
     /// (KIP-890).
     ///
     /// # Errors
-    /// The error for the producer.
+    /// If the producer is unknown or fenced, or it has no ongoing transaction that includes `partition`.
     pub fn verify(
         &self,
         transactional_id: &StrBytes,
@@ -198,7 +202,8 @@ impl Transactions {
         self.slots.get(transactional_id).is_some_and(|slot| slot.transaction.is_epoch_exhausted())
     }
 
-    /// EndTxn. Responds once PrepareCommit or PrepareAbort is committed. The markers are written afterwards.
+    /// Handles `EndTxn`. Responds once the `PrepareCommit` or `PrepareAbort` state is committed, without waiting for
+    /// the transaction markers.
     pub fn end(&mut self, request: EndRequest, reply: Reply<Answer>, now: Millis) {
         let EndRequest { transactional_id, producer, decision, new_epoch, fresh } = request;
         let known = self.slot(&transactional_id).and_then(|slot| {
@@ -237,7 +242,7 @@ impl Transactions {
         }
     }
 
-    /// One transactional id, if it is known here.
+    /// Returns the committed state of a transactional id, or `None` if this coordinator does not know it.
     #[must_use]
     pub fn get(&self, transactional_id: &StrBytes) -> Option<&Transaction> {
         self.slots.get(transactional_id).map(|slot| &slot.transaction)
@@ -256,7 +261,8 @@ impl Transactions {
         self.slots.get(transactional_id).ok_or(ResponseError::InvalidProducerIdMapping)
     }
 
-    /// Makes the transition that is due without a request: completion, abort on timeout, or expiry of the id.
+    /// Performs the coordinator-initiated transition that is due, if any: completes a transaction whose markers are
+    /// written, aborts one that has timed out, or expires an idle transactional id.
     fn advance(&mut self, id: &StrBytes, now: Millis) {
         let Some(slot) = self.slots.get(id) else { return };
         let known = &slot.transaction;

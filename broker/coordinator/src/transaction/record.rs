@@ -26,7 +26,8 @@ pub(super) fn record(id: &StrBytes, next: Option<&Transaction>, wall_offset_ms: 
     Record { key, value }
 }
 
-/// Moves the value's times between the coordinator's clock and the wall clock.
+/// Adds `by_ms` to the record's timestamps, to convert them between the coordinator's monotonic clock and wall-clock
+/// time.
 fn shifted(mut value: TransactionLogValue, by_ms: Millis) -> TransactionLogValue {
     for time in [&mut value.transaction_last_update_timestamp_ms, &mut value.transaction_start_timestamp_ms] {
         if *time >= 0 {

@@ -11,9 +11,10 @@ pub(super) struct Slot {
     pub(super) transaction: Transaction,
     /// Whether a write is in flight.
     pub(super) writing: bool,
-    /// All partitions have the marker, and the completion must be written.
+    /// Whether the transaction markers have reached all partitions, so that `CompleteCommit` or `CompleteAbort` can
+    /// be written.
     pub(super) marked: bool,
-    /// The end of the backoff after a failed write. Timers wait for it.
+    /// The end of the backoff after a failed write. No timer-driven transition runs before this time.
     pub(super) retry_at: Millis,
 }
 
@@ -26,8 +27,9 @@ impl Slot {
         if self.writing { Err(ResponseError::ConcurrentTransactions) } else { Ok(&self.transaction) }
     }
 
-    /// Whether this is a legal transition; `None` deletes the transactional id. A decision is final, and is
-    /// complete only once every partition has its marker. An epoch goes back only under a new producer id.
+    /// Whether the transition to `next` is legal, where `None` deletes the transactional id. A commit or abort
+    /// decision cannot be reversed, a transaction completes only after every partition has its marker, and the epoch
+    /// can decrease only if the producer id changes.
     pub(super) fn may_become(&self, next: Option<&Transaction>) -> bool {
         let known = &self.transaction;
         let is_between_transactions = matches!(known.status, Status::Empty | Status::Complete(_));

@@ -16,7 +16,8 @@ use crate::journal::{Millis, Producer};
 /// | `Ongoing` | a timeout, or InitProducerId | `PrepareAbort`, in a new epoch that fences the producer |
 /// | `PrepareCommit`, `PrepareAbort` | all partitions have the marker | `CompleteCommit`, `CompleteAbort` |
 ///
-/// A `Prepare…` state is final: it survives any crash, and only the markers are missing.
+/// Once a `Prepare…` state is committed, the transaction's outcome cannot change, even after a crash. All that
+/// remains is to write the markers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
     /// No transaction has started yet.
@@ -32,9 +33,9 @@ pub enum Status {
 /// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// Its records can be read.
+    /// The transaction's records become visible to `read_committed` consumers.
     Commit,
-    /// Its records are skipped.
+    /// The transaction's records are hidden from `read_committed` consumers.
     Abort,
 }
 
@@ -70,9 +71,11 @@ pub struct Transaction {
     pub producer: Producer,
     /// The previous epoch, if its producer may still resume with InitProducerId (KIP-360).
     pub former_epoch: Option<ProducerEpoch>,
-    /// The previous producer id, whose epochs were exhausted. It is kept until the next change, for retries.
+    /// The previous producer id, if it was replaced because its epochs were exhausted. It is kept until the next
+    /// state change, so that a retried request with the old id is recognized.
     pub former_id: Option<ProducerId>,
-    /// Replaces `producer` once the transaction is complete, if its epochs are exhausted.
+    /// The new producer id and epoch that replace `producer` when the transaction completes. Set only if the current
+    /// producer id has exhausted its epochs.
     pub successor: Option<Producer>,
     /// The transaction timeout.
     pub timeout_ms: i32,

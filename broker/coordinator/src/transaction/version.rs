@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// The level from which every end of a transaction bumps the producer epoch (KIP-890).
+/// The first `transaction.version` level at which every commit or abort bumps the producer epoch (KIP-890).
 pub(super) const EPOCH_PER_TRANSACTION: i16 = 2;
 
 /// Reads the finalized level of `transaction.version`, which can change at any time.

@@ -1,4 +1,4 @@
-//! A consumer that rebalances eagerly: it gives up everything before it joins.
+//! A simulated classic consumer with eager rebalancing: it revokes all its partitions before it rejoins.
 
 use std::collections::BTreeMap;
 
@@ -176,7 +176,7 @@ impl Consumer {
             .with_group_instance_id(self.instance_id.clone())
             .with_generation_id(self.generation)
             .with_assignments(assign(&readers, topics));
-        // The response may be delayed, so count the session from the request.
+        // Measure the session timeout from when the request is sent, because the response may be delayed.
         self.confirmed_at = now;
         groups.sync(request, reply, now);
         Phase::Syncing(response)

@@ -1,4 +1,5 @@
-//! A KIP-848 consumer. It revokes partitions before it reports that, and only then takes new ones.
+//! A simulated KIP-848 consumer. It stops consuming revoked partitions before it acknowledges the revocation, and
+//! takes new partitions only afterwards.
 
 use std::collections::BTreeMap;
 

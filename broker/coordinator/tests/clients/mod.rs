@@ -19,7 +19,7 @@ pub(crate) const TOPICS: [&str; 2] = ["t0", "t1"];
 /// A consumer's partitions.
 pub(crate) type Partitions = BTreeSet<(Uuid, i32)>;
 
-/// The member that commits offsets.
+/// The fields that identify a group member in an offset commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub(crate) member_id: StrBytes,
@@ -39,7 +39,7 @@ pub(crate) trait Consumer: std::fmt::Debug {
 
     fn leave(&mut self, groups: &mut Groups, now: Millis);
 
-    /// The coordinator has moved: requests that wait are lost, and made again.
+    /// Simulates a coordinator failover: the consumer's pending requests are lost, and it resends them.
     fn reconnect(&mut self);
 
     fn is_running(&self) -> bool;

@@ -1,6 +1,6 @@
 //! The invariant violations found during a test run.
 
-/// A broken guarantee.
+/// A violation of one of the invariants that the test checks.
 #[derive(Debug)]
 pub(super) struct Fault {
     /// The kind of fault, as `ci/known-failures.txt` names it.
@@ -8,11 +8,12 @@ pub(super) struct Fault {
     pub(super) detail: String,
 }
 
-/// The first fault of each kind. A run continues after a fault, so that a known one hides no other.
+/// The first invariant violation of each kind. A run continues after a violation, so that a known failure does not
+/// hide a new one.
 #[derive(Debug, Default)]
 pub(super) struct Faults(pub(super) Vec<Fault>);
 
-/// A fault was reported after which the run cannot continue.
+/// The error that ends a run early, after an invariant violation that makes it impossible to continue.
 #[derive(Debug)]
 pub(super) struct Aborted;
 

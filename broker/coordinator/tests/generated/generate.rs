@@ -1,7 +1,8 @@
 //! Generates a random test plan from a seed.
 //!
-//! Each seed uses a random subset of the kinds of event, with weights of its own (swarm testing). A uniform
-//! mix would rarely stay undisturbed long enough to reach a deep state.
+//! Each seed enables a random subset of the event kinds and gives them random weights (swarm testing). If every run
+//! mixed all kinds evenly, disruptive events would keep the group from reaching states that take many steps to set
+//! up.
 
 use coordinator::share::{AcknowledgeType, DeliveryLimits};
 use rand::rngs::StdRng;
@@ -12,7 +13,7 @@ use super::plan::{
 };
 use super::topics::NAMES;
 
-/// A kind of event: its weight, and how to draw one.
+/// A kind of event, as its relative probability and a function that generates a random event of that kind.
 type Kind = (u32, fn(&mut Dice) -> Event);
 
 const ALWAYS: &[Kind] = &[
@@ -208,7 +209,7 @@ impl Dice {
         choices[self.random.random_range(0..choices.len())]
     }
 
-    /// From 1 to `max`, with small sizes more likely.
+    /// Returns a random size from 1 to `max`, biased towards small values.
     fn size(&mut self, max: i64) -> i64 {
         let limit = (max >> self.pick(&[0, 0, 2, 4, 6])).max(1);
         self.random.random_range(1..=limit)

@@ -1,12 +1,13 @@
-//! Generated runs of the real group coordinator, share coordinator and share partitions.
+//! Randomized simulation tests that run the real group coordinator, share coordinator and share partitions.
 //!
 //! A seed gives a [`Plan`]: a setup and a sequence of events. Members of every protocol join, pause, crash
 //! and commit while logs are slow or refuse writes, coordinators fail over, and topics and the group are
 //! deleted and created again. Models of Kafka's guarantees check every response. At the end the faults stop,
 //! and the group must become stable and idle.
 //!
-//! Each kind of fault has a name. Those in `ci/known-failures.txt` are tolerated, and any other fails the
-//! test with a shrunk plan. To replay seed 7, and shrink each of its faults, known or not:
+//! Each kind of invariant violation (a `Fault`) has a name. Violations listed in `ci/known-failures.txt` are
+//! tolerated, and any other fails the test and prints a minimized plan. To replay seed 7 and minimize the plan for
+//! each of its violations, including known ones, run:
 //!
 //! ```sh
 //! COORDINATOR_FIRST_SEED=7 COORDINATOR_SEEDS=1 \
@@ -38,7 +39,7 @@ use plan::Plan;
 const CI_SEEDS: u64 = 400;
 const SOAK_SEEDS: u64 = 20_000;
 
-/// The names of this generator's faults in `ci/known-failures.txt`.
+/// Reads the names of the violations that `ci/known-failures.txt` tolerates for this test.
 fn known_failures() -> BTreeSet<String> {
     let list = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../ci/known-failures.txt"));
     let name = |line: &str| {
@@ -48,7 +49,7 @@ fn known_failures() -> BTreeSet<String> {
     list.expect("ci/known-failures.txt").lines().filter_map(name).collect()
 }
 
-/// Shrinks a seed's plan for one of its faults, and describes both.
+/// Minimizes the seed's plan for the violation called `name`, and formats the violation and the minimized plan.
 fn explain(seed: u64, name: &str) -> String {
     let find = |plan: &Plan| world::run(plan).into_iter().find(|fault| fault.name == name);
     let plan = shrink::shrink(generate::plan(seed), |plan| find(plan).is_some());

@@ -1,7 +1,8 @@
 //! The model of the group's committed offsets: a list of writes, in the order in which the coordinator got
 //! them.
 //!
-//! Each commit writes its own position in that list as the offset, so a fetched offset names its write.
+//! Each commit uses its index in the list of writes as the offset value, so a fetched offset identifies the commit
+//! that wrote it.
 
 use std::collections::BTreeMap;
 
@@ -67,7 +68,8 @@ impl Offsets {
         Self { retention_ms, ..Self::default() }
     }
 
-    /// Commits the partitions that a member believes it has, however long it was paused.
+    /// Commits offsets for the partitions that the member believes it owns, even if it has been paused long enough to
+    /// lose them.
     pub(super) fn commit_as_member(
         &mut self,
         (index, member): (usize, &Member),
@@ -127,7 +129,8 @@ impl Offsets {
         self.writes.push(Write { change, request });
     }
 
-    /// Decides a member's open transaction. A producer commits only once all its offsets were accepted.
+    /// Ends a member's open transaction. It commits only if `commits` is set and all its offset commits have
+    /// succeeded, and aborts otherwise.
     pub(super) fn end_transaction(&mut self, member: usize, commits: bool) {
         let Some(index) = self.open.remove(&member) else { return };
         let is_part = |write: &&Write| matches!(write.change, Change::Commit { transaction, .. } if transaction == Some(index));
@@ -136,7 +139,8 @@ impl Offsets {
         self.transactions[index].commits = Some(commits && is_complete);
     }
 
-    /// Sends the markers that are missing, as the transaction coordinator does until they succeed.
+    /// Sends the marker of each ended transaction, and resends markers that failed, as a real transaction coordinator
+    /// does.
     pub(super) fn send_markers(&mut self, groups: &mut Groups) {
         for (index, transaction) in self.transactions.iter_mut().enumerate() {
             let outcome = transaction.marker.as_ref().map(Request::outcome);

@@ -17,7 +17,8 @@ use crate::protocols::harness::GROUP;
 
 const OTHER_GROUP: &str = "other";
 
-/// A share state log with few partitions is never longer than this while it is written to.
+/// The most records that the share state log may retain during a burst of writes. A longer log means that pruning is
+/// not keeping up.
 const STATE_LOG_RECORDS_MAX: usize = 30_000;
 
 impl World {

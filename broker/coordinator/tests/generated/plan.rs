@@ -1,4 +1,5 @@
-//! The input of a run. Any subsequence of a plan's events is a valid plan too, which shrinking relies on.
+//! The test plan for one simulation run. Removing any events from a plan leaves a valid plan, so failing plans can be
+//! minimized that way.
 
 use coordinator::journal::Millis;
 use coordinator::share::{AcknowledgeType, DeliveryLimits};
@@ -51,7 +52,7 @@ pub(super) enum PeriodicCommit {
     InTransaction,
 }
 
-/// One bit for each topic.
+/// A set of topics, as a bit mask indexed by topic number.
 pub(super) type TopicSet = u8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,13 +72,13 @@ pub(super) enum Component {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Health {
-    /// Completes everything at once.
+    /// Every operation succeeds immediately.
     #[default]
     Healthy,
-    /// Completes nothing before [`Event::Complete`] or [`Event::Fail`].
+    /// Operations stay pending until an [`Event::Complete`] or [`Event::Fail`].
     Slow,
-    /// Other clients keep a log busy all the time, and each round of appends takes this long. The persister
-    /// is not affected.
+    /// Simulates a log that other clients keep constantly busy, where each round of appends takes the given time.
+    /// This setting has no effect on the persister.
     Lagging(Millis),
     /// A log refuses every write, and the persister loses every response.
     Failing,
@@ -93,7 +94,7 @@ pub(super) enum Event {
     /// A member sends its next request, and starts first if it is not running. Between its steps it is
     /// paused.
     Step(usize),
-    /// A member's heartbeats stop or continue. It can still commit and fetch.
+    /// Stops (`true`) or resumes (`false`) a member's heartbeats. A muted member can still commit and fetch.
     Mute(usize, bool),
     /// A member's connection closes, and the response that it waits for is lost.
     Disconnect(usize),
@@ -132,7 +133,7 @@ pub(super) enum Event {
     /// Acknowledges up to this many of the ranges that a member has acquired.
     Acknowledge(usize, AcknowledgeType, usize),
 
-    /// Creates the topic with this many partitions, or adds one if it exists.
+    /// Creates the topic with the given partition count, or adds one partition if the topic already exists.
     CreateOrGrowTopic(usize, i32),
     DeleteTopic(usize),
     DeleteGroup,
@@ -156,7 +157,8 @@ pub(super) enum Event {
     Complete(Component),
     /// The component's pending operations fail.
     Fail(Component),
-    /// A log refuses the batches that the bits select and accepts the others, as a full disk does.
+    /// The log rejects the in-flight batches selected by the bit mask and accepts the rest, as can happen on a full
+    /// disk.
     FailSome(Component, u8),
     /// Stops a coordinator. The first `surviving` batches in flight reach the next leader's log.
     Stop {

@@ -1,4 +1,4 @@
-//! Checks that a coordinator that loads the log has the state of the one that wrote it.
+//! Checks that replaying the log gives a new coordinator the same state as the coordinator that wrote the log.
 
 use coordinator::group::Groups;
 use coordinator::share::ShareStates;

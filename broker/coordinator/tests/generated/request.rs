@@ -1,4 +1,4 @@
-//! A request whose response is success or an error.
+//! Tracks the outcome of a request whose response is only success or an error code.
 
 use std::cell::RefCell;
 use std::rc::Rc;

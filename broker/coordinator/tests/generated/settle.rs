@@ -1,4 +1,5 @@
-//! The end of every run: the faults stop, and the group must get its work done and become idle.
+//! The final phase of every run. Fault injection stops, and the group must then finish its pending work and become
+//! idle.
 
 use coordinator::journal::{CoordinatorShard as _, Millis};
 use coordinator::share::AcknowledgeType;
@@ -11,13 +12,15 @@ use super::topics::{self, Partitions};
 use super::world::World;
 
 const ROUND_MS: Millis = 3_000;
-/// Enough rounds to outlast any session or lock.
+/// The number of consecutive idle rounds after which the group counts as settled. They last longer than any session
+/// timeout or acquisition lock.
 const IDLE_ROUNDS: usize = 4;
 const ROUNDS_MAX: usize = 40;
-/// No partition needs this many fetches, even if each gets one record.
+/// An upper bound on the fetches needed to drain a partition, even at one record per fetch.
 const FETCHES_MAX: usize = 20_000;
 
-/// Kafka takes new snapshots and prunes the share state log every five minutes.
+/// The interval at which the share coordinator rewrites snapshots and prunes its log. It matches Kafka's default of
+/// five minutes.
 const PRUNE_INTERVAL_MS: Millis = 300_000;
 /// The most records that a pruned share state log may have: several for each possible share partition.
 const PRUNED_RECORDS_MAX: usize = 500;
@@ -118,7 +121,7 @@ impl World {
         wanted.difference(&owned).next().map(|partition| ("unassigned", format!("nobody has {partition:?}")))
     }
 
-    /// The checks for a moment at which no write is in flight.
+    /// Checks the invariants that must hold once no write is in flight.
     fn check_quiet_state(&mut self) {
         self.check_no_request_dropped();
         if !self.fetch_offsets() {

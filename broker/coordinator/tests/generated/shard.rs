@@ -18,7 +18,8 @@ pub(super) struct Shard<M: CoordinatorShard> {
     /// because offsets expire in an idle coordinator too.
     pub(super) writes: usize,
     in_flight: Vec<Entry<M::Then>>,
-    /// When the appends in flight began, if any. In a lagging log, they may all belong to other simulated clients.
+    /// The start time of the current round of appends, if one is running. With `Health::Lagging`, a round can run
+    /// while `in_flight` is empty, to simulate appends by other clients.
     round_began_at: Option<Millis>,
 }
 
@@ -76,7 +77,8 @@ impl<M: CoordinatorShard> Shard<M> {
         }
     }
 
-    /// Drops the machine, and with it every reply that it holds.
+    /// Simulates a coordinator crash by dropping the state machine and its pending replies. The first `surviving`
+    /// in-flight batches still reach the log.
     pub(super) fn stop(&mut self, surviving: usize) {
         self.machine = None;
         self.round_began_at = None;
@@ -85,7 +87,8 @@ impl<M: CoordinatorShard> Shard<M> {
         }
     }
 
-    /// Loads the log into `empty`, unless a machine is running.
+    /// Starts a coordinator by replaying the log into the new state machine `empty`. Does nothing if a coordinator is
+    /// already running.
     pub(super) fn start(&mut self, empty: M, now: Millis) {
         self.machine.get_or_insert_with(|| self.log.load(empty, now));
     }

@@ -9,7 +9,8 @@ use super::plan::TopicSet;
 
 pub(super) const NAMES: [&str; 3] = ["t0", "t1", "t2"];
 
-/// A partition by topic id, so a topic that is created again has other partitions.
+/// A topic id and a partition index. Using the id keeps a recreated topic's partitions distinct from the deleted
+/// topic's.
 pub(super) type Partition = (TopicId, i32);
 pub(super) type Partitions = BTreeSet<Partition>;
 
@@ -23,13 +24,13 @@ pub(super) fn partitions(set: TopicSet, cluster: &dyn Topics) -> Partitions {
     names(set).filter_map(|name| cluster.by_name(name)).flat_map(of_topic).collect()
 }
 
-/// Those of a topic's partitions that exist.
+/// Resolves a topic name and partition indexes to partitions, skipping any that do not exist.
 pub(super) fn resolve(name: &str, indexes: &[i32], cluster: &dyn Topics) -> Vec<Partition> {
     let Some(topic) = cluster.by_name(name) else { return Vec::new() };
     indexes.iter().filter(|index| **index < topic.partitions).map(|index| (topic.id, *index)).collect()
 }
 
-/// The partition by name, unless its topic was deleted.
+/// Converts a partition's topic id to the topic name. Returns `None` if the topic was deleted.
 pub(super) fn named((topic_id, index): Partition, cluster: &dyn Topics) -> Option<TopicPartition> {
     cluster.by_id(topic_id).map(|topic| TopicPartition { topic: topic.name, partition: index })
 }

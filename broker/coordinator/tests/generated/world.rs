@@ -1,4 +1,5 @@
-//! The coordinators, the members and the models of one run, and the effect of each event.
+//! Holds the coordinators, members and reference models of one simulation run, and applies each planned event to
+//! them.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -19,7 +20,8 @@ use super::share::Shares;
 use super::topics::{self, NAMES, Partitions};
 use crate::protocols::harness::{Cluster, GROUP};
 
-/// More rounds of writes and persister requests than this after one event count as a busy loop.
+/// The maximum number of rounds of writes and persister requests that one event may cause. Exceeding it is reported
+/// as a busy loop.
 const ROUNDS_MAX: usize = 60;
 
 pub(super) struct World {

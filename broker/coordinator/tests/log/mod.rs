@@ -1,4 +1,4 @@
-//! The partition that a coordinator writes to, in memory.
+//! An in-memory stand-in for the log that a coordinator writes to.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,7 +57,8 @@ impl Log {
         self.start = self.start.max(start.0 as usize);
     }
 
-    /// Below the last stable offset, keeps only each key's last value, and no tombstone or aborted record.
+    /// Simulates log compaction below the last stable offset: keeps only each key's latest value, and drops
+    /// tombstones and aborted records.
     pub(crate) fn compact(&mut self) {
         let mut open = BTreeMap::new();
         for (at, written) in self.written.iter().enumerate() {

@@ -8,7 +8,7 @@ use wire::ids::Offset;
 
 const LIMITS: DeliveryLimits = DeliveryLimits { deliveries_max: 2, in_flight_max: 100, lock_ms: 1_000 };
 
-/// Acquires the available ones of offsets 0 to 2.
+/// Acquires whichever records at offsets 0 to 2 are available.
 fn acquire(deliveries: &mut Deliveries) {
     let size = AcquireSize { records_max: 10, is_limit_strict: false, portion: 10 };
     deliveries.acquire(&"a".into(), (Offset(0), Offset(3)), &[(Offset(0), Offset(2))], size, 0);

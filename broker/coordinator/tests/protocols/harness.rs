@@ -18,7 +18,8 @@ use crate::log::Log;
 
 pub(crate) const GROUP: &str = "app";
 
-/// This many metadata lookups without the clock advancing indicate an endless loop.
+/// The maximum number of metadata lookups without the clock advancing. Exceeding it indicates an endless loop in the
+/// coordinator.
 const LOOKUPS_MAX: usize = 20_000;
 
 /// The cluster's topics, and the group's settings.
@@ -49,7 +50,7 @@ impl Cluster {
         self.topics.lock().unwrap().retain(|topic| topic.id != id);
     }
 
-    /// Starts the count towards [`LOOKUPS_MAX`] again.
+    /// Resets the metadata lookup counter that is checked against [`LOOKUPS_MAX`].
     pub(crate) fn reset_lookups(&self) {
         self.lookups.store(0, Ordering::Relaxed);
     }
@@ -116,7 +117,7 @@ impl Harness {
         change(&mut self.cluster.settings.lock().unwrap());
     }
 
-    /// Appends what is pending, and returns the response.
+    /// Commits the coordinator's pending writes, and returns the response that was waiting for them.
     pub(crate) fn finish<T>(&mut self, mut response: Receiver<T>) -> T {
         self.log.append(&mut self.groups, Ok(()), self.now);
         // Append again to commit the changes that were made while the first write was in flight.
@@ -150,7 +151,8 @@ impl Harness {
         response
     }
 
-    /// Commits an offset with OffsetCommit, or with TxnOffsetCommit, of `version`.
+    /// Commits an offset. `request` is `(is_transactional, version)`, and selects `TxnOffsetCommit` or `OffsetCommit`
+    /// and its API version.
     pub(crate) fn commit(
         &mut self,
         member: (&'static str, i32),

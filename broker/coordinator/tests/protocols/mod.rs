@@ -1,4 +1,5 @@
-//! The rules of the group protocols, and the records that other brokers have written for them.
+//! Tests the group protocols' rules, and the loading of group records written by Apache Kafka and by earlier Plimsoll
+//! releases.
 
 mod consumer;
 mod dead_letters;

@@ -1,4 +1,5 @@
-//! Decisions on uncommitted state, and rollback after a failed write.
+//! Tests how requests are handled while a group has uncommitted changes, and how the group rolls back after a failed
+//! write.
 
 use coordinator::group::{Client, GroupConfig, Groups, Join, ShareHeartbeat};
 use coordinator::journal::{AppendError, CoordinatorShard, Reply};
@@ -398,8 +399,8 @@ fn leave_group_waits_for_the_record_of_the_empty_group() {
     assert_eq!(harness.finish(left), Ok(()));
 }
 
-/// Covers member maps that share tree nodes with a snapshot. The groups of the generated tests are too small for
-/// that.
+/// Uses a group large enough that its member map spans several tree nodes, so that computing the changes has to skip
+/// nodes shared with the committed snapshot. The groups in the randomized tests are too small to cover this.
 #[test]
 fn the_log_has_every_change_of_a_large_group() {
     let mut harness = Harness::new(&[("t", 50)]);

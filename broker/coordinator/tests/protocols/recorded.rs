@@ -1,5 +1,6 @@
-//! Loads the records that other brokers wrote while `system-tests/compat/CoordinatorRecords.java` ran its
-//! groups against them. `system-tests/compat/kafka-coordinator-records` records those of Apache Kafka.
+//! Tests loading coordinator records captured from Apache Kafka and from Plimsoll's first release. The workload that
+//! produced them is `system-tests/compat/CoordinatorRecords.java`, and
+//! `system-tests/compat/kafka-coordinator-records` captures the Kafka records.
 
 use coordinator::group::{Groups, Topics};
 use coordinator::journal::{Content, CoordinatorShard, Record};

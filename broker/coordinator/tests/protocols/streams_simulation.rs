@@ -1,5 +1,6 @@
-//! Stream threads that join, lag, lose responses, crash and leave, while appends fail and the coordinator
-//! moves. A task never runs twice, no process has it twice, and in the end every task and standby runs.
+//! Simulates stream threads that join, lag, lose responses, crash and leave, while appends fail and the coordinator
+//! fails over. Checks that a task is never active on two threads, that no process holds two copies of a task, and
+//! that every active and standby task is eventually running.
 
 use std::collections::BTreeSet;
 

@@ -21,7 +21,8 @@ use crate::quorum::{Leadership, Member, Proposal, ProposeError};
 
 /// The capacity of the request queue. Senders wait while it is full.
 const QUEUE_CAPACITY: usize = 1024;
-/// A batch takes no further requests once it has this many records.
+/// The soft limit on the size of a metadata batch. No more requests are added to a batch once it has this many
+/// records.
 const BATCH_RECORDS: usize = 4096;
 
 /// This controller is not the leader, or lost leadership before the records were committed. Retry on the
@@ -62,8 +63,8 @@ impl Controller {
         Self::start_with(member, rules, config, Vec::new())
     }
 
-    /// Like [`Self::start`]. If this controller writes a new cluster's first batch, `first_records` are in
-    /// it.
+    /// Like [`Self::start`], but also writes `first_records` in the first metadata batch if this controller
+    /// bootstraps a new cluster.
     #[must_use]
     pub fn start_with(
         member: Arc<Member>,
@@ -90,9 +91,9 @@ impl Controller {
         Self { requests, followed, stop, task }
     }
 
-    /// Records a broker's metadata fetch offset. Heartbeats carry the same information, but only every few
-    /// seconds, which would delay controlled shutdown: it waits until all other brokers have seen the new
-    /// leaders.
+    /// Records how far a broker has fetched the metadata log. Controlled shutdown waits until all other brokers have
+    /// seen the new partition leaders, and fetch offsets show this sooner than heartbeats, which arrive only every
+    /// few seconds.
     pub fn followed(&self, broker: BrokerId, next: Offset) {
         self.followed.lock().insert(broker, next.plus(-1));
     }
@@ -142,7 +143,8 @@ impl Active {
             tokio::select! {
                 biased;
                 led = leadership.wait_for(|leadership| leadership.active) => if led.is_err() { return },
-                // A request that comes while another controller leads is refused by dropping it.
+                // This controller is not the leader, so drop the request. That closes its reply channel, and the
+                // caller gets `NotController`.
                 request = self.queue.recv() => if request.is_some() { continue } else { return },
             }
             self.lead().await;
@@ -248,7 +250,7 @@ impl Active {
     }
 }
 
-/// An internal event, which has no response.
+/// Wraps an action that the controller starts itself as a request that sends no response.
 fn internal_event(action: impl FnOnce(&mut Draft<'_>) + Send + 'static) -> Request {
     Box::new(|draft| {
         action(draft);

@@ -12,12 +12,13 @@ use super::draft::{ApiError, Draft};
 use super::topic_names::check_name;
 use crate::image::{BrokerImage, ConfigResource};
 
-/// The tagged field of a CreateTopics topic that holds an [`Adoption`]; far above Kafka's own tags.
+/// The tag of the `CreateTopics` tagged field that carries an [`Adoption`]. It is far above Kafka's own tags to avoid
+/// collisions.
 const TAG: i32 = 10_000;
 
-/// An extension of CreateTopics that keeps the identity of existing logs. The first replica of each
-/// assignment has the most complete log and starts as the only in-sync one. An existing topic with this id
-/// gains the assigned partitions.
+/// A Plimsoll extension to `CreateTopics` that recreates a topic's metadata with its original topic id, so that
+/// brokers keep their existing logs. Each assignment must list the replica with the most complete log first, because
+/// it becomes the only ISR member. If a topic with this id already exists, the assigned partitions are added to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Adoption {
     /// The topic id in the logs' `partition.metadata`.

@@ -57,7 +57,8 @@ fn alter(
         partition.recovering = proposed.leader_recovery_state > 0;
     });
     let changed = draft.image().partition(topic, index).ok_or(ResponseError::UnknownTopicOrPartition)?;
-    // The change may have completed a reassignment that removed the leader.
+    // Return `NEW_LEADER_ELECTED` if the sender is no longer the leader. This happens when the ISR change completes a
+    // reassignment that removes the sender's replica.
     if changed.leader == Some(leader) { Ok(changed.clone()) } else { Err(ResponseError::NewLeaderElected) }
 }
 
@@ -83,7 +84,8 @@ fn validated_isr(
         return Err(ResponseError::InvalidUpdateVersion);
     }
 
-    // Until version 2 the replicas come without their epochs.
+    // Request versions up to 2 list the ISR without broker epochs, so use -1 (unknown) as the epoch for those
+    // entries.
     let with_epochs =
         proposed.new_isr_with_epochs.iter().map(|state| (BrokerId(state.broker_id.0), state.broker_epoch));
     let plain = proposed.new_isr.iter().map(|broker| (BrokerId(broker.0), -1));

@@ -23,8 +23,8 @@ use crate::image::{BrokerImage, PartitionImage, TopicImage};
 /// Directory ids below this value are reserved for special states such as UNASSIGNED and LOST (KIP-858).
 const RESERVED_DIRECTORY_IDS: u128 = 100;
 
-/// Registers a new broker process, or amends a running broker's registration: that keeps its epoch, and
-/// brings back directories that were reported as offline.
+/// Registers a new broker process, or amends the registration of a running broker. An amendment keeps the broker
+/// epoch, and can restore directories that the broker had reported as offline.
 ///
 /// # Errors
 /// When the registration is invalid, or another process with this id has an active session.
@@ -42,8 +42,9 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
         ));
     }
     if let (Some(broker), None) = (&registered, &same_incarnation) {
-        // The previous process has exited if the new one knows its epoch, which is saved only at shutdown, or
-        // holds the same file lock.
+        // Let the new process register before the old session expires if the old process has certainly exited. There
+        // are two proofs: the new process reports the old broker epoch, which is saved to disk only at shutdown, or
+        // it holds the file lock that the old process held.
         let has_exited = broker.epoch.0 == request.previous_broker_epoch
             || have_same_lock(broker.incarnation, request.incarnation_id);
         if draft.sessions.is_alive(id, draft.now) && !has_exited {
@@ -164,8 +165,8 @@ pub fn heartbeat(
     let is_caught_up = applied.0 >= epoch.0;
     let broker = |draft: &Draft<'_>| draft.image().broker(id).cloned();
     let Some(registered) = broker(draft) else { return Err(unregistered(id)) };
-    // Restore the broker's disk-full state, which session expiry replaced with `LOST`: this heartbeat shows that
-    // the broker is still alive.
+    // When the session of a broker with full disks expires, its disk-full marker is replaced with `LOST`. This
+    // heartbeat shows that the broker is still alive, so restore the marker.
     if registered.directories == [DirectoryId::LOST] {
         draft.change_registration(&registered, |change| change.log_dirs = vec![DirectoryId::none_usable(id)]);
     }
@@ -186,7 +187,7 @@ pub fn heartbeat(
         .with_should_shut_down(should_shut_down))
 }
 
-/// The cordoned directories (KIP-1066), a tagged field that version 2 of the request has added.
+/// Reads the cordoned log directories (KIP-1066) from the tagged field that `BrokerHeartbeat` version 2 added.
 fn cordoned(request: &BrokerHeartbeatRequest) -> Option<Vec<DirectoryId>> {
     let mut field: &[u8] = request.unknown_tagged_fields.get(&1)?;
     Option::decode(Layout { version: 2, flexible: true }, &mut field).ok()?
@@ -249,8 +250,9 @@ impl Draft<'_> {
     fn end_session(&mut self, id: BrokerId) {
         self.sessions.end(id);
         self.fence(id);
-        // Clear a dead broker's disk-full state. Metadata responses list a full broker even though it is fenced,
-        // so that it can report the cause to clients.
+        // Clear the dead broker's disk-full marker, so that clients are no longer sent to it. Metadata responses
+        // include a broker with that marker even though it is fenced, so that it can tell clients why their writes
+        // fail.
         if let Some(broker) = self.image().broker(id).filter(|broker| broker.is_full()).cloned() {
             self.change_registration(&broker, |change| change.log_dirs = vec![DirectoryId::LOST]);
         }
@@ -287,7 +289,8 @@ impl Draft<'_> {
         may_shut_down
     }
 
-    /// Records the cordoned directories; `None` if the heartbeat lacks the field.
+    /// Updates the broker's cordoned directories. Does nothing if `cordoned` is `None`, which means that the
+    /// heartbeat omitted the field.
     fn cordon(&mut self, id: BrokerId, cordoned: Option<Vec<DirectoryId>>) {
         let Some(broker) = self.image().broker(id).cloned() else { return };
         // Write cordoned directories only if `metadata.version` supports them, since older Kafka cannot read them.
@@ -302,7 +305,8 @@ impl Draft<'_> {
         let Some(broker) = self.image().broker(id).cloned() else { return false };
         let left: Vec<_> = broker.directories.iter().copied().filter(|dir| !offline.contains(dir)).collect();
         let is_changed = left.len() < broker.directories.len();
-        // A registration without directories cannot be written: such a broker is fenced instead.
+        // A registration must list at least one directory. If none is left, keep the registration unchanged; the
+        // caller fences the broker instead.
         if is_changed && !left.is_empty() {
             self.change_registration(&broker, |change| change.log_dirs.clone_from(&left));
             self.leave_partitions_if(id, None, |partition| {
@@ -312,7 +316,7 @@ impl Draft<'_> {
         !left.is_empty()
     }
 
-    /// Takes a broker out of every ISR, and elects others where it led.
+    /// Removes a broker from every ISR, and elects new leaders for the partitions that it led.
     fn leave_partitions(&mut self, id: BrokerId, lost: Option<Loss>) {
         self.leave_partitions_if(id, lost, |_| true);
     }

@@ -19,7 +19,7 @@ const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
-/// The changes to one resource, from either request.
+/// The config changes for one resource in an `AlterConfigs` or `IncrementalAlterConfigs` request.
 struct Alteration<'a> {
     kind: i8,
     name: &'a str,
@@ -55,7 +55,7 @@ pub fn incremental_alter_configs(
     IncrementalAlterConfigsResponse::default().with_responses(responses.collect())
 }
 
-/// Replaces all configs of resources by the given ones.
+/// Handles `AlterConfigs`, which replaces each resource's whole set of dynamic configs with the set in the request.
 pub fn alter_configs(draft: &mut Draft<'_>, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let alterations = request.resources.iter().map(|resource| {
         let changes = resource.configs.iter().map(|config| (&*config.name, SET, config.value.as_deref()));

@@ -67,7 +67,7 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// Holds elections for the partitions without a leader, of one topic or of all.
+    /// Runs leader elections for the leaderless partitions of `topic`, or of all topics if it is `None`.
     pub(super) fn elect_missing(&mut self, topic: Option<&TopicName>) {
         let topic = topic.and_then(|topic| Some(self.image().topic(topic.as_str())?.id));
         for (id, index) in self.partitions_where(|partition| partition.leader.is_none()) {

@@ -1,4 +1,4 @@
-//! Finds a place for every replica of a broker or a directory.
+//! Plans a drain by choosing a new log directory for every replica on the drained brokers or directory.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -29,7 +29,8 @@ impl Draft<'_> {
         let must_leave = |replica: Replica| match replica.directory {
             Some(index) => is_drained(&directories[index]),
             None if path.is_none() => brokers.contains(&replica.broker),
-            // An offline directory does not list its replicas, so assume that it holds this replica.
+            // The replica's directory is unknown, and an offline directory cannot list its replicas. If the drained
+            // directory on this broker is offline, assume that it holds the replica.
             None => {
                 directories.iter().any(|it| it.broker == replica.broker && it.is_offline && is_drained(it))
             }

@@ -5,20 +5,21 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use super::{Draft, Slot};
 use crate::balance::layout::{DirectoryIndex, spread};
 
-/// A replica that has not moved, with its size.
+/// A replica that the plan has not moved yet, as its size in bytes and its position in the layout.
 type Candidate = (u64, Slot);
 
 /// The state of the search for replicas to move: each directory's candidates, and those already examined.
 struct Search {
     candidates: Vec<BTreeSet<Candidate>>,
-    /// For a source and a target, the last candidate that was examined. The larger ones are not examined again,
-    /// which keeps the whole search linear for each pair.
+    /// The last replica examined for each pair of source and target directories. Replicas are examined largest first
+    /// and the search resumes from here, so it takes linear time for each pair.
     cursors: HashMap<(DirectoryIndex, DirectoryIndex), Candidate>,
     exhausted: HashSet<(DirectoryIndex, DirectoryIndex)>,
 }
 
 impl Draft<'_> {
-    /// Balances disk usage to half of `tolerance`, which leaves a margin for partitions to grow.
+    /// If the disk usage imbalance exceeds `tolerance`, plans moves that reduce it to half of `tolerance`. The margin
+    /// leaves room for partitions to grow.
     pub(super) fn even_out_bytes(&mut self, tolerance: f64) {
         if self.layout.spread(&self.usage) <= tolerance {
             return;

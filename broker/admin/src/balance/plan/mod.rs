@@ -47,7 +47,7 @@ pub(super) struct Plan {
     pub(super) obstacles: Vec<(TopicPartition, Obstacle)>,
 }
 
-/// The change of one partition.
+/// The planned change to one partition's replicas.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Change<'a> {
     pub(super) name: &'a TopicPartition,
@@ -57,7 +57,8 @@ pub(super) struct Change<'a> {
 }
 
 impl Change<'_> {
-    /// The replicas that must be copied. Without any, only the preferred leader changes.
+    /// Returns the new replicas, whose data must be copied. If there are none, the change only picks a different
+    /// preferred leader.
     pub(super) fn copies(&self) -> impl Iterator<Item = Replica> {
         self.after.iter().copied().filter(|replica| !self.before.contains(replica))
     }
@@ -178,7 +179,8 @@ impl<'a> Draft<'a> {
                 return Err(Obstacle::Racks);
             }
         } else if replica.directory.is_none() {
-            // A broker cannot copy from a directory that is down.
+            // Reject a move within the same broker when the source directory is offline, because the broker cannot
+            // read the replica to copy it.
             return Err(Obstacle::NoBroker);
         }
 

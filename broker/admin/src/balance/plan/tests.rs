@@ -10,7 +10,7 @@ use crate::balance::layout::{Directory, Partition};
 const GIB: u64 = 1 << 30;
 const EVEN: Goal = Goal::Even { tolerance: 0.1, moves_replicas: true };
 
-/// One directory of 1,000 GiB for each element of `brokers`.
+/// Builds a layout with one 1,000 GiB log directory for each element of `brokers`.
 fn cluster(brokers: &[i32]) -> Layout {
     let directory = |(index, broker): (usize, &i32)| Directory {
         broker: BrokerId(*broker),

@@ -24,7 +24,7 @@ const FIELDS: [&str; 7] =
     ["principal", "permission", "operation", "resource_type", "name", "pattern", "host"];
 
 impl Binding {
-    /// The text of each of [`FIELDS`].
+    /// Formats the ACL as a table row, with one cell for each column in [`FIELDS`].
     fn cells(&self) -> [String; 7] {
         [
             self.principal.clone(),
@@ -71,7 +71,8 @@ fn name<T: fmt::Debug>(code: i8, from_code: fn(i8) -> Option<T>) -> String {
     name
 }
 
-/// Parses an operation. Kafka's spellings `DescribeConfigs` and `DESCRIBE_CONFIGS` count too.
+/// Parses an ACL operation such as `describe-configs`. Kafka's spellings `DescribeConfigs` and `DESCRIBE_CONFIGS` are
+/// also accepted.
 pub(super) fn operation(text: &str) -> Result<Operation, String> {
     let plain = |text: &str| text.replace(['-', '_'], "").to_lowercase();
     let all = || {

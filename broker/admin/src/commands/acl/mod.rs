@@ -16,7 +16,7 @@ use crate::terminal::{Consent, Failures, Output, count};
 use binding::{Binding, table};
 use selection::Selection;
 
-/// The verbs of `plimsoll acl`.
+/// The subcommands of `plimsoll acl`.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 #[command(about = None, long_about = None)]

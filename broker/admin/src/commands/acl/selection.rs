@@ -1,4 +1,5 @@
-//! The options that describe ACLs: new ones for `add`, and a filter for `list` and `remove`.
+//! The command-line options that specify ACLs. `acl add` creates ACLs from them, while `acl list` and `acl remove`
+//! use them as a filter.
 
 use std::collections::BTreeSet;
 

@@ -11,7 +11,7 @@ use super::Verbs;
 use crate::client::Admin;
 use crate::terminal::Output;
 
-/// The verbs of `plimsoll broker` that need only Kafka's public APIs.
+/// The subcommands of `plimsoll broker` that need only Kafka's public APIs.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 #[command(about = None, long_about = None)]

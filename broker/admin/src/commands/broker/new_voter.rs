@@ -1,4 +1,4 @@
-//! The identity and the address of a controller that is to vote.
+//! The identity and address of a controller that is being added to the quorum as a voter.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

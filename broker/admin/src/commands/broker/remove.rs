@@ -36,7 +36,8 @@ impl Remove {
             self.check(admin).await?;
             let request = UnregisterBrokerRequest::default().with_broker_id(id.0.into());
             let removed = admin.call(Route::Any, request, |response| match response.error_code {
-                // An earlier attempt unregistered the broker, but its response was lost.
+                // Treat "not registered" as success: an earlier attempt may have unregistered the broker and lost the
+                // response.
                 code if code == ResponseError::BrokerIdNotRegistered.code() => Ok(()),
                 code => check(code, response.error_message.as_deref()),
             });

@@ -104,7 +104,8 @@ impl RemoveVoter {
                 .with_voter_id(id.0)
                 .with_voter_directory_id(voter.directory.0);
             let removed = admin.call(Route::Any, request, |response| match response.error_code {
-                // An earlier attempt removed the voter, but its response was lost.
+                // Treat "voter not found" as success: an earlier attempt may have removed the voter and lost the
+                // response.
                 code if code == ResponseError::VoterNotFound.code() => Ok(()),
                 code => check(code, response.error_message.as_deref()),
             });

@@ -40,7 +40,7 @@ pub struct Unset {
 struct Report {
     dry_run: bool,
     keys: Vec<String>,
-    /// Present if the change lets records be deleted sooner.
+    /// A preview of the records that would be deleted; `None` if the change does not reduce retention.
     deletion: Option<Preview>,
 }
 
@@ -129,7 +129,8 @@ async fn resolve(
 async fn until_applied(admin: &Admin, resource: &Resource, changes: &BTreeMap<String, ConfigChange>) {
     let keys: Vec<_> = changes.keys().map(String::as_str).collect();
     let has_applied = async |peer: &Peer| {
-        // If `resource` is a broker, all other brokers reject this request, and so are not waited for.
+        // If `resource` is a broker, only that broker is waited for. Every other broker rejects this request, and the
+        // error stops the polling of that broker.
         let configs =
             only(describe_configs(peer, std::slice::from_ref(resource), &keys).await?.into_iter().collect())?;
         Ok(changes.iter().all(|(key, change)| is_applied(change, configs.get(key))))

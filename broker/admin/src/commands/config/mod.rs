@@ -14,7 +14,7 @@ use crate::terminal::Output;
 
 const RESOURCE_HELP: &str = "cluster, topic/NAME, broker/ID, group/NAME, loggers/ID or client-metrics/NAME";
 
-/// The verbs of `plimsoll config`.
+/// The subcommands of `plimsoll config`.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 #[command(about = None, long_about = None)]

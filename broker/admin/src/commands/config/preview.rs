@@ -1,4 +1,4 @@
-//! The records that a change of configs lets brokers delete.
+//! Previews which records brokers would delete as a result of a config change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -21,7 +21,7 @@ pub(super) struct Preview {
     /// The topics whose retention the change reduces.
     topics: Vec<String>,
     warnings: BTreeSet<&'static str>,
-    /// An estimate of the records that are past the new limits now.
+    /// An estimate of the records that already exceed the new retention limits.
     loss: Loss,
 }
 
@@ -140,8 +140,8 @@ async fn expired(
     expired
 }
 
-/// Estimates the first offset that a size limit of `limit_bytes` retains, assuming records of equal size. The size
-/// comes from the local records; if there are none, all records count as lost.
+/// Estimates the first offset that a size limit of `limit_bytes` retains. All records are assumed to have the average
+/// size of the records on local disk. If there are no local records, the estimate is that nothing is retained.
 fn first_kept(range: &Range<i64>, local_start: i64, local_bytes: u64, limit_bytes: i64) -> i64 {
     let local_records = (range.end - local_start).max(0);
     let kept_records = local_records as f64 * limit_bytes as f64 / local_bytes.max(1) as f64;

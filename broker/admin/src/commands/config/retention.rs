@@ -1,4 +1,4 @@
-//! Decides whether a change of configs lets brokers delete more of a topic.
+//! Determines whether a config change reduces a topic's retention.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -14,7 +14,7 @@ const REMOTE_DELETE: &str = "remote.log.delete.on.disable";
 const MINUTES: &str = "log.retention.minutes";
 const HOURS: &str = "log.retention.hours";
 
-/// The topic keys that decide which records stay.
+/// The topic configs that affect which records are retained.
 pub(super) const TOPIC_KEYS: [&str; 7] = [TIME, SIZE, POLICY, PRESSURE_TIME, UNCLEAN, REMOTE, REMOTE_DELETE];
 
 /// The topic key that a change of `key` on `resource` affects, if it is one of [`TOPIC_KEYS`].
@@ -43,7 +43,7 @@ pub(super) struct Tightening {
 }
 
 impl Tightening {
-    /// Combines the effects that a change has on two brokers.
+    /// Merges the effects of one config change on two brokers, keeping the stricter limits and all warnings.
     pub(super) fn merge(mut self, other: Self) -> Self {
         self.time_ms = self.time_ms.into_iter().chain(other.time_ms).min();
         self.size_bytes = self.size_bytes.into_iter().chain(other.size_bytes).min();
@@ -96,7 +96,8 @@ impl Retention {
         self.0.remove(key);
         let value = match change {
             ConfigChange::Set(value) => Some(value.clone()),
-            // Only the cleanup policy is a list, and the command has turned its change into a `Set`.
+            // These cases need no handling. `cleanup.policy` is the only list among the retention configs, and an
+            // append or subtract on it has already been converted to a `Set`.
             ConfigChange::Append(_) | ConfigChange::Subtract(_) => None,
             ConfigChange::Unset => inherited(key, changed),
         };
@@ -138,7 +139,8 @@ impl Retention {
     }
 }
 
-/// The list after items are appended or subtracted; `None` for another change.
+/// Applies an `Append` or `Subtract` change to the comma-separated list `present`. Returns `None` for `Set` and
+/// `Unset`.
 pub(super) fn changed_list(present: &str, change: &ConfigChange) -> Option<String> {
     let (added, removed) = match change {
         ConfigChange::Append(items) => (items.as_str(), ""),
@@ -152,7 +154,8 @@ pub(super) fn changed_list(present: &str, change: &ConfigChange) -> Option<Strin
 
 fn inherited(key: &str, config: Option<&Config>) -> Option<String> {
     let Some((name, value)) = config?.inherited.as_ref() else {
-        // These topic configs have no broker-level synonym, and their defaults delete nothing.
+        // Treat these three topic configs as disabled (an empty value) when they are unset. They have no broker-level
+        // config to inherit from, and their defaults delete nothing.
         return [PRESSURE_TIME, REMOTE, REMOTE_DELETE].contains(&key).then(String::new);
     };
     in_topic_unit(name, value)

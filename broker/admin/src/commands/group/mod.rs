@@ -12,7 +12,7 @@ use super::Verbs;
 use crate::client::{Admin, Group};
 use crate::terminal::{Output, printable};
 
-/// The verbs of `plimsoll group`.
+/// The subcommands of `plimsoll group`.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 #[command(about = None, long_about = None)]
@@ -38,13 +38,13 @@ impl Verbs for GroupCommand {
     }
 }
 
-/// Names a group in a message.
+/// Formats a group's name for use in a message, such as `group billing`.
 fn subject(name: &str) -> String {
     format!("group {}", printable(name))
 }
 
-/// Fails if the group has members. The coordinator checks this too, but only after the confirmation prompt, and
-/// never in a dry run.
+/// Fails if the group has active members. The coordinator would also reject the request, but checking here reports
+/// the problem before the confirmation prompt, and in a dry run.
 fn refuse_active(group: &Group) -> anyhow::Result<()> {
     ensure!(
         !group.has_members(),

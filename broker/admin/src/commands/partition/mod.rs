@@ -15,7 +15,7 @@ use super::Verbs;
 use crate::client::{Admin, Error, Partition};
 use crate::terminal::Output;
 
-/// The verbs of `plimsoll partition`.
+/// The subcommands of `plimsoll partition`.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 #[command(about = None, long_about = None)]

@@ -6,7 +6,7 @@ use crate::client::{Admin, Moves, NewReplica};
 use crate::commands::ids;
 use crate::terminal::{Failures, Output, Table, bytes, list, or_dash};
 
-/// One replica that is being copied, or a reassignment that adds none.
+/// One row of the output. It describes either a replica that is being copied or a reassignment that adds no replicas.
 #[derive(Default, Serialize)]
 struct Row {
     topic: String,

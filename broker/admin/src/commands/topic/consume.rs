@@ -26,7 +26,7 @@ use crate::terminal::{Failures, Output, printable};
 const FETCH_VERSION: i16 = 12;
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
 const RESPONSE_BYTES_MAX: i32 = 16 << 20;
-/// How long a broker holds a fetch when the one before brought no records.
+/// The `max_wait_ms` of a Fetch request when the previous fetch returned no records.
 const IDLE_WAIT_MS: i32 = 250;
 
 #[derive(Debug, Args)]
@@ -103,7 +103,7 @@ impl Consume {
         if self.read_uncommitted { Isolation::ReadUncommitted } else { Isolation::ReadCommitted }
     }
 
-    /// The offsets to print, for the partitions that have any.
+    /// Returns the offset range to print for each partition, omitting partitions with nothing to print.
     async fn wanted(&self, admin: &Admin, failures: &mut Failures) -> anyhow::Result<Bounds> {
         let partitions = position::select(&super::find(admin, &self.topic).await?, &self.partition)?;
         let bounds = failures.keep("", admin.bounds(partitions, self.isolation()).await);
@@ -134,7 +134,8 @@ impl Consume {
             let topics = by_topic(partitions, entry).map(|(name, partitions)| {
                 FetchTopic::default().with_topic(topic_name(name)).with_partitions(partitions)
             });
-            // Long-poll only when idle: waiting at one broker would delay the records of the others.
+            // Long-poll only if the previous fetch returned nothing. Otherwise, waiting on a broker with no new
+            // records would delay the records that other brokers have ready.
             let request = FetchRequest::default()
                 .with_max_wait_ms(if is_idle { IDLE_WAIT_MS.min(admin.broker_timeout_ms()) } else { 0 })
                 .with_min_bytes(1)
@@ -228,7 +229,8 @@ impl<'a> Printer<'a> {
         self.out.write_all(b"\n")
     }
 
-    /// Writes a field unchanged to a pipe, and with control characters escaped to a terminal.
+    /// Writes a record's key or value. Control characters are escaped if the output is a terminal; otherwise the
+    /// bytes are written unchanged.
     fn write_field(&mut self, bytes: &[u8]) -> io::Result<()> {
         if !self.is_terminal {
             return self.out.write_all(bytes);

@@ -12,7 +12,7 @@ use crate::client::{Admin, Peer, Route, check, text, topic_name};
 use crate::commands::arguments::{self, Replicas};
 use crate::terminal::{Failures, Output, count};
 
-/// Use the controller's default partition count or replication factor.
+/// The `CreateTopics` sentinel that selects the controller's default partition count or replication factor.
 const DEFAULT: i16 = -1;
 
 #[derive(Debug, Args)]
@@ -121,8 +121,8 @@ impl Report {
     fn text(&self) -> String {
         let verb = if self.dry_run { "Would create" } else { "Created" };
         let created = self.created.iter().map(|Created { topic, partitions, replication_factor }| {
-            // The response omits the partition count and replication factor if the user may not describe the
-            // configs.
+            // Print only the topic name if the response omits the partition count and replication factor. That
+            // happens when the user is not authorized to describe the topic's configs.
             if *partitions < 0 {
                 return format!("{verb} topic {topic}.\n");
             }

@@ -1,4 +1,4 @@
-//! Finds the records for a consumer in a fetch response.
+//! Extracts the records that a consumer should see from a Fetch response.
 
 use std::collections::HashSet;
 use std::ops::{ControlFlow, Range};
@@ -7,11 +7,11 @@ use anyhow::Context as _;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use wire::batch::{Batches, Marker, Record};
 
-/// The limit of one batch's records after decompression.
+/// The maximum size of one batch's records after decompression.
 const INFLATED_BYTES_MAX: usize = 1 << 30;
 
-/// Calls `visit` for each record within `wanted`, and moves its start past the batches that were read. Markers and
-/// the records of the transactions that the response lists as aborted are skipped.
+/// Calls `visit` for each record whose offset is in `wanted`, and advances `wanted.start` past the batches that were
+/// read. Skips transaction markers and the records of aborted transactions that the response lists.
 pub(super) fn visit_records(
     data: PartitionData,
     wanted: &mut Range<i64>,

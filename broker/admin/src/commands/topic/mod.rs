@@ -19,7 +19,7 @@ use super::Verbs;
 use crate::client::{Admin, Topic};
 use crate::terminal::Output;
 
-/// The verbs of `plimsoll topic`.
+/// The subcommands of `plimsoll topic`.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 #[command(about = None, long_about = None)]

@@ -1,6 +1,6 @@
 //! The partition of a key, as Kafka's Java client chooses it.
 
-/// The index of the key's partition among `partitions`.
+/// Returns the partition that `key` hashes to, in a topic with `partitions` partitions.
 pub(super) fn partition_of(key: &[u8], partitions: usize) -> usize {
     assert!(partitions > 0, "a topic has partitions");
     (murmur2(key) & 0x7fff_ffff) as usize % partitions

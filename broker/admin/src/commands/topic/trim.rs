@@ -117,8 +117,8 @@ impl Trim {
         failures.finish()
     }
 
-    /// Checks that the cleanup policy allows DeleteRecords. The broker's own check gives no reason, and does not
-    /// happen in a dry run.
+    /// Checks that the topic's cleanup policy allows `DeleteRecords`. The broker enforces this too, but checking here
+    /// gives a clearer error message and also works in a dry run.
     async fn check_policy(&self, admin: &Admin) -> anyhow::Result<()> {
         let configs = only(admin.configs([Resource::Topic(self.topic.clone())], &[POLICY]).await);
         let policy = configs.ok().and_then(|mut configs| configs.remove(POLICY)?.value).unwrap_or_default();

@@ -110,8 +110,8 @@ impl Subject {
         }
     }
 
-    /// Aborts the transaction if it is still open. The producer may have begun a new transaction during the
-    /// confirmation prompt, which must not be aborted.
+    /// Aborts the transaction after checking that it is still open. The check avoids aborting a newer transaction
+    /// that the producer began during the confirmation prompt.
     async fn abort(&self, admin: &Admin) -> anyhow::Result<()> {
         const ENDED: &str = "nothing was changed: the transaction has ended meanwhile";
         match self {

@@ -10,7 +10,7 @@ use super::Verbs;
 use crate::client::Admin;
 use crate::terminal::Output;
 
-/// The verbs of `plimsoll transaction`.
+/// The subcommands of `plimsoll transaction`.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 #[command(about = None, long_about = None)]

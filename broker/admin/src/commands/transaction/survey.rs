@@ -11,8 +11,8 @@ pub(super) struct Survey {
     is_complete: bool,
     /// Whether ACLs may have hidden transactions from this user.
     may_be_filtered: bool,
-    /// The transactions that were open in a partition both before and after the coordinators were queried. A
-    /// complete listing includes each of them, unless it is hanging.
+    /// The transactions that were open in a partition both before and after the coordinators were queried. If one of
+    /// them is missing from a complete coordinator listing, it is a hanging transaction.
     pub(super) open: Vec<OpenTransaction>,
 }
 
@@ -42,7 +42,8 @@ impl Survey {
     /// Explains why an open transaction that no coordinator lists (see [owner](Self::owner)) cannot be assumed to
     /// be hanging. Returns `None` if the listing is known to be complete.
     ///
-    /// The transaction's age is not used, because DescribeProducers reports only a producer-chosen timestamp.
+    /// A transaction's age is not used as evidence that it is hanging, because the only timestamp in
+    /// `DescribeProducers` is set by the producer and may be wrong.
     pub(super) fn doubt(&self) -> Option<&'static str> {
         if !self.is_complete {
             return Some("not every coordinator has responded");

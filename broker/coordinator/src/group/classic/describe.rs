@@ -1,4 +1,4 @@
-//! A classic group's subscriptions, and its description in responses.
+//! Lists a classic group's subscribed topics, and describes the group for admin API responses.
 
 use std::collections::BTreeSet;
 

@@ -21,15 +21,16 @@ pub struct Join {
     pub request: JoinGroupRequest,
     /// The client that sent it.
     pub client: Client,
-    /// Since version 4, a new member must rejoin with the id that it is given, so that a lost response leaves
-    /// no orphaned member (KIP-394).
+    /// Whether a new member must first obtain a member id and then rejoin with it (version 4 and later, KIP-394).
+    /// This keeps a lost response from leaving an orphaned member in the group.
     pub takes_id_first: bool,
-    /// Since version 9 a leader can be told that there is nothing to assign (KIP-814).
+    /// Whether the client supports `SkipAssignment`, which tells a group leader not to compute an assignment (version
+    /// 9 and later, KIP-814).
     pub can_skip_assignment: bool,
 }
 
 enum Admission {
-    /// Gets MEMBER_ID_REQUIRED with a new id, and must rejoin with that.
+    /// The client receives `MEMBER_ID_REQUIRED` and a new member id, and must rejoin with that id.
     RequireMemberId,
     /// The client joins as a new member.
     Enter,
@@ -37,7 +38,8 @@ enum Admission {
     Replace(StrBytes),
     /// An existing member rejoins for the next generation.
     Rejoin,
-    /// Gets the current generation without a rebalance: it missed the response, or its metadata is unchanged.
+    /// The member is sent the current generation without a rebalance, because it missed the earlier response or its
+    /// metadata is unchanged.
     ResendGeneration,
 }
 
@@ -183,7 +185,8 @@ impl ClassicGroup {
 
         // No rebalance is needed. Only the new member id has to be written.
         let mut response = self.generation_for(&member_id);
-        // A failed write restores the old member id, so the client must rejoin without one.
+        // Prepare the response for a failed write with an empty member id. The rollback restores the old id, so the
+        // client must not keep the new one.
         let failure =
             self.generation_for(&StrBytes::default()).with_leader(former_leader.clone().unwrap_or_default());
         if join.can_skip_assignment {
@@ -248,7 +251,7 @@ impl ClassicGroup {
     }
 
     fn begin_generation(&mut self, context: &mut Context<'_>) {
-        // A static member that has not rejoined stays until its session expires.
+        // Remove the dynamic members that have not rejoined. Static members are kept until their sessions expire.
         self.members.retain(|member| member.is_joining() || member.instance_id.is_some());
         if self.members.is_empty() {
             return self.become_empty(context);

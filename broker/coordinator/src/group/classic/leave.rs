@@ -23,7 +23,8 @@ impl ClassicGroup {
             _ => leaving.member_id.clone(),
         };
         if self.pending_members.remove(&member_id).is_some() {
-            // As in Kafka, the group rebalances although the member has not joined yet.
+            // Rebalance even though the leaving member was only pending and never finished joining. Kafka does the
+            // same.
             if self.state != State::Empty {
                 self.rebalance(context);
             }

@@ -16,7 +16,7 @@ use super::join::refusal;
 /// may have abandoned the request.
 const NEW_MEMBER_JOIN_TIMEOUT_MS: Millis = 5 * 60 * 1000;
 
-/// The client behind a member, as `describe` shows it.
+/// The client id and host of a member, as reported when its group is described.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Client {
     /// `client.id`.
@@ -35,10 +35,10 @@ impl Client {
 /// A member's progress in a rebalance.
 #[derive(Debug, Default)]
 pub(crate) enum Phase {
-    /// Has nothing outstanding, and sends heartbeats.
+    /// The member has no join or sync in progress, and only sends heartbeats.
     #[default]
     Idle,
-    /// Waits for the others to join.
+    /// The member has sent `JoinGroup` and is waiting for the rest of the group to join.
     Joining(Reply<JoinGroupResponse>),
     /// Has received its JoinGroup response, and has not sent SyncGroup yet.
     Joined,
@@ -67,9 +67,10 @@ pub(crate) struct Member {
     pub(crate) protocols: Vec<JoinGroupRequestProtocol>,
     pub(crate) assignment: Bytes,
     pub(crate) phase: Phase,
-    /// Not yet part of a generation.
+    /// Whether the member is joining for the first time and is not yet part of any generation.
     pub(crate) is_new: bool,
-    /// The session deadline. [`Self::deadline`] decides whether it applies.
+    /// The time at which the session expires. It is ignored while an existing member waits for a join or sync
+    /// response; see [`Self::deadline`].
     pub(crate) expires_at: Millis,
 }
 
@@ -92,7 +93,8 @@ impl Member {
         }
     }
 
-    /// The time at which the member's session expires.
+    /// Returns the time at which the member's session expires. Returns `None` while an existing member waits for a
+    /// join or sync response, because it is not expected to send heartbeats in that time.
     pub(crate) fn deadline(&self) -> Option<Millis> {
         let waits = matches!(self.phase, Phase::Joining(_) | Phase::Syncing(_));
         (self.is_new || !waits).then_some(self.expires_at)
@@ -102,7 +104,7 @@ impl Member {
         matches!(self.phase, Phase::Joining(_))
     }
 
-    /// Its subscription metadata for `protocol`.
+    /// Returns the member's subscription metadata for `protocol`, or empty bytes if the member does not support it.
     pub(crate) fn metadata(&self, protocol: Option<&StrBytes>) -> Bytes {
         let known = self.protocols.iter().find(|known| Some(&known.name) == protocol);
         known.map(|known| known.metadata.clone()).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! A classic group's members, with indexes that make one request's cost independent of their number.
+//! Stores a classic group's members, with indexes so that a request does not have to scan all of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
@@ -13,8 +13,8 @@ use crate::journal::Millis;
 pub(crate) struct Members {
     by_id: BTreeMap<StrBytes, Member>,
     index: Index,
-    /// A lower bound on the next session expiry. Renewing a session does not move it; [`Self::recompute_deadline`]
-    /// does.
+    /// A lower bound on the next session expiry. It may be too early, because renewing a session does not postpone
+    /// it. [`Self::recompute_deadline`] brings it up to date.
     deadline: Option<Millis>,
 }
 
@@ -53,7 +53,7 @@ impl Index {
     }
 }
 
-/// The member's distinct assignor names. A client may list an assignor twice.
+/// Returns the member's assignor names, deduplicated because a client may list an assignor twice.
 fn protocol_names(member: &Member) -> BTreeSet<&StrBytes> {
     member.protocols.iter().map(|protocol| &protocol.name).collect()
 }

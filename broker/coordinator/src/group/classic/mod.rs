@@ -38,18 +38,19 @@ use super::{Commit, Context};
 /// | `Stable` | a member joins, leaves or dies, or one changes its subscription | `PreparingRebalance` |
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
-    /// Without members; its offsets stay until they expire.
+    /// The group has no members. Its committed offsets are kept until they expire.
     Empty,
     /// Waits for the members to join.
     PreparingRebalance { ends_at: Millis, first: Option<FirstRebalance> },
-    /// Waits for the leader's assignment, and for members to ask for theirs.
+    /// The join phase has ended, and the group is waiting for the leader's `SyncGroup` assignment to arrive and be
+    /// committed.
     CompletingRebalance,
     /// The assignment is committed.
     Stable,
 }
 
-/// The first rebalance of an empty group waits for more members, so that a starting application rebalances
-/// once.
+/// Tracks the initial rebalance delay. An empty group's first rebalance waits for more members to join, so that a
+/// starting application rebalances only once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FirstRebalance {
     /// The remaining time by which the rebalance may be delayed.
@@ -153,7 +154,7 @@ impl ClassicGroup {
             .update_all(|member_id, member| std::mem::take(&mut member.phase).refuse(member_id, error));
     }
 
-    /// When [`Self::tick`] next has something to do.
+    /// Returns the time at which [`Self::tick`] must next be called, if any timeout is pending.
     pub(crate) fn deadline(&self) -> Option<Millis> {
         let state = match self.state {
             State::PreparingRebalance { ends_at, .. } => Some(ends_at),

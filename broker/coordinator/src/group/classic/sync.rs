@@ -12,7 +12,7 @@ use crate::journal::{Millis, Reply};
 use super::{ClassicGroup, Member, Phase, State};
 
 impl ClassicGroup {
-    /// Looks up a member, and checks that it has not been fenced by another with its instance id.
+    /// Looks up a member, and checks that it has not been fenced by a newer member with the same `group.instance.id`.
     pub(crate) fn member(
         &self,
         member_id: &StrBytes,
@@ -57,7 +57,8 @@ impl ClassicGroup {
             let repeated = std::mem::replace(&mut member.phase, Phase::Syncing(reply));
             repeated.refuse(&request.member_id, ResponseError::RebalanceInProgress);
         });
-        // As in Kafka, the first assignment of a generation wins.
+        // Store only the first assignment that the leader sends in a generation, and ignore any later ones, as Kafka
+        // does.
         if self.is_leader(&request.member_id) && self.stored_generation().is_none() {
             let given = request.assignments.into_iter();
             self.store_with(
@@ -116,7 +117,7 @@ impl ClassicGroup {
                     member.renew_session(now);
                     reply.send(response);
                 }
-                // The member may still send its SyncGroup for this generation.
+                // Leave the member in `Joined`, because it still has to send its `SyncGroup` for this generation.
                 Phase::Joined if outcome.is_ok() => member.phase = Phase::Joined,
                 Phase::Joining(reply) => member.phase = Phase::Joining(reply),
                 Phase::Joined | Phase::Idle => {}

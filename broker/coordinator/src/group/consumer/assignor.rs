@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_protocol::protocol::StrBytes;
 use wire::ids::TopicId;
 
-/// Partitions of any topics.
+/// A set of partitions, each identified by its topic id and partition index.
 pub(crate) type Partitions = BTreeSet<(TopicId, i32)>;
 
 /// The partitions of each member.
@@ -61,7 +61,8 @@ impl GroupSpec {
         self.topics.iter().flat_map(|(topic, count)| (0..*count).map(|partition| (*topic, partition)))
     }
 
-    /// Whether no partition is assigned twice, or to a member that does not subscribe to its topic.
+    /// Checks that `assignment` is valid: each partition is assigned at most once, and only to a member that
+    /// subscribes to its topic.
     fn is_served_by(&self, assignment: &Assignment) -> bool {
         let mut seen = BTreeSet::new();
         assignment.iter().all(|(member, partitions)| {
@@ -168,8 +169,9 @@ impl<'a> AssignmentBuilder<'a> {
         self.by_load.iter().find(|(_, member)| self.spec.wants(member, topic)).cloned()
     }
 
-    /// Moves partitions to members that have at least two fewer, and returns whether any moved. Repeated
-    /// calls terminate, because each move lowers the sum of squared loads.
+    /// Moves a partition to another member wherever that member has at least two partitions fewer than the current
+    /// owner. Returns whether any partition moved. Calling this in a loop terminates, because each move lowers the
+    /// sum of the squared partition counts.
     fn balance(&mut self) -> bool {
         let mut moved = false;
         for partition in self.spec.partitions() {

@@ -26,7 +26,8 @@ use crate::journal::{Millis, Reply};
 /// The metadata that only classic-protocol members have.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ClassicMetadata {
-    /// Classic members choose their own session timeout.
+    /// The session timeout from the member's `JoinGroup` request. Unlike consumer-protocol members, classic members
+    /// choose their own timeout.
     pub(crate) session_timeout_ms: i32,
     /// The member's supported assignors in order of preference, each with its subscription.
     pub(crate) protocols: Vec<JoinGroupRequestProtocol>,
@@ -144,7 +145,8 @@ impl ConsumerGroup {
         Ok((response, renewal(&request.member_id, Some(member), member, context)))
     }
 
-    /// Heartbeat. Returns REBALANCE_IN_PROGRESS if the member must rejoin to get a new epoch or assignment.
+    /// Handles a classic member's Heartbeat. Returns `REBALANCE_IN_PROGRESS` if the member must rejoin to get a new
+    /// epoch or assignment.
     pub(crate) fn classic_heartbeat(
         &mut self,
         request: &HeartbeatRequest,
@@ -166,7 +168,7 @@ impl ConsumerGroup {
         if must_join { Err(ResponseError::RebalanceInProgress) } else { Ok(()) }
     }
 
-    /// LeaveGroup, for one member.
+    /// Handles `LeaveGroup` for one member.
     pub(crate) fn leave(
         &mut self,
         leaving: &MemberIdentity,
@@ -219,7 +221,7 @@ impl Member {
         write_assignment(&named)
     }
 
-    /// The member's own session timeout, if it has one.
+    /// Returns the session timeout that a classic member requested, or `None` for a consumer-protocol member.
     pub(super) fn session_timeout_ms(&self) -> Option<Millis> {
         self.classic_metadata.as_ref().map(|classic_metadata| classic_metadata.session_timeout_ms.into())
     }

@@ -1,4 +1,4 @@
-//! A consumer group's description in responses.
+//! Describes a consumer group for admin API responses.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Limits regular expressions to the topics that a member may see.
+//! Restricts regex subscriptions to the topics that a member is authorized to describe.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,12 +9,12 @@ use super::Topics;
 
 type Retain = dyn Fn(&mut Vec<TopicName>) + Send + Sync;
 
-/// The topics that a member may see. The default hides none.
+/// Filters out the topics that a member is not authorized to describe. The default filter allows every topic.
 #[derive(Clone, Default)]
 pub struct TopicFilter(Option<Arc<Retain>>);
 
 impl TopicFilter {
-    /// A filter whose `retain` removes the hidden topics from a list.
+    /// Creates a filter from `retain`, a function that removes unauthorized topics from a list.
     pub fn new(retain: impl Fn(&mut Vec<TopicName>) + Send + Sync + 'static) -> Self {
         Self(Some(Arc::new(retain)))
     }

@@ -21,7 +21,7 @@ use super::pattern;
 use super::state::{GroupState, Matches, Member, MemberState, STATIC_LEAVE_EPOCH, topics_hash};
 use super::topics::Topics;
 
-/// A member's epoch when it joins, and when it leaves permanently.
+/// The special member epochs that a heartbeat carries to join the group or to leave it permanently.
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
 
@@ -113,8 +113,8 @@ impl GroupState {
                 "the group has reached its maximum size",
             ));
         }
-        // A static member keeps its instance id until it leaves with epoch -2. The classic protocol has no such
-        // leave, so replacement is always allowed if the old or the new member is classic.
+        // A new member may take over a `group.instance.id` only after the previous holder has left with epoch -2. The
+        // classic protocol cannot send that epoch, so the takeover is always allowed if either member is classic.
         let is_held = |former: &Member| {
             former.epoch != STATIC_LEAVE_EPOCH
                 && former.classic_metadata.is_none()
@@ -128,7 +128,8 @@ impl GroupState {
         }
 
         let mut member = former.cloned().unwrap_or_default().updated(request, client, classic_metadata);
-        // A member that joins again under its own id keeps its epoch until it is reconciled.
+        // Reset the epoch of a static member that has restarted or is returning from a temporary leave. Any other
+        // member that rejoins under its existing id keeps its epoch until it is reconciled.
         if former_id != member_id || member.epoch == STATIC_LEAVE_EPOCH {
             (member.epoch, member.previous_epoch) = (JOIN_EPOCH, JOIN_EPOCH);
         }
@@ -143,7 +144,8 @@ impl GroupState {
             return Ok(());
         }
 
-        // A static member keeps its partitions until its session expires.
+        // Mark the static member as temporarily gone instead of removing it, so that it keeps its partitions until it
+        // returns or its session expires.
         self.members.update(&member_id, |member| {
             member.epoch = STATIC_LEAVE_EPOCH;
             member.state = MemberState::Stable;
@@ -337,7 +339,8 @@ pub(super) fn owned_partitions(request: &ConsumerGroupHeartbeatRequest) -> Optio
     Some(topics.flat_map(|topic| topic.partitions.iter().map(|at| (TopicId(topic.topic_id), *at))).collect())
 }
 
-/// Whether this is a full request, which a client sends after an error. It gets a full response.
+/// Whether the heartbeat sets all of its main fields instead of only the changed ones. Clients send a full heartbeat
+/// after an error, and the response must then include the assignment.
 pub(super) fn is_complete(request: &ConsumerGroupHeartbeatRequest) -> bool {
     let subscribes = request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
     request.rebalance_timeout_ms >= 0 && subscribes && request.topic_partitions.is_some()

@@ -1,4 +1,4 @@
-//! The index of a consumer group's members.
+//! Secondary indexes over a consumer group's members, which avoid scanning all members on each heartbeat.
 
 use imbl::OrdMap;
 use kafka_protocol::protocol::StrBytes;
@@ -15,7 +15,8 @@ pub(crate) type Members = IndexedMembers<Member, MemberIndex>;
 pub(crate) struct MemberIndex {
     /// The member id for each `group.instance.id`.
     by_instance: OrdMap<StrBytes, StrBytes>,
-    /// The number of members that own or are revoking each partition. During log replay it can be two.
+    /// The number of members that own or are revoking each partition. This is normally at most one, but can
+    /// temporarily be two during log replay.
     holders: Counts<(TopicId, i32)>,
     topics: Counts<StrBytes>,
     patterns: Counts<StrBytes>,

@@ -1,5 +1,5 @@
-//! A consumer group (KIP-848): the coordinator assigns the partitions, and heartbeat responses tell each
-//! member which to revoke and which to add while the others keep consuming.
+//! A consumer group (KIP-848). The coordinator computes the assignment, and uses heartbeat responses to tell each
+//! member which partitions to revoke or add. Unaffected members keep consuming during a rebalance.
 
 mod assignor;
 mod classic_member;
@@ -66,12 +66,12 @@ struct Accepted {
 pub(crate) struct ConsumerGroup {
     pub(crate) id: StrBytes,
     pub(crate) state: Arc<GroupState>,
-    /// [`Topics::version`] when the subscriptions were last looked up.
+    /// The metadata version ([`Topics::version`]) at which the subscribed topics were last looked up.
     topics_version: i64,
     /// The hash of the topic names that the regular expressions were last matched against.
     names_hash: Option<u64>,
-    /// The topics that the sender of the last heartbeat may see. While it is `None`, regular expressions are not
-    /// resolved again.
+    /// The topic authorization filter of the member that sent the last heartbeat, used to resolve regex
+    /// subscriptions. They are not refreshed while this is `None`.
     filter: Option<TopicFilter>,
 }
 
@@ -91,7 +91,8 @@ impl ConsumerGroup {
         self.names_hash = None;
     }
 
-    /// The renewals that restart every member's session and rebalance timeouts.
+    /// Returns a `Renewal` for each member, which the caller applies to restart the member's session and rebalance
+    /// timeouts.
     pub(crate) fn renewals(&self, context: &Context<'_>) -> Vec<Renewal> {
         self.state.members.iter().map(|(id, member)| renewal(id, None, member, context)).collect()
     }
@@ -169,7 +170,8 @@ impl ConsumerGroup {
                 let response = ConsumerGroupHeartbeatResponse::default()
                     .with_member_id(Some(request.member_id.clone()))
                     .with_member_epoch(epoch);
-                // A static member that leaves for a while keeps its session.
+                // If the leaving member is still in the group, it is a static member that left temporarily. Renew its
+                // session to give it time to return.
                 let member = self.state.members.get(&request.member_id);
                 let renewal = member.map(|member| renewal(&request.member_id, None, member, context));
                 return Ok(Accepted { response, renewal });
@@ -186,7 +188,8 @@ impl ConsumerGroup {
         self.accept(&member_id, before.as_deref(), is_complete, context)
     }
 
-    /// Changes the state, and brings the subscriptions up to date with the members and the topics.
+    /// Applies `change` to the group's state, and refreshes the subscription metadata to match the current members
+    /// and topics.
     fn change<T>(&mut self, context: &Context<'_>, change: impl FnOnce(&mut GroupState) -> T) -> T {
         let state = Arc::make_mut(&mut self.state);
         let epoch = state.epoch;

@@ -25,7 +25,8 @@ pub(super) fn compile(pattern: &str) -> Option<Regex> {
     })
 }
 
-/// Replaces `\Q..\E`, which Java's `Pattern.quote` writes and the regex crate does not know.
+/// Rewrites each `\Q..\E` section as an escaped literal. Java's `Pattern.quote` produces this syntax, but the `regex`
+/// crate does not support it.
 fn expand_quotes(pattern: &str) -> String {
     let mut expanded = String::with_capacity(pattern.len());
     let mut rest = pattern;

@@ -1,5 +1,5 @@
-//! Reconciles a member with its target assignment: it revokes partitions first, then gets those that others
-//! have released.
+//! Reconciles a member with its target assignment. The member first revokes the partitions that it is losing, and
+//! then receives its new partitions as their previous owners release them.
 
 use std::collections::BTreeSet;
 
@@ -11,8 +11,8 @@ use super::state::{GroupState, Member, MemberState};
 use super::topics::Topics;
 
 impl GroupState {
-    /// Moves a member as far towards its target assignment as is possible now. `owned` is what its heartbeat
-    /// reports.
+    /// Moves a member as far towards its target assignment as is currently possible. `owned` holds the partitions
+    /// that the member's heartbeat reports as owned.
     pub(super) fn reconcile(
         &mut self,
         member_id: &StrBytes,
@@ -76,7 +76,7 @@ impl Member {
         self.epoch = epoch;
     }
 
-    /// Also revokes the partitions of topics that the member has unsubscribed from.
+    /// Moves the partitions of topics that the member no longer subscribes to from `assigned` to `revoking`.
     fn revoke_unsubscribed(&mut self, subscribed: &BTreeSet<TopicId>) {
         let (kept, dropped): (Partitions, Partitions) =
             self.assigned.iter().partition(|(topic, _)| subscribed.contains(topic));

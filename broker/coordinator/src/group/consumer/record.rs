@@ -1,4 +1,4 @@
-//! A consumer group's records: the difference between two states, and its replay.
+//! Encodes changes to a consumer group's state as log records, and replays those records to rebuild the state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -146,7 +146,8 @@ fn current(partitions: &Partitions, member: &Member) -> Vec<CurrentPartitions> {
     })
 }
 
-/// Pairs each partition with its assignment epoch. Records from before KIP-1251 have only the member epoch.
+/// Pairs each partition with its assignment epoch. Falls back to `member_epoch` for records written before KIP-1251,
+/// which have no per-partition epochs.
 pub(crate) fn with_epochs<'a>(
     partitions: &'a [i32],
     epochs: Option<&'a [i32]>,

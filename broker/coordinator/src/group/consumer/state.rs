@@ -23,7 +23,7 @@ pub(crate) struct GroupState {
     /// A hash of the subscribed topics' metadata, to detect changes.
     pub(crate) topics_hash: i64,
     pub(crate) members: Members,
-    /// The group epoch that `target` was made for.
+    /// The group epoch for which the target assignment was computed.
     pub(crate) target_epoch: i32,
     pub(crate) target_at: Millis,
     /// The target assignment of every member.
@@ -36,7 +36,7 @@ pub(crate) struct GroupState {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Matches {
     pub(crate) topics: BTreeSet<String>,
-    /// [`Topics::version`] when the expression was resolved.
+    /// The metadata version ([`Topics::version`]) at which the regex was resolved.
     pub(crate) version: i64,
     pub(crate) at: Millis,
 }
@@ -54,7 +54,7 @@ pub(crate) enum MemberState {
     /// Owns its full target assignment.
     #[default]
     Stable,
-    /// Must revoke partitions first.
+    /// The member must revoke some partitions before it can move to its target assignment.
     Revoking,
     /// Waits for other members to release partitions.
     Waiting,
@@ -106,7 +106,7 @@ impl GroupState {
         member.topics.iter().map(|topic| topic.as_str()).chain(matched)
     }
 
-    /// The names of the topics that any member reads. A name can come more than once.
+    /// Returns the names of the topics that any member subscribes to, possibly with duplicates.
     pub(crate) fn subscribed_topics(&self) -> impl Iterator<Item = &str> {
         let matches = self.members.patterns().filter_map(|pattern| self.patterns.get(pattern));
         let matched = matches.flat_map(|matches| matches.topics.iter().map(String::as_str));

@@ -26,7 +26,8 @@ pub trait Topics: std::fmt::Debug + Send + Sync {
     /// All topic names.
     fn names(&self) -> Vec<TopicName>;
 
-    /// The group's own settings applied over the `common` ones.
+    /// Returns the broker-wide `common` settings with the group's config overrides applied, or `None` to use `common`
+    /// unchanged.
     fn settings_of(&self, _group_id: &str, _common: &GroupConfig) -> Option<GroupConfig> {
         None
     }

@@ -1,9 +1,10 @@
-//! The runtime that every type of group shares. It writes the group's state and holds back its responses.
+//! The write path shared by all group types. It persists a group's state changes, and delays each response until the
+//! changes that it depends on are committed.
 //!
-//! A state machine changes its state at once, so each decision sees the changes that are not committed yet.
-//! The runtime writes the difference between that state and the committed one. A response waits until the
-//! state from which it was made is committed. If a write fails, all waiting responses fail, and the group
-//! returns to the committed state.
+//! A group's state machine applies changes in memory immediately, so later requests see uncommitted changes. The
+//! runtime writes the difference between the in-memory state and the committed state. Each response is held until the
+//! state that it was computed from is committed. If a write fails, all held responses fail and the group rolls back
+//! to the committed state.
 //!
 //! A group has at most one state write in flight, and later changes are batched into the next write. The log can
 //! reject one batch and accept the next, so a write must never depend on another whose outcome is unknown.
@@ -29,7 +30,8 @@ pub(crate) const RETRY_MS: Millis = 1_000;
 /// The outcome of the write that a response has waited for.
 pub(crate) type Written = Result<(), AppendError>;
 
-/// NON_EMPTY_GROUP if the write that added the members was committed, or else that write's error.
+/// Returns the error for an admin request that found members in the group. This is `NON_EMPTY_GROUP` if the write
+/// that added the members was committed, and the write's own error if it failed.
 pub(crate) fn non_empty(written: Written) -> Result<(), ResponseError> {
     written?;
     Err(ResponseError::NonEmptyGroup)
@@ -72,8 +74,8 @@ pub(crate) struct Runtime {
     /// Whether the group was deleted or changed its type since the last write began, so that the next write
     /// cannot be a delta.
     is_replaced: bool,
-    /// The classic group that an uncommitted deletion or change of type has replaced. It is kept for
-    /// rollback, because its record lacks the rebalance state.
+    /// The previous classic group, kept while its deletion or conversion to another type is uncommitted. A rollback
+    /// restores this copy, because the group's log record does not include the state of a rebalance in progress.
     pub(crate) replaced_classic: Option<Box<ClassicGroup>>,
     pub(crate) sessions: Sessions,
 }
@@ -149,7 +151,8 @@ impl Runtime {
         Some(tombstones)
     }
 
-    /// Attaches the waiting responses to the write in flight, if that holds the `latest` state.
+    /// If the write in flight already contains the `latest` state, attaches the waiting responses to it, so that they
+    /// are sent as soon as it completes.
     pub(crate) fn join_write(&mut self, latest: &Stored) {
         debug_assert!(self.is_writing(), "otherwise nothing would send them");
         if let Some(write) =

@@ -1,7 +1,8 @@
 //! The session and rebalance deadlines of the members of a group with server-side assignment. They are kept
 //! only in memory.
 //!
-//! A session outlives its member until it expires, because the member's removal can still be rolled back.
+//! When a member is removed, its session is kept until it expires, because a failed write can still roll the removal
+//! back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::journal::{Millis, owned_text};
 
-/// The effect of a response on the deadline for revoking partitions or tasks.
+/// How sending a heartbeat response changes the member's deadline for revoking partitions or tasks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Revocation {
     Unchanged,
@@ -37,7 +38,7 @@ impl Revocation {
     }
 }
 
-/// The timeouts that begin when a member gets a response.
+/// The session and revocation timeouts to restart for a member when its response is sent.
 #[derive(Clone, Debug)]
 pub(crate) struct Renewal {
     pub(crate) member_id: StrBytes,
@@ -99,7 +100,8 @@ impl Sessions {
         self.by_deadline.first().map(|(at, _)| *at)
     }
 
-    /// Removes the sessions that have expired, and returns those for which `is_member` holds.
+    /// Removes the expired sessions and returns their member ids, omitting the ids that `is_member` reports as no
+    /// longer in the group.
     pub(crate) fn take_expired(
         &mut self,
         group_id: &StrBytes,

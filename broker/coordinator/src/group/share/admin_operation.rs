@@ -50,7 +50,7 @@ impl ShareGroup {
         reply: ResultReply,
         context: &mut Context<'_>,
     ) {
-        // An earlier join is still queued, so the group is about to be non-empty.
+        // Reject the operation if a join is queued ahead of it, because the group is about to become non-empty.
         if self.waiting.iter().any(|heartbeat| heartbeat.request.member_epoch == 0) {
             return self.refused_operations.push(reply);
         }

@@ -1,7 +1,8 @@
 //! Computes a share group's target assignment. This runs on every join, so it must be fast.
 //!
-//! [`shared`] defines the result, but visits all members and partitions. If the members read the same topics
-//! and do not outnumber the partitions, the same result is found by visiting only the partitions that move.
+//! The general algorithm, [`shared`], visits every member and partition. This module adds a fast path that computes
+//! the same result while visiting only the partitions that move. It applies when all members subscribe to the same
+//! topics and there are at least as many partitions as members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,8 +18,8 @@ use super::members::{AssignableTopics, Members};
 type Partition = (TopicId, i32);
 type Target = ByMember<Partitions>;
 
-/// An incremental assignor. It checks its cached assignment against each input, so a rollback needs no explicit
-/// invalidation.
+/// An assignor that caches its last assignment and updates it incrementally. Each call checks the cache against the
+/// group's current assignment, so a rollback does not need to invalidate it.
 #[derive(Debug, Default)]
 pub(super) struct Assignor {
     last: Option<Box<ExclusiveAssignment>>,
@@ -93,7 +94,8 @@ impl ExclusiveAssignment {
             let (Some(partitions), None) = (before, after) else { return None };
             self.loads.remove(member_id, partitions);
             unassigned.extend(partitions);
-            // A member that left and rejoined may look unchanged, so add it back here.
+            // A member that lost its target assignment but is still in the group has left and rejoined. Add it back
+            // here, because the comparison of members below may see no change for it.
             if members.contains(member_id) {
                 self.add_member(member_id);
             }
@@ -141,7 +143,8 @@ impl ExclusiveAssignment {
 #[derive(Debug, Default)]
 struct Loads {
     by_id: BTreeSet<(usize, StrBytes)>,
-    /// Only the members that have partitions.
+    /// The members ordered by partition count and then by their lowest partition. Members without partitions are
+    /// omitted.
     by_first_partition: BTreeMap<(usize, Option<Partition>), StrBytes>,
 }
 
@@ -158,8 +161,9 @@ impl Loads {
         self.by_first_partition.remove(&(partitions.len(), partitions.first().copied()));
     }
 
-    /// Among the members with at least two partitions more than the least loaded, the owner of the lowest
-    /// partition. That is the one which [`shared`] moves next.
+    /// Returns the member that must give up a partition next. The candidates have at least two more partitions than
+    /// the least loaded member. The candidate that owns the lowest partition is chosen, to match the order in which
+    /// [`shared`] moves partitions.
     fn next_overloaded(&self) -> Option<&StrBytes> {
         let (least, _) = self.by_id.first()?;
         let first_from = |load: usize| self.by_first_partition.range((load, None)..).next();

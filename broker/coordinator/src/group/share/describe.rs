@@ -1,4 +1,4 @@
-//! A share group's description in responses.
+//! Describes a share group for admin API responses.
 
 use kafka_protocol::messages::share_group_describe_response as response;
 use kafka_protocol::protocol::StrBytes;

@@ -21,7 +21,7 @@ pub(super) struct Member {
     pub(super) assigned: Partitions,
 }
 
-/// A share group's members, indexed by the number of subscribers of each topic.
+/// A share group's members, with an index that counts the subscribers of each topic.
 pub(super) type Members = IndexedMembers<Member, Counts<StrBytes>>;
 
 impl Index<Member> for Counts<StrBytes> {

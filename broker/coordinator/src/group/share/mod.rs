@@ -1,8 +1,8 @@
 //! Share group membership (KIP-932). The group coordinator assigns partitions and initializes their share
 //! state. Partition leaders decide which records a member gets ([`crate::share`]).
 //!
-//! A persister request cannot be rolled back, so it is sent only from a committed state. Other operations
-//! queue behind it.
+//! A request to the share coordinator (a persister request) cannot be rolled back, so it is sent only when the group
+//! has no uncommitted changes. The group's other operations are queued until the request completes.
 
 mod admin_operation;
 mod assignor;
@@ -36,7 +36,7 @@ use admin_operation::AdminOperation;
 use assignor::Assignor;
 use state::InitializedTopic;
 
-/// A start offset that the partition's leader resolves by `share.auto.offset.reset`.
+/// The placeholder start offset that tells the partition leader to choose one according to `share.auto.offset.reset`.
 const UNINITIALIZED_OFFSET: Offset = Offset(-1);
 
 type ResultReply = Reply<Result<(), ResponseError>>;
@@ -79,12 +79,12 @@ pub(crate) struct ShareGroup {
     /// The reply channel of a DeleteGroups request that waits for the persister to delete the group's share state.
     pending_delete: Option<ResultReply>,
     stage: Stage,
-    /// No persister request is sent before this time.
+    /// The end of the backoff after a failed persister request. No persister request is sent before this time.
     retry_at: Millis,
     /// The state epoch and the partitions that the persister has initialized, but that are not in `state`
     /// yet.
     newly_initialized: (i32, Vec<(TopicId, i32)>),
-    /// [`Topics::version`] when the subscriptions were last looked up.
+    /// The metadata version ([`Topics::version`]) at which the subscribed topics were last looked up.
     topics_version: i64,
 }
 
@@ -135,7 +135,7 @@ impl ShareGroup {
         queued.chain(self.pending_delete.take()).for_each(|reply| reply.send(Err(error)));
     }
 
-    /// The renewals that restart every member's session timeout.
+    /// Returns a `Renewal` for each member, which the caller applies to restart the member's session timeout.
     pub(crate) fn renewals(&self, context: &Context<'_>) -> Vec<Renewal> {
         self.state.members.ids().filter_map(|member_id| self.renewal(member_id, context)).collect()
     }
@@ -292,7 +292,8 @@ impl ShareGroup {
 
         let (epoch, newly_initialized) = std::mem::take(&mut self.newly_initialized);
         state.mark_initialized(epoch, &newly_initialized, context.topics);
-        // Newly initialized partitions get an epoch of their own, as in Kafka.
+        // If partitions were just initialized, bump the group epoch for them separately, even if a heartbeat above
+        // has already bumped it. Kafka does the same.
         let epoch = if newly_initialized.is_empty() { previous_epoch } else { state.epoch };
         let assignable = state.update_subscriptions(epoch, context.topics);
 

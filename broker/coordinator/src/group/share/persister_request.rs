@@ -18,7 +18,7 @@ pub struct PersisterRequest {
 pub enum PersisterOperation {
     /// InitializeShareGroupState. A start offset of -1 lets the partition's leader choose.
     Initialize {
-        /// State from an earlier epoch is discarded.
+        /// The new state epoch. The share coordinator discards any state from an earlier epoch.
         state_epoch: i32,
         /// Each topic id, partition and start offset.
         partitions: Vec<(TopicId, i32, Offset)>,

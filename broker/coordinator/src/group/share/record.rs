@@ -1,4 +1,4 @@
-//! A share group's records: the difference between two states, and its replay.
+//! Encodes changes to a share group's state as log records, and replays those records to rebuild the state.
 
 use std::sync::Arc;
 
@@ -13,7 +13,8 @@ use crate::group::members::{Difference, differences};
 use super::members::Member;
 use super::state::{InitializedTopic, ShareGroupState};
 
-/// Share group members are always stable.
+/// Kafka's code for the `STABLE` member state. It is written for every share group member, because these members
+/// never wait for a revocation.
 const STABLE: i8 = 0;
 
 /// Returns the log records that turn the group state `former` into `next`. A default state means that the group
@@ -88,7 +89,8 @@ pub(crate) fn changes(
         records.push(GroupRecord::ShareGroupStatePartitionMetadata(key, exists.then(|| partitions(next))));
     }
 
-    // This must come last: replaying a record after the group's tombstone would recreate the group.
+    // Write the group metadata record last. It may be the group's tombstone, and any record after the tombstone would
+    // recreate the group on replay.
     if (former.epoch, former.topics_hash) != (next.epoch, next.topics_hash) {
         let value = ShareGroupMetadataValue { epoch: next.epoch, metadata_hash: next.topics_hash };
         records.push(GroupRecord::ShareGroupMetadata(

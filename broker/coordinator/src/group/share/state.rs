@@ -17,7 +17,7 @@ use crate::journal::{Millis, owned_text};
 use super::assignor::Assignor;
 use super::members::{AssignableTopics, Member, Members};
 
-/// A member's epoch when it joins, and when it leaves.
+/// The special member epochs that a heartbeat carries to join or leave the group.
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
 
@@ -29,10 +29,11 @@ pub(crate) struct ShareGroupState {
     /// A hash of the subscribed topics' metadata, to detect changes.
     pub(super) topics_hash: i64,
     pub(super) members: Members,
-    /// The group epoch that `target` was made for.
+    /// The group epoch for which the target assignment was computed.
     pub(super) target_epoch: i32,
     pub(super) target_at: Millis,
-    /// The target assignment. Members can share a partition, so none waits for a revocation.
+    /// The target assignment. Members can share a partition, so a member can move to its target without waiting for
+    /// another to revoke anything.
     pub(super) target: ByMember<Partitions>,
     /// The partitions whose share state is initialized.
     pub(super) initialized: Arc<BTreeMap<TopicId, InitializedTopic>>,
@@ -58,7 +59,8 @@ impl InitializedTopic {
 }
 
 impl ShareGroupState {
-    /// Whether the group has any state to persist. Its first change raises the epoch.
+    /// Whether the group has any state to persist. Comparing with the default state is enough, because the first
+    /// change to a group always bumps its epoch.
     pub(super) fn exists(&self) -> bool {
         *self != Self::default()
     }
@@ -112,8 +114,8 @@ impl ShareGroupState {
         for name in self.members.topics() {
             let Some(topic) = topics.by_name(name) else { continue };
             let Some(initialized) = self.initialized.get(&topic.id) else { continue };
-            // Assign only initialized partitions. Lowering the count is enough, since the uninitialized ones
-            // are the newest.
+            // Assign only the initialized partitions. Capping the partition count achieves that, because the
+            // uninitialized partitions were added last and so have the highest indexes.
             let count = i32::try_from(initialized.partitions.len()).unwrap_or(i32::MAX);
             assignable.ids.insert(name.clone(), topic.id);
             assignable.partitions.insert(topic.id, count.min(topic.partitions));

@@ -1,4 +1,5 @@
-//! The sticky task assignor: members get equal numbers of tasks, and keep those whose state they have.
+//! The sticky task assignor. It balances the number of tasks per member, and prefers to place a task on a member that
+//! already has the task's local state.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,15 +58,17 @@ pub(super) fn assign(
     builder.assigned
 }
 
-/// A member's local copy of a task's state, as (is stale, changelog offset, member index). A stale copy is one
-/// left on disk instead of maintained by a standby task. The best copy sorts first.
+/// A member's local copy of a task's state, as `(is_stale, changelog_offset, member_index)`. A copy is stale if it is
+/// left over on disk and no standby task updates it. Standby copies sort first, and within each kind the highest
+/// offset sorts first.
 type Replica = (bool, Reverse<i64>, usize);
 
-/// The members that have a task's state.
+/// Records which members already have local state for each task, so that the assignment can be sticky.
 #[derive(Default)]
 struct History<'a> {
     active: BTreeMap<&'a TaskId, usize>,
-    /// Standbys first, then members with state left on disk, each by descending offset.
+    /// The non-active copies of each task's state, best first. Standby replicas come before state left over on disk,
+    /// and higher changelog offsets break ties.
     replicas: BTreeMap<&'a TaskId, BTreeSet<Replica>>,
 }
 
@@ -99,8 +102,9 @@ struct Builder {
     process_of: Vec<usize>,
     /// Each process's members with their numbers of tasks, the least loaded first.
     processes: Vec<BTreeSet<(usize, usize)>>,
-    /// The processes by the load of their least loaded member, then by that member's rank in its process, so
-    /// that tasks spread over processes before they spread over threads.
+    /// The processes in the order in which they should receive tasks, as `(load, rank, process)`. `load` is the task
+    /// count of the process's least loaded member, and `rank` is that member's position within the process. Breaking
+    /// ties by rank spreads tasks across processes before spreading them across the threads of one process.
     by_load: BTreeSet<(usize, usize, usize)>,
     rank: Vec<usize>,
     /// The processes that have each task.
@@ -135,7 +139,8 @@ impl Builder {
     fn place(&mut self, role: Role, total: usize, mut tasks: Vec<TaskId>, history: &History<'_>) {
         let Some(quota) = total.checked_div(self.assigned.len()) else { return };
         let above = self.assigned.iter().filter(|tasks| tasks.len() > quota).count();
-        // This many members can have one task more than the quota.
+        // Tasks may not divide evenly among the members. `spare` counts how many more members may take one task above
+        // the quota.
         let mut spare = (total % self.assigned.len()).saturating_sub(above);
         let mut try_give = |builder: &mut Self, member: usize, task: &TaskId| {
             let load = builder.assigned.get(member).map_or(0, Tasks::len);

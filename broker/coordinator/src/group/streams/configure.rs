@@ -18,7 +18,7 @@ type Counts = BTreeMap<StrBytes, i32>;
 /// A topology resolved against the cluster's current topics.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct ConfiguredTopology {
-    /// The hash of the topology's topics that exist.
+    /// A hash of the metadata of the topology's existing topics, used to detect changes.
     pub(super) topics_hash: i64,
     /// The reason why no task can run yet.
     pub(super) status: Option<Status>,
@@ -109,7 +109,7 @@ impl ConfiguredTopology {
     }
 }
 
-/// The partition counts that exist, and those that internal topics should have.
+/// The partition counts of the existing topics, and the counts chosen so far for the topology's internal topics.
 struct Plan<'a> {
     existing: &'a Counts,
     decided: Counts,

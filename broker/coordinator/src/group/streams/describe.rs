@@ -1,4 +1,4 @@
-//! A streams group in StreamsGroupDescribe.
+//! Describes a streams group for `StreamsGroupDescribe` responses.
 
 use std::collections::BTreeMap;
 
@@ -56,7 +56,8 @@ impl StreamsState {
     }
 }
 
-/// The topology with sorted lists, and with the partition counts of its internal topics once they exist.
+/// Converts the topology for a describe response. Lists are sorted, and internal topics show their partition counts
+/// once they exist.
 fn describe_topology(topology: &GroupTopology, configured: Option<&ConfiguredTopology>) -> DescribedTopology {
     let names = |names: &[StrBytes]| {
         let mut names = names.to_vec();

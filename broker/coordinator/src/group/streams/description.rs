@@ -1,4 +1,5 @@
-//! A group's topology description (KIP-1331). It is kept in memory, and a new coordinator asks for it again.
+//! Stores a group's topology description (KIP-1331). The description is not persisted, so after a failover the new
+//! coordinator asks a member to resend it.
 
 use wire::messages::streams::{DescribedGroup, TopologyDescription, TopologyNode};
 

@@ -17,7 +17,7 @@ use crate::group::{Context, FIRST_EPOCH, Topics};
 use crate::journal::owned_text;
 
 impl StreamsState {
-    /// Applies a heartbeat. Nothing has changed if it is refused.
+    /// Applies a heartbeat. The state is unchanged on error.
     pub(super) fn apply(
         &mut self,
         heartbeat: &Heartbeat,

@@ -47,8 +47,8 @@ fn by_task(offsets: &[TaskOffset]) -> Arc<BTreeMap<TaskId, i64>> {
     )
 }
 
-/// Whether a change of member metadata requires a new assignment. A static member's restart does not, even on
-/// another host.
+/// Whether a change to a member's metadata requires a new assignment. For a static member, only the fields that
+/// affect task placement are compared, so a restart with a different host or client id does not cause a rebalance.
 pub(super) fn needs_assignment(former: &MemberMetadataValue, next: &MemberMetadataValue) -> bool {
     if next.instance_id.is_none() {
         return former != next;

@@ -1,4 +1,4 @@
-//! The index of a streams group's members.
+//! Secondary indexes over a streams group's members, which avoid scanning all members on each heartbeat.
 
 use imbl::OrdSet;
 use kafka_protocol::protocol::StrBytes;
@@ -33,8 +33,9 @@ impl Members {
         self.index().with_endpoint.iter().filter_map(|member_id| Some(&**self.get(member_id)?))
     }
 
-    /// Whether no other member keeps `member` from starting a task. A task can be active on only one member,
-    /// and a process can hold it in only one role, because it has one state directory for it.
+    /// Whether `member` can start the task in this role without conflicting with another member. A task can be active
+    /// on only one member. A process can also hold a task only once, in any role, because its threads share the
+    /// task's state directory.
     pub(super) fn is_released(&self, member: &Member, (role, task): &(Role, TaskId)) -> bool {
         let own = |role| {
             let held = (role, task.clone());

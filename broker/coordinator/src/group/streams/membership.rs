@@ -75,7 +75,8 @@ impl StreamsState {
             self.shutdown_by.get_or_insert_with(|| owned_text(&request.member_id));
         }
         if request.member_epoch == STATIC_LEAVE_EPOCH {
-            // A static member keeps its tasks until its session expires.
+            // Mark the static member as temporarily gone instead of removing it, so that it keeps its tasks until it
+            // returns or its session expires.
             self.members.update(&request.member_id, |Member { current, .. }| {
                 (current.epoch, current.state, current.revoking) =
                     (STATIC_LEAVE_EPOCH, MemberState::Stable, Tasks::new());

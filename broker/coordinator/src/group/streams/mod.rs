@@ -57,7 +57,7 @@ pub struct Heartbeat {
     pub reply: Reply<HeartbeatResult>,
 }
 
-/// The response to a heartbeat, and the work that it leaves to the broker.
+/// The response to a heartbeat, and the internal topics that the broker must create for the group.
 #[derive(Clone, Debug)]
 pub struct HeartbeatResult {
     /// The response.
@@ -104,7 +104,8 @@ impl StreamsGroup {
         self.description.attach(described);
     }
 
-    /// The renewals that restart every member's session and rebalance timeouts.
+    /// Returns a `Renewal` for each member, which the caller applies to restart the member's session and rebalance
+    /// timeouts.
     pub(crate) fn renewals(&self, context: &Context<'_>) -> Vec<Renewal> {
         let settings = self.settings(context);
         self.state.members.ids().filter_map(|id| self.renewal(id, None, &settings)).collect()
@@ -157,7 +158,8 @@ impl StreamsGroup {
         true
     }
 
-    /// Returns the member if its heartbeat is a pure keep-alive, which needs no copy of the group's state.
+    /// Returns the member if its heartbeat is only a keep-alive that changes nothing. The caller can then respond
+    /// without cloning the group's copy-on-write state.
     fn unchanged_member(
         &self,
         request: &StreamsGroupHeartbeatRequest,
@@ -183,7 +185,8 @@ impl StreamsGroup {
         is_unchanged.then_some(member)
     }
 
-    /// Asks a member with the current topology for its description, if none is stored.
+    /// Sets the response flag that asks the member to send the topology description, if none is stored yet and the
+    /// member's topology is up to date.
     fn request_description(&mut self, response: &mut StreamsGroupHeartbeatResponse, now: Millis) {
         let mut status = response.status.iter().flatten();
         let is_stale = status.any(|status| status.status_code == StreamsStatus::StaleTopology as i8);
@@ -205,7 +208,7 @@ impl StreamsGroup {
         }
     }
 
-    /// The time at which [`Self::tick`] has something to do.
+    /// Returns the time at which [`Self::tick`] must next be called, if any timeout is pending.
     pub(crate) fn deadline(&self, runtime: &Runtime) -> Option<Millis> {
         runtime.sessions.deadline().into_iter().chain(self.state.delayed_until).min()
     }

@@ -35,7 +35,8 @@ impl StreamsState {
 }
 
 impl StreamsGroup {
-    /// The topics whose offsets neither expire nor can be deleted.
+    /// Returns the topology's input topics, or nothing if the group is empty. Committed offsets for these topics do
+    /// not expire and cannot be deleted.
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<String> {
         let topology = self.state.topology.iter().filter(|_| !self.state.members.is_empty());
         topology.flat_map(|topology| topology.readers.keys()).map(ToString::to_string).collect()

@@ -1,5 +1,5 @@
-//! Reconciles a member with its target assignment: it revokes tasks first, then gets those that others have
-//! released.
+//! Reconciles a member with its target assignment. The member first revokes the tasks that it is losing, and then
+//! receives its new tasks as their previous owners release them.
 
 use kafka_protocol::protocol::StrBytes;
 
@@ -8,8 +8,8 @@ use super::tasks::{Role, TaskId, Tasks};
 use crate::group::consumer::MemberState;
 
 impl StreamsState {
-    /// Moves a member as far towards its target assignment as is possible now. `owned` is what its heartbeat
-    /// reports.
+    /// Moves a member as far towards its target assignment as is currently possible. `owned` holds the tasks that the
+    /// member's heartbeat reports as owned.
     pub(super) fn reconcile(&mut self, member_id: &StrBytes, owned: Option<&Tasks>) {
         let Some(member) = self.members.get(member_id) else { return };
         let current = &member.current;
@@ -20,7 +20,8 @@ impl StreamsState {
         }
 
         let target = self.target.get(member_id).map(|target| Tasks::clone(target)).unwrap_or_default();
-        // As in Kafka, a task that the member has just revoked comes back only with its next heartbeat.
+        // Exclude the tasks that the member has just revoked, even if they are in its target again. As in Kafka, it
+        // gets them back on its next heartbeat.
         let wanted = &(&target - &current.assigned) - &current.revoking;
         let free: Tasks = wanted.into_iter().filter(|task| self.members.is_released(member, task)).collect();
         let as_active = |task: &TaskId| (Role::Active, task.clone());
@@ -45,7 +46,8 @@ impl StreamsState {
         let mut current = current.clone();
         current.previous_epoch = current.epoch;
         if must_revoke {
-            // Bump the member epoch for a consecutive revocation, so that it gets a fresh rebalance timeout.
+            // If this revocation directly follows another one, bump the member epoch so that the member gets a fresh
+            // rebalance timeout.
             current.epoch +=
                 i32::from(current.state == MemberState::Revoking && current.epoch < target_epoch);
             (current.state, current.revoking) = (MemberState::Revoking, revoking);

@@ -1,4 +1,4 @@
-//! A streams group's records: the difference between two states, and its replay.
+//! Encodes changes to a streams group's state as log records, and replays those records to rebuild the state.
 
 use std::sync::Arc;
 
@@ -117,7 +117,7 @@ impl StreamsState {
                 self.members
                     .upsert(key.member_id, |member| member.current = CurrentAssignment::from_value(value));
             }
-            // The member metadata tombstone, which follows, removes the member.
+            // Ignore this tombstone. The member is removed by its metadata tombstone, which comes later in the log.
             Record::CurrentAssignment(_, None) => {}
             Record::TargetAssignmentMetadata(_, value) => {
                 let value = value.unwrap_or_default();

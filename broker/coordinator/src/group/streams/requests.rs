@@ -12,8 +12,9 @@ use crate::group::kind::Kind;
 use crate::journal::Millis;
 
 impl Groups {
-    /// StreamsGroupHeartbeat, after [`check_streams_heartbeat`](super::check_streams_heartbeat). Responds
-    /// once the resulting changes are committed.
+    /// Handles a `StreamsGroupHeartbeat` that has already passed
+    /// [`check_streams_heartbeat`](super::check_streams_heartbeat). Responds once the resulting changes are
+    /// committed.
     pub fn streams_heartbeat(&mut self, heartbeat: Heartbeat, now: Millis) {
         let group_id = heartbeat.request.group_id.clone();
         let joins = heartbeat.request.member_epoch == JOIN_EPOCH;
@@ -27,7 +28,8 @@ impl Groups {
             Kind::Streams(group) => {
                 group.heartbeat(heartbeat, context);
             }
-            // A member that joins takes over an empty classic group and its offsets, unless it is refused.
+            // Convert an empty classic group to a streams group if the joining member is accepted. The group keeps
+            // its committed offsets.
             Kind::Classic(classic) if joins && classic.members.is_empty() => {
                 let mut group = StreamsGroup::new(classic.id.clone(), Arc::default());
                 if group.heartbeat(heartbeat, context) {
@@ -39,10 +41,10 @@ impl Groups {
         self.remove_if_unused(&group_id);
     }
 
-    /// StreamsGroupTopologyDescriptionUpdate.
+    /// Handles `StreamsGroupTopologyDescriptionUpdate` by storing the description that a member has sent.
     ///
     /// # Errors
-    /// Unless a member describes the group's current topology.
+    /// If the group or member is unknown, the topology epoch is not current, or the description is invalid.
     pub fn update_topology_description(
         &mut self,
         request: StreamsGroupTopologyDescriptionUpdateRequest,

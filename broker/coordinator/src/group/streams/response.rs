@@ -1,4 +1,5 @@
-//! The parts of a heartbeat response that do not depend on what the heartbeat changed.
+//! Builds the common parts of a streams heartbeat response, such as its statuses and endpoints. The task assignment
+//! is added separately.
 
 use wire::messages::streams::{EndpointToPartitions, Status, StreamsGroupHeartbeatResponse, TopicPartitions};
 
@@ -89,7 +90,8 @@ impl StreamsState {
     }
 }
 
-/// The input partitions of tasks. A topic can have fewer partitions than its subtopology has tasks.
+/// Returns the input partitions of the assigned tasks that have one of `roles`. Partitions that do not exist are
+/// skipped, because an input topic can have fewer partitions than its subtopology has tasks.
 fn partitions(assigned: &Tasks, roles: &[Role], configured: &ConfiguredTopology) -> Vec<TopicPartitions> {
     let mut topics = Vec::new();
     for mut ids in tasks::list(assigned, roles) {

@@ -34,8 +34,9 @@ pub(crate) struct StreamsState {
     pub(super) target_at: Millis,
     pub(super) target: ByMember<Tasks>,
 
-    // The remaining fields are not in the log.
-    /// The topology as resolved against the topics at that [`version`](crate::group::Topics::version).
+    // The remaining fields are kept only in memory and are not persisted.
+    /// A cache of the topology resolved against the cluster's topics, with the metadata
+    /// [`version`](crate::group::Topics::version) at which it was resolved.
     pub(super) configured: Option<(i64, Arc<ConfiguredTopology>)>,
     /// The end of the initial rebalance delay.
     pub(super) delayed_until: Option<Millis>,

@@ -59,7 +59,7 @@ pub enum StreamsStatus {
     MissingInternalTopics = 3,
     /// A member has asked all members to shut down.
     ShutdownApplication = 4,
-    /// The initial rebalance delay or the assignment interval is running.
+    /// The assignment is postponed until the initial rebalance delay or the assignment interval has passed.
     AssignmentDelayed = 5,
     /// The member lacks a tag of `streams.rack.aware.assignment.tags`.
     MissingClientTags = 6,

@@ -1,4 +1,4 @@
-//! A group's topology, in a form that does not depend on the order of its lists.
+//! A streams group's topology, normalized so that the order in which a client lists its parts does not matter.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,8 @@ pub(super) struct GroupTopology {
 
 impl GroupTopology {
     pub(super) fn new(mut definition: Topology) -> Self {
-        // Sort the ids numerically, because Kafka Streams numbers subtopologies from sources to sinks.
+        // Sort the ids numerically (by length, then as text). This puts upstream subtopologies first, because Kafka
+        // Streams numbers them from sources to sinks.
         definition.subtopologies.sort_by_key(|sub| (sub.subtopology_id.len(), sub.subtopology_id.clone()));
         let mut readers = BTreeMap::new();
         for sub in &definition.subtopologies {

@@ -14,7 +14,8 @@ use crate::group::is_blank;
 /// The maximum length of a subtopology id, which is repeated in every task. Kafka Streams uses short numeric ids.
 const SUBTOPOLOGY_ID_BYTES_MAX: usize = 255;
 
-/// The most topic references in a topology. Each is looked up whenever the metadata changes.
+/// The maximum number of topic references in a topology. It is limited because every reference is looked up again
+/// whenever the cluster metadata changes.
 const TOPIC_REFERENCES_MAX: usize = 20_000;
 
 const KAFKA_INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
@@ -22,7 +23,7 @@ const KAFKA_INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_s
 /// Runs the stateless checks on a StreamsGroupHeartbeat, before it is routed to its coordinator.
 ///
 /// # Errors
-/// With Kafka's error for the first fault.
+/// Returns the error that Kafka gives for the first check that fails.
 pub fn check_streams_heartbeat(request: &StreamsGroupHeartbeatRequest) -> Result<(), StreamsError> {
     request.topology.as_ref().map_or(Ok(()), check_topics)?;
     if let Some(fault) = fault(request) {

@@ -1,4 +1,5 @@
-//! The transitions of a transactional id, and the errors for requests that allow none.
+//! Computes a transactional id's next state for each request, or the error if the request is not valid in the current
+//! state.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +43,7 @@ impl Transaction {
         self.producer.epoch.0 >= LAST_EPOCH
     }
 
-    /// Refuses while the markers are being written.
+    /// Returns `self`, or fails with `CONCURRENT_TRANSACTIONS` if the transaction's markers are still being written.
     pub(super) fn settled(&self) -> Result<&Self, ResponseError> {
         if matches!(self.status, Status::Prepare(_)) {
             Err(ResponseError::ConcurrentTransactions)
@@ -51,9 +52,9 @@ impl Transaction {
         }
     }
 
-    /// InitProducerId: bumps the epoch, which fences the previous producer. With `expected`, a producer
-    /// recovers from an error and may retry (KIP-360). An open transaction is aborted first, as by
-    /// [`Self::fence`].
+    /// Returns the state after `InitProducerId`, which bumps the epoch to fence the previous producer. `expected` is
+    /// the id and epoch sent by a producer that is recovering from an error, and is used to recognize retries
+    /// (KIP-360). If a transaction is open, this only aborts it with [`Self::fence`].
     pub(super) fn init(
         &self,
         expected: Option<Producer>,
@@ -126,8 +127,8 @@ impl Transaction {
         }
     }
 
-    /// EndTxn. With `new_epoch`, it bumps the producer epoch (KIP-890), and uses `fresh` if the epochs are
-    /// exhausted.
+    /// Computes the result of `EndTxn`. If `new_epoch` is set, the producer epoch is bumped (KIP-890), or the
+    /// producer switches to the id `fresh` if its epochs are exhausted.
     pub(super) fn end(
         &self,
         producer: Producer,
@@ -191,7 +192,8 @@ impl Transaction {
         (producer.id == self.producer.id && is_next_epoch) || self.replaced(producer)
     }
 
-    /// Whether the current producer id was just given in place of `producer`, which had no epochs left.
+    /// Whether `producer` has the previous producer id, which was just replaced by the current id because its epochs
+    /// were exhausted.
     fn replaced(&self, producer: Producer) -> bool {
         Some(producer.id) == self.former_id && producer.epoch.0 >= LAST_EPOCH && self.producer.epoch.0 == 0
     }

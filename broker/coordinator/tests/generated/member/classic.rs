@@ -30,7 +30,8 @@ pub(super) enum State {
     Heartbeat(i64),
 }
 
-/// A subscription that claims one version and has the fields of another, as those of some clients do.
+/// A subscription that can declare one version (`claimed`) while encoding the fields of another (`actual`), as some
+/// real clients do.
 pub(super) struct Subscription {
     pub(super) topics: TopicSet,
     pub(super) claimed: i16,
@@ -176,7 +177,8 @@ fn encode(fields: &impl Encodable, claimed: i16, actual: i16) -> Bytes {
     bytes.freeze()
 }
 
-/// Reads the fields of version 0, with which every version begins.
+/// Decodes a subscription or assignment as version 0, ignoring its declared version. This works because later
+/// versions only append fields.
 fn decode<T: Decodable>(mut bytes: Bytes) -> T {
     bytes.advance(2);
     T::decode(&mut bytes, 0).expect("the consumer protocol")

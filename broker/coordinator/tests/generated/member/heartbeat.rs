@@ -90,7 +90,8 @@ impl Process {
         Ok(())
     }
 
-    /// Applies a successful heartbeat. The next one reports a new assignment as reconciled.
+    /// Applies a successful heartbeat response. If it contains a new assignment, the member acknowledges that
+    /// assignment in its next heartbeat.
     pub(super) fn confirm(&mut self, epoch: i32, assigned: Option<Partitions>) {
         self.epoch = epoch;
         self.confirmed_at = Some(self.sent_at);

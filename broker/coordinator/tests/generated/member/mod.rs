@@ -1,5 +1,5 @@
-//! A group member of any protocol. It sends a request only when the plan says so, and handles a response as
-//! soon as there is one, so the checks know what every member believes at every moment.
+//! A simulated group member of any protocol. It sends requests only when the test plan tells it to, and handles
+//! responses immediately, so that the checks always see each member's current view of its assignment.
 
 mod classic;
 mod heartbeat;
@@ -36,14 +36,14 @@ enum Pending {
 pub(super) struct Member {
     index: usize,
     pub(super) setup: MemberSetup,
-    /// The number of member ids used so far. It is part of each id's prefix, so that the random suffix of a
-    /// classic member id never decides the order of members.
+    /// The number of member ids that this member has used. The count goes into each id's prefix to keep runs
+    /// deterministic: otherwise the random suffix of a classic member id could decide how members sort.
     ids: usize,
     pub(super) process: Option<Process>,
     pub(super) is_muted: bool,
 }
 
-/// The state that a crash loses.
+/// The in-memory state of a running member, which is lost when the member crashes.
 #[derive(Debug, Default)]
 pub(super) struct Process {
     pub(super) id: StrBytes,
@@ -57,9 +57,9 @@ pub(super) struct Process {
     sent_topics: TopicSet,
     /// The send time of the last successful request: a lower bound on when the coordinator renewed the session.
     confirmed_at: Option<Millis>,
-    /// Whether the coordinator has every field, so that the next heartbeat can leave them out.
+    /// Whether the coordinator has received a full heartbeat, so that the next heartbeat can omit unchanged fields.
     is_known: bool,
-    /// Whether the coordinator knows that the member has its last assignment.
+    /// Whether the member has acknowledged its latest assignment to the coordinator.
     has_reported: bool,
     classic: classic::State,
     /// The generation of its last SyncGroup.
@@ -75,7 +75,8 @@ impl Member {
         Self { index, setup, ids: 0, process: None, is_muted: false }
     }
 
-    /// The process, if the coordinator cannot have expired its session yet.
+    /// Returns the member's running process if its last successful request is so recent that its session cannot have
+    /// expired.
     pub(super) fn in_session(&self, now: Millis) -> Option<&Process> {
         let is_recent = |at: Millis| now - at < SESSION_MS.into();
         self.process.as_ref().filter(|process| process.confirmed_at.is_some_and(is_recent))
@@ -104,7 +105,7 @@ impl Member {
         }
     }
 
-    /// Sends the next request, unless it waits for a response.
+    /// Sends the member's next request, unless the member is muted or is still waiting for a response.
     pub(super) fn step(&mut self, groups: &mut Groups, cluster: &dyn Topics, now: Millis) {
         if self.is_muted {
             return;

@@ -28,7 +28,7 @@ struct Session {
     acquired: VecDeque<(Partition, Acquired)>,
 }
 
-/// A final acknowledgement that waits for its response.
+/// An Accept or Reject acknowledgement that is waiting for its response.
 #[derive(Debug)]
 struct Acknowledging {
     partition: Partition,
@@ -36,10 +36,10 @@ struct Acknowledging {
     request: Request,
 }
 
-/// An operator's request after which the group reads partitions again from the given offsets.
+/// An admin request that resets the share group's progress, so that it consumes again from the given offsets.
 #[derive(Debug)]
 struct Restart {
-    /// `None` stands for every partition, from its start.
+    /// The new start offset of each partition. `None` resets every partition to its beginning.
     offsets: Option<BTreeMap<Partition, i64>>,
     request: Request,
 }
@@ -152,7 +152,7 @@ impl Shares {
         }
     }
 
-    /// ShareFetch. Returns whether the consumer got records.
+    /// Simulates a `ShareFetch`, and returns whether the consumer received any records.
     pub(super) fn fetch(
         &mut self,
         member_id: &StrBytes,
@@ -186,7 +186,7 @@ impl Shares {
         has_acquired
     }
 
-    /// ShareAcknowledge, for up to `ranges` of the oldest ranges that the consumer has.
+    /// Simulates a `ShareAcknowledge` for the consumer's oldest acquired ranges, at most `ranges` of them.
     pub(super) fn acknowledge(
         &mut self,
         member_id: &StrBytes,

@@ -15,7 +15,8 @@ use crate::protocols::harness::GROUP;
 #[derive(Debug, Default)]
 pub(in crate::generated) struct Persister {
     pub(in crate::generated) health: Health,
-    /// The number of requests so far, those of partition leaders included.
+    /// The number of requests sent to the share coordinator so far, by the group coordinator and by partition
+    /// leaders.
     pub(in crate::generated) requests: usize,
     /// The persister requests in flight, each with one share coordinator request per partition.
     in_flight: Vec<(PersisterRequest, Vec<Request>)>,
@@ -36,7 +37,8 @@ pub(super) fn result(outcome: Outcome, succeeds: bool) -> Option<Result<(), Resp
 }
 
 impl Persister {
-    /// Sends what the group coordinator has queued. Returns whether there was something.
+    /// Forwards the group coordinator's queued persister requests to the share coordinator. Returns whether there
+    /// were any.
     pub(in crate::generated) fn send(
         &mut self,
         groups: &mut Groups,

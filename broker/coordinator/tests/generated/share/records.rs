@@ -15,8 +15,9 @@ enum Progress {
     /// The record must be delivered.
     #[default]
     Due,
-    /// The record must be delivered, but shared its last allowed delivery with a poison record. Kafka prevents
-    /// that by delivering records singly on their last attempt.
+    /// The record must still be delivered, but its last allowed attempt was in the same fetch as a poison record that
+    /// crashed the consumer. A correct broker avoids this state by delivering records one at a time on their last
+    /// attempt, as Kafka does.
     DueAfterPoison,
     /// Redelivery is optional: the record was processed, or has reached the delivery count limit.
     Optional,
@@ -33,7 +34,7 @@ struct Record {
 
 #[derive(Debug, Default)]
 pub(in crate::generated) struct Records {
-    /// By offset; `None` where compaction has left a gap.
+    /// The records, indexed by offset. An entry is `None` if compaction has removed the record.
     records: Vec<Option<Record>>,
     /// The first and last offset of each batch.
     batches: Vec<(Offset, Offset)>,
@@ -75,7 +76,8 @@ impl Records {
         }
     }
 
-    /// Checks and notes the records of one fetch. Returns whether one of them crashes the consumer.
+    /// Checks that the records of one fetch were allowed to be delivered, and updates the model. Returns whether they
+    /// include a poison record, which crashes the consumer.
     pub(super) fn delivered(
         &mut self,
         acquired: &[Acquired],
@@ -116,14 +118,15 @@ impl Records {
         is_poisoned
     }
 
-    /// A consumer has accepted or rejected the records.
+    /// Records that a consumer has accepted or rejected the range. Redelivery is still allowed until the
+    /// acknowledgement succeeds.
     pub(super) fn processed(&mut self, range: Acquired) {
         for record in self.range(range).filter(|record| record.progress != Progress::Done) {
             record.progress = Progress::Optional;
         }
     }
 
-    /// The consumer's acknowledgement has succeeded.
+    /// Records that the acknowledgement of the range has succeeded, so its records must never be delivered again.
     pub(super) fn acknowledged(&mut self, range: Acquired) {
         self.range(range).for_each(|record| record.progress = Progress::Done);
     }

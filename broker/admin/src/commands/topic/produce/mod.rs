@@ -19,7 +19,8 @@ use input::Input;
 use producer::Producer;
 
 const LIMIT_KEY: &str = "max.message.bytes";
-/// The most bytes sent together, over all partitions. A single record may exceed it.
+/// The maximum number of bytes in one round of Produce requests, summed over all partitions. A single record may
+/// exceed it.
 const ROUND_BYTES_MAX: usize = 512 << 10;
 /// An upper bound on the encoding overhead of one record or one header.
 const FRAMING_BYTES: usize = 32;
@@ -72,8 +73,8 @@ impl Produce {
         failures.finish()
     }
 
-    /// The most bytes to send together. Assumes the default `max.message.bytes` if the user may not describe the
-    /// topic's configs.
+    /// Returns the maximum number of bytes for one round of Produce requests, so that no batch exceeds the topic's
+    /// `max.message.bytes`. Falls back to `ROUND_BYTES_MAX` if that config cannot be read.
     async fn round_bytes(&self, admin: &Admin) -> usize {
         let configs = only(admin.configs([Resource::Topic(self.topic.clone())], &[LIMIT_KEY]).await);
         let limit = configs.ok().and_then(|mut configs| configs.remove(LIMIT_KEY)?.value?.parse().ok());
@@ -81,7 +82,7 @@ impl Produce {
     }
 }
 
-/// Gathers the records that are sent together, by partition.
+/// Accumulates records by partition until they are sent in the next round of Produce requests.
 struct Rounds {
     /// The partitions that records may go to.
     partitions: Vec<TopicPartition>,

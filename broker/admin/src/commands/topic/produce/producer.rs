@@ -1,4 +1,4 @@
-//! An idempotent producer, so that a retry writes no record twice.
+//! A minimal idempotent producer. Idempotence keeps retries from writing duplicate records.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -40,8 +40,8 @@ impl<'a> Producer<'a> {
         })
     }
 
-    /// Sends one batch to each partition, and returns the number of its records. After an error, the partition's
-    /// sequence is unknown, so the producer must not be used again.
+    /// Sends one batch to each partition, and returns the number of records written to each. The producer must not be
+    /// reused after an error, because the failed partition's next sequence number is unknown.
     pub(super) async fn send(
         &mut self,
         records: BTreeMap<TopicPartition, Vec<Record>>,
