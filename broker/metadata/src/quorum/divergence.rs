@@ -3,7 +3,7 @@
 //! Raft rules that out as long as voters keep their files. It happens when a quorum is restored from backups of
 //! different times, and the voters with the older backups elect a leader.
 
-use super::format::records::{LogId, Vote};
+use super::format::records::{LogId, StoredVote, Vote};
 use super::inspect::Inspection;
 
 /// The facts in a member's files with which every later leader must agree.
@@ -15,13 +15,28 @@ pub(super) struct History {
     applied: Option<LogId>,
 }
 
-/// How a leader contradicts a member's [`History`].
+/// How the leader of `term` contradicts a member's [`History`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Divergence {
     #[error("this controller's files name another leader for epoch {term}")]
     TwoLeaders { term: u64 },
-    #[error("the quorum leader lacks entry {index}, which this controller has applied")]
-    MissingEntry { index: u64 },
+    #[error("the leader of epoch {term} lacks entry {index}, which this controller has applied")]
+    MissingEntry { term: u64, index: u64 },
+}
+
+impl Divergence {
+    pub(super) const fn term(self) -> u64 {
+        let (Self::TwoLeaders { term } | Self::MissingEntry { term, .. }) = self;
+        term
+    }
+
+    /// The vote with which the member rejoins after discarding its log. It cannot vote again in its current term,
+    /// nor for a candidate that lacks the entries with which the leader was elected.
+    pub(super) fn rejoin_vote(self, own_id: u64, stored: Option<StoredVote>) -> StoredVote {
+        let term = self.term().max(stored.map_or(0, |stored| stored.vote.term));
+        let floor = Some(LogId { term: self.term(), index: 0 }).max(stored.and_then(|stored| stored.floor));
+        StoredVote { vote: Vote { term, voted_for: Some(own_id), elected: false }, floor }
+    }
 }
 
 impl History {
@@ -33,9 +48,9 @@ impl History {
         Self { vote, applied: logged.max(found.snapshot_last()) }
     }
 
-    /// Adds an entry that was applied after the files were read.
-    pub(super) fn with_applied(self, applied: Option<LogId>) -> Self {
-        Self { applied: self.applied.max(applied), ..self }
+    /// The history up to `applied`; `None` unless the member has applied that entry since its files were read.
+    pub(super) fn extended_to(self, applied: Option<LogId>) -> Option<Self> {
+        (applied > self.applied).then_some(Self { applied, ..self })
     }
 
     /// Checks a request's vote, and the ids of some entries in its sender's log.
@@ -48,14 +63,16 @@ impl History {
             return Err(Divergence::TwoLeaders { term: sender.term });
         }
 
-        // Terms never decrease along a log, so a log with a later term at or before the applied entry's index
-        // cannot contain that entry.
-        match self.applied {
-            Some(applied) if ids.any(|id| id.index <= applied.index && id.term > applied.term) => {
-                Err(Divergence::MissingEntry { index: applied.index })
-            }
-            _ => Ok(()),
+        let Some(applied) = self.applied else { return Ok(()) };
+        // Terms never decrease along a log, so no log holds two entries whose terms and indexes are out of order.
+        let excludes_applied = |id: LogId| {
+            (id.index <= applied.index && id.term > applied.term)
+                || (id.index >= applied.index && id.term < applied.term)
+        };
+        if ids.any(excludes_applied) {
+            return Err(Divergence::MissingEntry { term: sender.term, index: applied.index });
         }
+        Ok(())
     }
 }
 
@@ -67,7 +84,7 @@ mod tests {
     fn only_a_current_leader_can_contradict_the_history() {
         let leader = |term, id| Vote { term, voted_for: Some(id), elected: true };
         let history = History { vote: leader(7, 1), applied: Some(LogId { term: 5, index: 20 }) };
-        let missing = Err(Divergence::MissingEntry { index: 20 });
+        let missing = Err(Divergence::MissingEntry { term: 8, index: 20 });
         for (sender, (term, index), expected) in [
             (leader(7, 1), (5, 20), Ok(())),
             (leader(7, 2), (5, 20), Err(Divergence::TwoLeaders { term: 7 })),
@@ -77,6 +94,7 @@ mod tests {
             (leader(8, 2), (8, 21), Ok(())),
             (leader(8, 2), (8, 20), missing),
             (leader(8, 2), (6, 10), missing),
+            (leader(8, 2), (4, 20), missing),
         ] {
             assert_eq!(
                 history.check(sender, [LogId { term, index }].into_iter()),

@@ -39,6 +39,8 @@ pub(super) struct Instance {
     history: History,
     /// Set when a leader contradicts `history`. The member must then discard its files and copy the leader's log.
     pub(super) divergence: SetOnce<Divergence>,
+    /// The vote of the last leader that contradicted entries which this instance has applied.
+    ignored_leader: Mutex<Option<records::Vote>>,
     /// Cancelled to abort the requests that wait for this instance, because a stalled disk could block them
     /// forever.
     pub(super) closed: CancellationToken,
@@ -75,6 +77,7 @@ impl Instance {
             reversions,
             history,
             divergence: SetOnce::new(),
+            ignored_leader: Mutex::default(),
             closed: CancellationToken::new(),
         })
     }
@@ -110,16 +113,36 @@ impl Instance {
             && vote.term >= self.raft.metrics().borrow().current_term
     }
 
-    /// Checks a request against the member's history. Returns whether this or an earlier request contradicts it.
+    /// Checks a request against the member's history, and returns whether the request must be ignored.
+    ///
+    /// If a leader contradicts only the files that the member started with, the member gives them up. If the member
+    /// has since applied entries, a running majority has committed them, so it ignores the leader instead.
     pub(super) fn detect_divergence(&self, request: &Request) -> bool {
-        let history = self.history.with_applied(self.raft.metrics().borrow().last_applied.map(Into::into));
-        if let Some(sender) = request.vote()
-            && let Err(divergence) = history.check(sender, request.leader_log_ids())
-        {
-            // Only the first divergence is kept.
-            let _ = self.divergence.set(divergence);
+        let Some(sender) = request.vote() else { return false };
+        let seen = self.raft.metrics();
+        let seen = seen.borrow();
+        if sender.term < seen.current_term {
+            return false;
         }
-        self.divergence.initialized()
+        let mut ignored_leader = self.ignored_leader.lock();
+        if self.divergence.initialized() || *ignored_leader == Some(sender) {
+            return true;
+        }
+
+        let extended = self.history.extended_to(seen.last_applied.map(Into::into));
+        let Err(divergence) = extended.unwrap_or(self.history).check(sender, request.leader_log_ids()) else {
+            return false;
+        };
+        if extended.is_some() {
+            tracing::error!(
+                "{divergence}; ignoring that leader, which must come from a backup. To follow it, restart this controller"
+            );
+            *ignored_leader = Some(sender);
+        } else {
+            let was_unset = self.divergence.set(divergence).is_ok();
+            debug_assert!(was_unset, "the lock serializes the checks");
+        }
+        true
     }
 
     /// Takes a snapshot whenever the log is long. Runs until openraft stops.

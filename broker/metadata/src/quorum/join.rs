@@ -18,6 +18,8 @@ use super::{Disk, RECOVERY_ADVICE, SlotError, StartError, StorageState, Transpor
 
 pub(super) enum Opened {
     Running(Arc<Instance>),
+    /// The leader contradicts the member's files, which must be replaced.
+    Diverged(Divergence),
     /// The member has a snapshot imported from Kafka, and must first check that the other voters imported the same
     /// one.
     Imported {
@@ -73,18 +75,6 @@ impl<T: Transport> Supervisor<T> {
         Ok(Opened::Stateless { loss: None, members })
     }
 
-    /// Treats the state of a stopped instance as lost, because the leader's log contradicts it.
-    pub(super) fn abandon(&self, instance: &Instance, divergence: Divergence) -> Opened {
-        let loss =
-            format!("{divergence}, which means that other controllers were restored from older backups");
-        tracing::error!("{loss}; replacing this controller's metadata with theirs");
-        self.member.storage.send_replace(StorageState::Repairing);
-
-        let membership = Arc::clone(&instance.raft.metrics().borrow().membership_config);
-        let members = membership.nodes().map(|(id, voter)| (*id, voter.clone())).collect();
-        Opened::Stateless { loss: Some(loss), members }
-    }
-
     fn loss(&self, found: &Inspection) -> Option<String> {
         if !found.damage.is_empty() {
             return Some(found.damage.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "));
@@ -99,6 +89,7 @@ impl<T: Transport> Supervisor<T> {
         let mut import = None;
         let (loss, mut members) = match opened {
             Opened::Running(instance) => return Ok(instance),
+            Opened::Diverged(divergence) => return self.replace_diverged(divergence).await,
             Opened::Imported { last, mut members } => match self.confirm_import(last, &mut members).await? {
                 Some(instance) => return Ok(instance),
                 None => {
@@ -148,6 +139,24 @@ impl<T: Transport> Supervisor<T> {
         Ok(instance)
     }
 
+    /// Replaces intact files with the leader's log. They may be the only copy of their entries, so nothing is
+    /// changed unless they can be backed up.
+    async fn replace_diverged(&self, divergence: Divergence) -> Result<Arc<Instance>, StartError> {
+        self.member.storage.send_replace(StorageState::Repairing);
+        tracing::error!("{divergence}; the controllers were restored from backups of different times");
+        let copy = self
+            .on_disk(|disk, _| disk.back_up().map_err(|error| SlotError::new("copy", disk.path(""), error)));
+        if let Some(copy) = copy.await? {
+            tracing::warn!(copy = %copy.display(), "kept a copy of the metadata files that the leader's will replace");
+        }
+
+        let stored = self.inspect().await?.vote;
+        let instance = self.rejoin(divergence.rejoin_vote(self.id(), stored)).await?;
+        // Overwrite the checkpoint file, whose index may lie beyond the end of the leader's log.
+        self.member.applied_index.send_replace(Some(0));
+        Ok(instance)
+    }
+
     async fn rejoin(&self, vote: StoredVote) -> Result<Arc<Instance>, StartError> {
         let found = self.inspect().await?;
         self.on_disk(move |disk, file_bytes| reset(disk, file_bytes, &found, vote)).await?;
@@ -164,13 +173,13 @@ impl<T: Transport> Supervisor<T> {
 /// Clears the log and snapshot files in place and stores `vote`. The caller must have confirmed that the other
 /// voters hold all committed entries.
 fn reset(disk: &dyn Disk, file_bytes: u64, found: &Inspection, vote: StoredVote) -> Result<(), SlotError> {
-    if !found.damage.is_empty() || (!found.is_blank() && found.unconfirmed_import().is_none()) {
+    if !found.damage.is_empty() {
         match disk.back_up() {
             Ok(Some(copy)) => {
-                tracing::warn!(copy = %copy.display(), "kept a copy of the replaced metadata files")
+                tracing::warn!(copy = %copy.display(), "kept a copy of the damaged metadata files")
             }
             Ok(None) => {}
-            Err(error) => tracing::warn!(%error, "cannot keep a copy of the replaced metadata files"),
+            Err(error) => tracing::warn!(%error, "cannot keep a copy of the damaged metadata files"),
         }
     }
     // Reset the vote files first. After a crash, either the damage is detected again, or the vote's `floor` stops

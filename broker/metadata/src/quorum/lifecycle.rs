@@ -110,7 +110,7 @@ impl<T: Transport> Supervisor<T> {
             }
             self.close().await;
             if let Exit::Diverged(divergence) = exit {
-                opened = Some(self.abandon(&instance, divergence));
+                opened = Some(Opened::Diverged(divergence));
             }
             backoff = match exit {
                 Exit::Resigned | Exit::FollowerReverted | Exit::Diverged(_) | Exit::Stopped => Duration::ZERO,

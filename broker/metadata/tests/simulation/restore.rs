@@ -83,7 +83,7 @@ async fn soak_restored_voters_agree() {
 /// Skipping terms assumes that the whole quorum did not restart between two backups. Here it did, so the newest
 /// backup can have a higher term than the first leader of the restored quorum.
 #[tokio::test(start_paused = true)]
-async fn voters_that_start_together_agree_although_all_restarted_between_their_backups() {
+async fn a_late_voter_with_a_higher_term_does_not_undo_new_writes() {
     for seed in 0..10 {
         eprintln!("seed {seed}");
         let mut original = Cluster::start(seed, 3).await;
@@ -91,15 +91,43 @@ async fn voters_that_start_together_agree_although_all_restarted_between_their_b
         let mut restored = original.successor();
         restored.restore_from(&original, 1, true);
         restored.restore_from(&original, 2, true);
+        for number in 0..seed % 2 * 4 {
+            assert!(original.write(number.to_string()).await);
+        }
         original.stop().await;
         original.heal().await;
         original.agree().await;
         restored.restore_from(&original, 3, true);
         original.stop().await;
 
+        restored.revive(1).await;
+        restored.revive(2).await;
+        sleep(2 * ELECTION).await;
+        assert!(restored.write("after the restore".to_owned()).await, "{restored}");
         restored.heal().await;
         sleep(2 * ELECTION).await;
         restored.agree().await;
         restored.stop().await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_voter_with_a_newer_backup_needs_only_the_leader_to_rejoin() {
+    let mut original = Cluster::start(1, 3).await;
+    original.agree().await;
+    let mut restored = original.successor();
+    for id in 1..=3 {
+        restored.restore_from(&original, id, true);
+        original.agree().await;
+    }
+    original.stop().await;
+
+    restored.revive(1).await;
+    restored.revive(2).await;
+    sleep(2 * ELECTION).await;
+    assert!(restored.write("with 1".to_owned()).await, "{restored}");
+    restored.crash(1).await;
+    restored.revive(3).await;
+    sleep(2 * ELECTION).await;
+    assert!(restored.write("with 3".to_owned()).await, "{restored}");
 }
