@@ -1,6 +1,7 @@
 //! The former names of released items. Each submodule is re-exported by the module of the same name.
 //!
-//! rustc gives no deprecation warning for a re-export, so one is used only where a type alias would break callers.
+//! Renamed types are kept as type aliases where possible, because rustc gives no deprecation warning for a re-export.
+//! A re-export is used only where an alias would break callers.
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! The directories that outlive a run.
+//! Locates the test runner's cache directory and Cargo's target directory.
 
 use std::path::{Path, PathBuf};
 
-/// The directory for what the runner keeps between runs.
+/// Returns the directory in which the test runner caches files between runs.
 pub(crate) fn cache_dir() -> PathBuf {
     std::env::var_os("XDG_CACHE_HOME")
         .map(PathBuf::from)

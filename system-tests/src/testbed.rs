@@ -1,4 +1,4 @@
-//! A cluster with faults inside a Rust test.
+//! Lets a Rust test start a cluster and inject faults into it.
 //!
 //! A [`TestBed`] takes the text of a scenario file. It starts that cluster, runs the file's steps, calls the
 //! test's own code, and ends with the same checks as `system-tests run`.
@@ -32,7 +32,8 @@ use crate::target::{ClusterSpec, Plimsoll};
 use crate::view::View;
 use crate::wait::{self, Probe};
 
-/// A scenario that a Rust test continues with its own code.
+/// A test fixture that starts a cluster from a scenario file, runs the file's steps, and then hands the cluster to
+/// the test's own code.
 #[derive(Debug)]
 pub struct TestBed {
     plan: Plan,
@@ -57,7 +58,7 @@ impl TestBed {
         Ok(Self { plan: plan::parse(&plan::read_text(path)?, path)?, report: None })
     }
 
-    /// Writes the report and the logs into this directory. By default only a failure has a report, in the
+    /// Sets the directory for the report and logs. By default, a report is written only on failure, to the system's
     /// temporary directory.
     #[must_use]
     pub fn report(mut self, directory: impl Into<PathBuf>) -> Self {
@@ -128,7 +129,8 @@ impl TestCluster<'_> {
         self.session.injector.cluster.bootstrap()
     }
 
-    /// Runs a step of a scenario file, given as its keys with commas between them: `do = 'fill', node = 1`.
+    /// Runs one step, written in scenario file syntax as comma-separated TOML key-value pairs, such as
+    /// `do = 'fill', node = 1`.
     ///
     /// # Errors
     /// When the step is invalid or fails, or a node or an application has failed.

@@ -69,8 +69,8 @@ impl Probe<()> {
     }
 }
 
-/// Probes until a condition holds. A probe's error counts as "not yet", since a faulty cluster refuses many
-/// requests.
+/// Calls `probe` repeatedly until it reports that the condition holds. Errors from `probe` are retried, because
+/// requests often fail while faults are injected.
 ///
 /// # Errors
 /// When the timeout expires, the condition can no longer hold, or the run is interrupted.

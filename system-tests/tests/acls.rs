@@ -1,4 +1,5 @@
-//! With an authorizer, Plimsoll responds to every API as Apache Kafka did when the cases were recorded.
+//! Checks that, with an authorizer enabled, Plimsoll's responses to every API match the responses recorded from
+//! Apache Kafka.
 
 use std::process::Command;
 

@@ -1,4 +1,5 @@
-//! Plimsoll responds to the written conformance cases as Apache Kafka did when they were recorded.
+//! Checks that Plimsoll's responses to the non-generated conformance cases match the responses recorded from Apache
+//! Kafka.
 
 use std::fs;
 use std::path::Path;

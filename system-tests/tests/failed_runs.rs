@@ -15,7 +15,8 @@ use system_tests::view::View;
 use system_tests::wait::{self, TIMEOUT};
 
 const RUNNER: &str = env!("CARGO_BIN_EXE_system-tests");
-/// Set for the child processes of `blocked_teardown_has_a_deadline`, which the watchdog ends.
+/// The environment variable that `blocked_teardown_has_a_deadline` sets for its child processes. It makes them hang
+/// on purpose, so that the watchdog must terminate them.
 const BLOCK_AFTER: &str = "BLOCK_AFTER";
 
 #[test]

@@ -1,4 +1,4 @@
-//! The command line of `soak`, and the check of fault rules in built-in scenarios.
+//! Tests the `soak` subcommand, and the check that fails a built-in scenario if one of its fault rules never fired.
 
 use std::fs;
 use std::process::Command;

@@ -1,5 +1,5 @@
-//! Runs each built-in scenario as a test. Tests named `soak_…` run only in the soak profile. That includes the
-//! default scenarios, which `ci/test` already runs separately.
+//! Runs each built-in scenario as a test. Tests named `soak_…` run only in the soak profile. The default scenarios
+//! have that prefix too, because `ci/test` already runs them separately.
 
 use std::path::Path;
 

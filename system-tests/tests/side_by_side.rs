@@ -1,4 +1,4 @@
-//! `run --jobs`, and the output of a run.
+//! Tests running scenarios in parallel with `run --jobs`, and the output that such a run prints.
 
 use std::fs;
 use std::path::Path;

@@ -1,5 +1,6 @@
-//! `run --hosts`: the runner copies itself to machines and runs a scenario there. A script in place of `ssh`
-//! runs the commands here, with a home directory of its own; each "machine" is another loopback address.
+//! Tests `run --hosts`, in which the runner copies itself to remote machines and runs a scenario there. The test
+//! replaces `ssh` with a script that runs commands locally in a separate home directory, and uses a different
+//! loopback address for each machine.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

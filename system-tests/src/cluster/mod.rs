@@ -76,11 +76,13 @@ pub(crate) struct Features {
     pub(crate) client_proxies: bool,
     /// The disks have control sockets for the `quotafs` command.
     pub(crate) control_sockets: bool,
-    /// A node's log directories are on one filesystem, which has the size of the first.
+    /// If set, each node's log directories share one filesystem, which has the size configured for the first
+    /// directory.
     pub(crate) shared_filesystem: bool,
-    /// The nodes have a directory as their remote storage.
+    /// If set, tiered storage is enabled, with a local directory as the remote store.
     pub(crate) remote_storage: bool,
-    /// Brokers replicate through a listener of their own, so that its address can change.
+    /// If set, brokers replicate through a separate inter-broker listener, so that the replication address can change
+    /// without affecting clients.
     pub(crate) internal_listener: bool,
     /// Nodes reach each other by host name. Requires `internal_listener` and network namespaces.
     pub(crate) names: bool,
@@ -94,11 +96,12 @@ pub struct Cluster {
     nodes: Vec<Node>,
     /// The separate controller, if there is one.
     controller: Option<Node>,
-    /// The nodes that were isolated most recently. Their metadata may be stale.
+    /// The nodes that the latest network partition isolated. The admin client tries them last, because their metadata
+    /// may be stale.
     last_isolated: Vec<i32>,
-    /// The nodes that are cut off now.
+    /// The nodes that are currently isolated by a network partition.
     isolated: Vec<i32>,
-    /// The nodes whose controller listener no other node reaches now.
+    /// The nodes whose controller listener is currently blocked to all other nodes.
     firewalled: Vec<i32>,
     /// The nodes' former IP addresses. Packets to these addresses are dropped.
     former_addresses: Vec<IpAddr>,
@@ -169,7 +172,8 @@ impl Cluster {
         let forwarder_port = if features.client_proxies { FORWARDER_PORT } else { properties::CLIENT_PORT };
         let security =
             features.secure.then(|| Security::configure(&mut nodes, forwarder_port)).transpose()?;
-        // Start the separate controller, which is last, before the brokers that connect to it.
+        // Start the nodes in reverse order. A controller-only node is last in `nodes`, and should be up before the
+        // brokers that connect to it.
         for node in nodes.iter_mut().rev() {
             node.format()?;
             node.start()?;
@@ -226,7 +230,7 @@ impl Cluster {
         &self.nodes
     }
 
-    /// The nodes, to be started, stopped or killed.
+    /// Returns the nodes mutably, so that the caller can start, stop or kill them.
     pub fn nodes_mut(&mut self) -> &mut [Node] {
         &mut self.nodes
     }
@@ -239,7 +243,7 @@ impl Cluster {
         self.nodes.iter_mut().find(|node| node.id == id).with_context(|| format!("there is no node {id}"))
     }
 
-    /// Like [`Self::node`], for a shared reference.
+    /// Returns a shared reference to the node with this ID, or an error if there is no such node.
     pub(crate) fn find(&self, id: i32) -> anyhow::Result<&Node> {
         self.nodes.iter().find(|node| node.id == id).with_context(|| format!("there is no node {id}"))
     }
@@ -290,7 +294,7 @@ impl Cluster {
         &self.isolated
     }
 
-    /// A log directory.
+    /// Returns the log directory with index `directory` on broker `node`.
     ///
     /// # Errors
     /// When there is none.
@@ -300,7 +304,7 @@ impl Cluster {
         disk.with_context(|| format!("there is no directory {node}/data-{directory}"))
     }
 
-    /// The index of a node's log directory that holds a replica, such as `topic-0`.
+    /// Returns the index of the log directory on `node` that holds `partition`, a name such as `topic-0`.
     ///
     /// # Errors
     /// When the node does not respond.
@@ -311,7 +315,8 @@ impl Cluster {
         Ok(holder.and_then(|holder| disks?.iter().position(|disk| disk.path() == holder.path)))
     }
 
-    /// The state of each log directory, such as `saturated`. Empty if the broker reports no states.
+    /// Reads the state of each log directory, such as `saturated` (out of space), from the broker's metrics. Returns
+    /// an empty list if the broker reports no states.
     pub(crate) fn states_at(broker: IpAddr) -> Vec<(PathBuf, String)> {
         metrics::scrape(broker).map(|metrics| metrics::directory_states(&metrics)).unwrap_or_default()
     }
@@ -396,7 +401,7 @@ impl Cluster {
         self.wait_until_ready()
     }
 
-    /// A node that exited unexpectedly, with the end of its log.
+    /// If a node has exited unexpectedly, returns a message that names the node and quotes the end of its log.
     #[must_use]
     pub fn death(&self) -> Option<String> {
         let dead = self.nodes.iter().find(|node| node.has_died())?;

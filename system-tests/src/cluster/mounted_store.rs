@@ -25,7 +25,7 @@ const BROKEN: &str = "broken";
 /// A cluster's remote storage directory. The nodes are configured with its mount point.
 #[derive(Debug)]
 pub(crate) struct MountedStore {
-    /// `None` while it is unmounted.
+    /// The filesystem that holds the store's objects, or `None` while the store is unmounted.
     disk: Option<Disk>,
     path: PathBuf,
     host: Arc<dyn Host>,
@@ -96,7 +96,8 @@ impl MountedStore {
         disk.resize(SIZE_BYTES)
     }
 
-    /// The offsets of the complete segments of a partition, from the names of their manifests.
+    /// Returns the offset range of each fully uploaded segment of a partition. The ranges are parsed from the file
+    /// names of the segments' manifests.
     pub(crate) fn segments(&self, topic_id: &str, partition: i32) -> anyhow::Result<Vec<Range<i64>>> {
         let pattern = format!("./*/v1/topics/{topic_id}/{partition}/segments/*");
         let names = self.disk()?.output(&format!("find . -path '{pattern}' -printf '%f\\n'"))?;
@@ -109,7 +110,8 @@ impl MountedStore {
     }
 }
 
-/// Mounts the store's disk. It is given a control socket because such disks keep their files across a remount.
+/// Mounts the store's disk. The disk is created with a quotafs control socket, because a disk that has one keeps its
+/// files across a remount.
 fn mount(host: &Arc<dyn Host>) -> anyhow::Result<Disk> {
     Disk::create(host, "store", Medium::Quota { bytes: SIZE_BYTES, power_loss: false }, true)
 }

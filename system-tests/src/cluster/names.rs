@@ -82,8 +82,9 @@ impl Node {
 }
 
 impl Cluster {
-    /// Kills a node as if its machine had vanished: its address drops all packets, so that no connection to it
-    /// is reset. It restarts at a new address, to which its name resolves only after [`Self::publish_names`].
+    /// Kills a node as if its machine had vanished. All packets to its old address are dropped, so its peers see no
+    /// connection reset. The node will restart at a new address, but its host name resolves to the old one until
+    /// [`Self::publish_names`] is called.
     pub(crate) fn vanish(&mut self, id: i32) -> anyhow::Result<()> {
         let old = self.find(id)?.peer_ip;
         self.former_addresses.push(old);

@@ -63,7 +63,7 @@ impl Node {
         self.run_format(&[])
     }
 
-    /// Formats those directories of a stopped node that are empty, as after replacing their disks.
+    /// Formats a stopped node's empty directories, as an operator would after replacing their disks.
     pub(crate) fn format_replaced(&self) -> anyhow::Result<()> {
         let _suspensions = self.suspend_blocking_faults()?;
         self.run_format(&["--ignore-formatted"])
@@ -157,8 +157,8 @@ impl Node {
 
     /// Kills the process with SIGKILL.
     ///
-    /// A process cannot exit while it waits for a FUSE response, so its blocked calls are released. The faults
-    /// are in effect again afterwards.
+    /// Faults that block filesystem calls are suspended until the process has exited, because a process cannot exit
+    /// while it waits for a FUSE response.
     pub fn kill(&mut self) {
         let Some(process) = self.process.take() else { return };
         self.paused.store(false, Ordering::Relaxed);
@@ -267,7 +267,7 @@ impl Node {
         self.plimsoll(&["log-dirs"], arguments)
     }
 
-    /// Runs the command `name` of `plimsoll` against this node, and returns its JSON.
+    /// Runs the `plimsoll` subcommand `name` against this node, and returns its JSON output.
     pub(crate) fn plimsoll(&self, name: &[&str], arguments: &[&str]) -> anyhow::Result<Vec<u8>> {
         let address = self.command_config.as_ref().map_or(self.address, |(address, _)| *address);
         // Get the `plimsoll` binary's path from the restore command, which Apache Kafka does not have.

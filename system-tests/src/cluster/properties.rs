@@ -17,8 +17,8 @@ pub(super) const INTERNAL_PORT: u16 = 29_094;
 /// The contents of a `server.properties`.
 pub(super) type Properties = BTreeMap<String, String>;
 
-/// Small segments and quick background work, so that a scenario sees within seconds what production sees in
-/// hours.
+/// Broker properties that make segments small and background tasks frequent, so that rolling, retention and cleanup
+/// happen within seconds instead of hours.
 const QUICK: &[(&str, &str)] = &[
     ("log.segment.bytes", "1048576"),
     ("log.retention.check.interval.ms", "500"),
@@ -130,8 +130,8 @@ pub(super) fn add_internal_listener(all: &mut Properties, address: IpAddr) {
     }
 }
 
-/// Moves the listener at `front` to another port and keeps advertising `front`, where a proxy can then listen.
-/// Returns the new address, or nothing if the node has no such listener.
+/// Moves the listener at `front` to another port, so that a proxy can listen at `front`. The node keeps advertising
+/// `front`. Returns the listener's new address, or `None` if no listener is at `front`.
 pub(super) fn move_behind_proxy(all: &mut Properties, front: SocketAddr) -> Option<SocketAddr> {
     let back = SocketAddr::new(front.ip(), front.port() + 100);
     let listeners = all.get_mut("listeners")?;

@@ -67,8 +67,8 @@ impl RemoteStore {
         ))
     }
 
-    /// Configures the nodes to use this store, with short intervals, unless the layout turns tiered storage
-    /// off.
+    /// Configures the nodes to use this store for tiered storage. Unless `layout` overrides the settings, also
+    /// enables tiered storage and shortens its task intervals.
     pub(crate) fn attach(&self, layout: Layout) -> Layout {
         let layout = with_tiering(layout);
         let Some((_, address)) = &self.server else {
@@ -138,7 +138,7 @@ impl RemoteStore {
     }
 }
 
-/// Turns tiered storage on, with short intervals, unless the layout says otherwise.
+/// Enables tiered storage and shortens its task intervals. Properties that `layout` already sets are kept.
 pub(super) fn with_tiering(mut layout: Layout) -> Layout {
     let defaults = [
         ("remote.log.storage.system.enable", "true"),

@@ -1,4 +1,4 @@
-//! Finds the fault rules that matched no call, such as one with a mistyped path.
+//! Detects fault injection rules that never matched a filesystem call, for example because of a mistyped path.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -73,7 +73,7 @@ impl Injections {
         }
     }
 
-    /// Records which of a filesystem's rules have fired, by their names.
+    /// Records which fault rules have fired on `filesystem`. `has_fired` is called with each rule's name.
     pub(super) fn observe(&mut self, filesystem: &Path, has_fired: impl Fn(&str) -> bool) {
         for injection in self.0.iter_mut().filter(|injection| injection.filesystems.contains(filesystem)) {
             injection.has_fired |= has_fired(&injection.rule.name);

@@ -59,7 +59,8 @@ impl Drop for RunFolder {
     }
 }
 
-/// Removes the directories that dead runs have left, which are those that are not locked.
+/// Removes the directories left behind by killed runs. A live run holds a lock on its directory, so only unlocked
+/// directories are removed.
 fn clean(parent: &Path) {
     let Ok(entries) = fs::read_dir(parent) else { return };
     for entry in entries.flatten().filter(|entry| entry.file_name().to_string_lossy().starts_with(PREFIX)) {

@@ -17,7 +17,8 @@ pub(super) struct WallClock {
     host: Arc<dyn Host>,
     library: PathBuf,
     file: PathBuf,
-    /// The processes that have used this clock. libfaketime leaves files behind for each one that is killed.
+    /// The PIDs of the processes that have used this clock. They are needed on drop, to remove the files that
+    /// libfaketime leaves behind for a killed process.
     processes: Vec<u32>,
 }
 

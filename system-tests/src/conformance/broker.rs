@@ -52,7 +52,8 @@ pub(super) struct Broker {
     controller: IpAddr,
     /// Node-specific strings, each with the placeholder that replaces it when responses are normalized.
     pub(super) names: Vec<(String, String)>,
-    /// A loopback address that the tool keeps bound, for requests that carry an endpoint.
+    /// A loopback address that the test runner keeps bound. It replaces every host and port in a test request, so
+    /// that no request can make the broker connect elsewhere.
     pub(super) held: SocketAddr,
     _listener: TcpListener,
 }

@@ -50,7 +50,8 @@ pub(super) fn without_messages(value: &Value) -> Value {
 /// One field in which Kafka's and Plimsoll's responses differ.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Difference {
-    /// A path such as `Topics[@t].ErrorCode`; empty for the whole outcome.
+    /// The path of the differing field, such as `Topics[@t].ErrorCode`. Empty if the outcomes differ as a whole, as
+    /// when only one broker responded.
     pub(super) path: String,
     /// Kafka's value, or `-` if the field is missing or has its default value.
     pub(super) kafka: String,
@@ -62,7 +63,8 @@ impl Difference {
         self.path.is_empty() || self.path.ends_with("ErrorCode")
     }
 
-    /// The difference without keys and values, used to group differences that have the same cause.
+    /// Returns a key for grouping differences that probably have the same cause. It omits list subscripts from the
+    /// path, and omits concrete values other than errors.
     pub(super) fn cause(&self) -> String {
         let fields = self.path.split('[').map(|piece| piece.rsplit(']').next().unwrap_or(piece));
         let class = |value: &str| match value {
@@ -92,8 +94,8 @@ pub(super) fn differences(kafka: &Value, plimsoll: &Value) -> Vec<Difference> {
     found
 }
 
-/// Merges adjacent offset ranges of redelivered share group records. Kafka lists each record separately if its
-/// batch was partially acknowledged.
+/// Merges adjacent offset ranges of redelivered share group records, so that equivalent responses compare equal. This
+/// is needed because Kafka lists each record separately if its batch was partially acknowledged.
 fn join_redeliveries(value: &mut Value) {
     if let Some(Value::Array(ranges)) = value.get_mut("AcquiredRecords") {
         let number = |range: &Value, name: &str| range.get(name).and_then(Value::as_i64).unwrap_or(0);

@@ -94,7 +94,8 @@ pub(super) fn text(value: &Value) -> String {
     value.as_str().map_or_else(|| print(value), str::to_owned)
 }
 
-/// The values at a path such as `Topics.0.Name`. `*` stands for every element, and `#` for their number.
+/// Returns the values at a dotted path such as `Topics.0.Name`. In the path, `*` selects every element of a list, and
+/// `#` selects the list's length.
 pub(super) fn select(value: &Value, path: &str) -> Vec<Value> {
     if path.is_empty() {
         return vec![value.clone()];

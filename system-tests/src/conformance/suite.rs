@@ -1,4 +1,4 @@
-//! A whole run: choosing the sequences, starting the brokers, and reporting.
+//! Runs the conformance suite: selects the tests, starts the brokers and reports the differences.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -33,7 +33,7 @@ pub(crate) struct Options {
     /// Additional test case files to run.
     pub(crate) files: Vec<PathBuf>,
     pub(crate) seeds: Range<u64>,
-    /// The positions of the steps to keep; all if empty.
+    /// The indexes of the steps to run in each test. If empty, all steps run.
     pub(crate) steps: Vec<usize>,
     /// The address of an already running Apache Kafka broker, started by the `serve` subcommand.
     pub(crate) kafka: Option<SocketAddr>,
@@ -183,8 +183,8 @@ impl Suite {
         Ok(failed == 0 && stale.is_empty())
     }
 
-    /// Runs the sequences and prints each cause of differences once. Returns the number of sequences that
-    /// differ.
+    /// Runs the test sequences and prints their differences from Kafka, grouped by cause. Returns the number of
+    /// sequences that differ.
     fn find_and_report<'a>(
         &self,
         jobs: Jobs,

@@ -1,4 +1,4 @@
-//! Runs sequences on both brokers, several at a time.
+//! Runs test sequences concurrently against both Apache Kafka and Plimsoll.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -11,7 +11,8 @@ use super::runner::Runner;
 use super::script::{Scope, Sequence, Step};
 use super::{notation, shrink};
 
-/// The maximum number of Kafka runs in which to look for an outcome that matches Plimsoll's.
+/// The maximum number of times that a test is run on Kafka. Kafka's responses can vary, so a mismatch with Plimsoll
+/// is retried before it is reported.
 const KAFKA_RUNS: usize = 3;
 
 /// The number of sequences that run at once.
@@ -63,7 +64,8 @@ impl Worker<'_> {
         finding: &Finding,
     ) -> anyhow::Result<Vec<(usize, Step)>> {
         let steps = sequence.steps.iter().cloned().enumerate().take(finding.index + 1);
-        // Keep all steps up to the last `until` condition, which would otherwise time out.
+        // Keep every step up to the last request that has an `until` condition. Removing one of them could leave the
+        // condition unmet, and the request would be retried until it timed out.
         let is_conditional = |step: &Step| step.request().is_some_and(|request| !request.until.is_empty());
         let kept = steps.clone().take(finding.index).rposition(|(_, step)| is_conditional(&step));
         let (start, rest): (Vec<_>, Vec<_>) = steps.partition(|(position, _)| Some(*position) <= kept);

@@ -47,7 +47,8 @@ pub(crate) struct Committed<T> {
 }
 
 impl<T> Committed<T> {
-    /// Converts the records from offset `from` on, except markers and those of aborted transactions.
+    /// Decodes the fetched records at or after offset `from`, and applies `convert` to each. Skips control records
+    /// and the records of aborted transactions.
     pub(crate) fn read(
         fetched: &PartitionData,
         from: i64,

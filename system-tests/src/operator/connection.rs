@@ -37,7 +37,7 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// Whether the request may have taken effect. After a refused connection it has not.
+    /// Whether the broker may have executed the failed request. Only a refused connection rules that out.
     pub(super) fn may_have_taken_effect(&self) -> bool {
         !matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused)
     }

@@ -11,7 +11,7 @@ impl Operator {
         self.configure(RESOURCE_GROUP, group, configs)
     }
 
-    /// Whether the broker `node` has learned of these properties of a group.
+    /// Whether broker `node` already reports the values in `configs` for `group`.
     pub(crate) fn knows_group_configs(
         &self,
         node: i32,

@@ -1,5 +1,5 @@
-//! What a scenario has asked a cluster to do with its topics. The checker derives from this which records may
-//! be missing.
+//! A log of the admin requests that a scenario has made, such as topic deletions and retention changes. The final
+//! data loss check uses it to decide which records may legitimately be missing.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -9,13 +9,15 @@ use parking_lot::Mutex;
 
 use super::OperatorError;
 
-/// An admin request, or a fact that the scenario declares to the history checker.
+/// An event that affects which records the final data loss check expects: either an admin request or a declaration by
+/// the scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     CreateTopic(String, BTreeMap<String, String>),
     DeleteTopic(String),
     ConfigureTopic(String, BTreeMap<String, String>),
-    /// Dynamic properties of one broker, or the cluster's defaults.
+    /// A change to the dynamic configs of the given broker, or to the cluster-wide defaults if the broker ID is
+    /// `None`.
     ConfigureBrokers(Option<i32>, BTreeMap<String, String>),
     /// A DeleteRecords request. A negative offset means the high watermark.
     DeleteRecords {
@@ -23,7 +25,7 @@ pub(crate) enum Change {
         partition: i32,
         offset: i64,
     },
-    /// The records that were sent to this topic until now may be lost.
+    /// Declares that losing the records sent to this topic so far does not fail the test.
     DeclareLoss(String),
     /// The test's producers send tombstones to this topic.
     DeclareTombstones(String),
@@ -35,7 +37,7 @@ pub(crate) enum Change {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
     Confirmed,
-    /// The response was an error, such as a timeout, that does not rule out an effect.
+    /// The request may have taken effect: the broker responded with an ambiguous error, such as a timeout.
     Possible,
     /// There was no response, so a broker may carry the request out at any later time.
     Pending,

@@ -57,8 +57,8 @@ impl Operator {
         Ok(response.node_id.0)
     }
 
-    /// Sends a Fetch for `offset` to `node` and returns the error code, if any. Client libraries retry most fetch
-    /// errors without reporting them.
+    /// Sends a Fetch for `offset` to `node` and returns the error code, if any. The request is sent directly because
+    /// client libraries retry most fetch errors without reporting them.
     ///
     /// # Errors
     /// When that broker does not respond.

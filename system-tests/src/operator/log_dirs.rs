@@ -15,7 +15,8 @@ use super::{Operator, OperatorError, check_error_code};
 pub struct LogDir {
     /// The log directory's path, as configured.
     pub path: PathBuf,
-    /// The directory's error, for example if it is offline. The broker then omits the details.
+    /// The error that the broker reports for the directory, for example if it is offline. When there is an error, the
+    /// broker omits the directory's sizes and replicas.
     pub error: Option<ResponseError>,
     /// The size of the directory's filesystem.
     pub total_bytes: Option<u64>,

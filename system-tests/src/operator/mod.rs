@@ -76,8 +76,8 @@ pub struct Operator {
     journal: Arc<Journal>,
 }
 
-// Implement these auto traits by hand to keep the public API compatible. The `journal` field's mutex lacks them,
-// but stays usable after a panic.
+// Implement `UnwindSafe` and `RefUnwindSafe` explicitly to keep the public API backward compatible. The mutex in
+// `journal` prevents the automatic implementations, but it remains usable after a panic.
 impl std::panic::UnwindSafe for Operator {}
 impl std::panic::RefUnwindSafe for Operator {}
 
@@ -88,7 +88,8 @@ impl Operator {
         Self { brokers, last_responder: Arc::default(), journal: Arc::default() }
     }
 
-    /// Records this client's admin requests in `journal`, for the history checker.
+    /// Makes this client record its admin requests in `journal`, so that the final data loss check knows which
+    /// records were deleted on purpose.
     pub(crate) fn with_journal(self, journal: &Arc<Journal>) -> Self {
         Self { journal: Arc::clone(journal), ..self }
     }

@@ -25,8 +25,8 @@ impl Operator {
         Ok(partitions.map(|partition| (partition.partition_index, partition.committed_offset)).collect())
     }
 
-    /// Commits an offset with `metadata` for the first `partitions` of a topic, as a consumer outside any
-    /// generation does.
+    /// Commits `offset` and `metadata` for partitions `0..partitions` of a topic. The commit is made without joining
+    /// the group, like that of a consumer with manually assigned partitions.
     pub(crate) fn commit_offsets(
         &self,
         group: &str,

@@ -1,4 +1,4 @@
-//! The offsets of partitions, and the committed records of single replicas.
+//! Queries partition offsets, and reads the committed records of an individual replica.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::batch::Record;
 const LIST_OFFSETS_VERSION: i16 = 8;
 
 const CONSUMER: BrokerId = BrokerId(-1);
-/// Kafka's debugging replica ID, for which followers also serve ListOffsets.
+/// Kafka's debugging replica ID. A ListOffsets request with this ID is served by followers as well as by the leader.
 const DEBUGGING_CLIENT: BrokerId = BrokerId(-2);
 
 /// A position in a log.
@@ -107,15 +107,16 @@ impl Operator {
     }
 }
 
-/// Reads the replicas of one broker, leaders or not, as a `read_committed` consumer in its rack does
-/// (KIP-392). librdkafka cannot be told which replica to read.
+/// Reads committed records from one broker's replicas, including followers, using follower fetching (KIP-392). It
+/// sends Fetch requests directly, because librdkafka cannot be told which replica to read.
 pub(crate) struct ReplicaReader {
     node: i32,
     connection: Connection,
 }
 
 impl ReplicaReader {
-    /// The replica's own last stable offset. A follower reports it only in Fetch responses.
+    /// Returns this replica's last stable offset. It is read with a Fetch request, because a follower reports it in
+    /// no other response.
     pub(crate) fn last_stable(&mut self, topic: &str, partition: i32) -> anyhow::Result<i64> {
         let end = offset_of(&self.offsets(topic, &[partition], Position::End)?, partition)?;
         Ok(self.fetch(topic, partition, end)?.last_stable_offset)

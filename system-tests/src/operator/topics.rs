@@ -82,8 +82,9 @@ pub struct PartitionView {
 }
 
 impl PartitionView {
-    /// Whether the partition has a leader that is in the ISR. For an offline partition, Plimsoll reports the
-    /// broker with the failed directory as leader, outside the ISR, so that clients learn the cause.
+    /// Whether the partition has a leader that is in the ISR. Checking `leader` alone is not enough: for an offline
+    /// partition, Plimsoll reports the broker with the failed directory as the leader, outside the ISR, so that
+    /// clients contact that broker and learn the cause.
     #[must_use]
     pub fn is_led(&self) -> bool {
         self.leader.is_some_and(|leader| self.in_sync.contains(&leader))
@@ -255,7 +256,7 @@ impl Operator {
         self.journal.record(change, || self.configure(RESOURCE_TOPIC, topic, configs))
     }
 
-    /// Sets dynamic properties of one broker, or the cluster's defaults.
+    /// Sets dynamic configs on broker `node`, or sets the cluster-wide defaults if `node` is `None`.
     pub(crate) fn configure_brokers(
         &self,
         node: Option<i32>,

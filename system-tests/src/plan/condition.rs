@@ -26,7 +26,7 @@ pub(crate) enum Condition {
     UsedBelow(Nodes, Disks, u64),
     /// This many records of the topic were acknowledged since the step began.
     Progress(String, u64),
-    /// The group has read all that was acknowledged when the step began.
+    /// The consumer group has read every record that had been acknowledged when the step began.
     CaughtUp(String),
     /// The coordinator of the group accepts an offset commit for the topic.
     Commits {
@@ -45,11 +45,11 @@ pub(crate) enum Condition {
     Output(String, String),
     Finished(String),
     Command(CommandLine),
-    /// The latest client fault has affected this many requests.
+    /// The most recent fault injected between clients and brokers has affected the given number of requests.
     Injected(u32),
     /// This many of the test input records for the topic have been acknowledged.
     Written(String, u32),
-    /// The applications have processed what was in this input topic when the step began.
+    /// The applications under test have processed every record that was in the given input topic when the step began.
     Processed(String),
 }
 

@@ -1,4 +1,5 @@
-//! A scenario as data: the content of a scenario file, a soak run or a console session.
+//! Defines `Plan`, which describes a scenario's cluster, workloads and steps. Scenario files, soak runs and console
+//! sessions are all represented as plans.
 
 mod condition;
 mod read;
@@ -99,7 +100,7 @@ pub(crate) struct Consumer {
     pub(crate) kind: GroupType,
 }
 
-/// A program of the user's that runs against the cluster.
+/// A user-supplied program that runs against the cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Application {
     pub(crate) name: String,
@@ -144,7 +145,7 @@ pub(crate) enum Task {
     StartApplication(String),
     StopApplication(String),
     KillApplication(String),
-    /// The records sent to this topic so far may be missing at the end.
+    /// Declares that losing the records sent to this topic so far does not fail the scenario.
     AcceptLoss(String),
     Wait(Condition),
     /// The condition must hold now and throughout this duration.

@@ -144,7 +144,8 @@ fn files_from_windows_editors_read_the_same() {
     assert!(read_text(file.path()).unwrap_err().to_string().contains("line 2: this is not UTF-8"));
 }
 
-/// There is a fixture for each version of the scenario file format, because every version must stay readable.
+/// Checks that a scenario file that uses every kind of step survives being written and read again. Each version of
+/// the file format has a fixture, because old versions must stay readable.
 #[test]
 fn every_action_and_condition_is_written_as_it_is_read() {
     let plan = read(include_str!("../../tests/fixtures/every-step.toml")).unwrap();

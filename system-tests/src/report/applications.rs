@@ -1,4 +1,4 @@
-//! The traffic and the printed output of a user's applications, as `events.json` holds them.
+//! The record counts and printed output of user-supplied applications, in the form stored in `events.json`.
 
 use std::collections::BTreeMap;
 use std::fs::File;

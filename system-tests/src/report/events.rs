@@ -8,7 +8,7 @@ use super::record::{RunRecord, ScenarioRecord};
 /// The version of the format of `events.json`.
 pub(super) const VERSION: u32 = 1;
 
-/// What an event happened to.
+/// The node, disk or other component that an outage or fault affected.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Subject {
@@ -54,7 +54,7 @@ pub(crate) struct Event {
 pub(crate) struct EventLog(Vec<Event>);
 
 impl EventLog {
-    /// Begins an event, unless one of this name is in effect.
+    /// Starts an event on `subject`, unless `subject` already has an ongoing event with the same name.
     pub(crate) fn begin(&mut self, subject: &Subject, kind: EventKind, name: &str, now_s: f64) {
         if !self.in_effect(subject).any(|event| event.name == name) {
             self.0.push(Event {
@@ -67,7 +67,7 @@ impl EventLog {
         }
     }
 
-    /// Ends the selected events that are in effect.
+    /// Ends the ongoing events on `subject` for which `is_selected` returns true.
     pub(crate) fn end(&mut self, subject: &Subject, is_selected: impl Fn(&Event) -> bool, now_s: f64) {
         for event in self.in_effect(subject).filter(|event| is_selected(event)) {
             event.to_s = Some(now_s);

@@ -1,4 +1,4 @@
-//! Shortens a failure to a few lines. The whole text is in the report.
+//! Shortens a failure message to a few lines for display. The report keeps the full text.
 
 const TERMINAL_COLUMNS: usize = 100;
 const ROWS_MAX: usize = 8;
@@ -20,10 +20,10 @@ pub(crate) fn terminal_text(reason: &str, indent: usize) -> String {
     rows.join("\n")
 }
 
-/// The lines to show, each split into rows of at most `width` characters.
+/// Selects the lines of a failure message to show, and wraps each into rows of at most `width` characters.
 ///
-/// The first lines are kept because they name the step and the first anomalies, and the last because a node's
-/// log ends with the cause of its exit.
+/// Lines are dropped from the middle. The first lines are kept because they name the failed step and the first
+/// problems. The last line is kept because a quoted broker log ends with the reason why the broker exited.
 pub(super) fn shorten(text: &str, width: usize) -> Vec<Vec<String>> {
     let lines = text.lines().map(printable).filter(|line| !line.is_empty());
     let mut lines: Vec<_> = lines
@@ -53,7 +53,8 @@ fn printable(line: &str) -> String {
     plain.replace(char::is_control, " ").trim().to_owned()
 }
 
-/// Breaks a line after spaces, or within a word that is longer than a row. An ellipsis ends a line that is cut.
+/// Wraps a line into at most `rows_max` rows, breaking after spaces where possible. If the line does not fit, the
+/// last row ends with an ellipsis.
 fn wrap(mut rest: &str, width: usize, rows_max: usize) -> Vec<String> {
     let mut rows = Vec::new();
     while let Some((end, _)) = rest.char_indices().nth(width.max(1)) {

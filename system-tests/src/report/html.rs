@@ -13,7 +13,8 @@ const STYLE: &str = include_str!("report.css");
 const TITLE: &str = "Plimsoll system tests";
 /// The width, in characters, at which failure messages are wrapped.
 const FAILURE_COLUMNS: usize = 125;
-/// The start of the year 10000, which RFC 3339 cannot express.
+/// The start of the year 10000, in Unix milliseconds. The report omits start times from this point on, because RFC
+/// 3339 cannot represent them.
 const TIME_LIMIT_MS: u64 = 253_402_300_800_000;
 
 /// A self-contained HTML page.

@@ -1,4 +1,4 @@
-//! The data of a report, on one time axis in seconds since the scenario began.
+//! The data from which a report is rendered. Times are in seconds since the scenario began.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ pub struct RunRecord {
 }
 
 impl RunRecord {
-    /// The scenarios by name, each once, in the order in which they first ran.
+    /// The distinct scenario names, in the order in which they first ran.
     #[must_use]
     pub fn names(&self) -> Vec<&str> {
         distinct(self.scenarios.iter().map(|scenario| scenario.name.as_str()))
@@ -28,7 +28,7 @@ impl RunRecord {
         distinct(self.scenarios.iter().map(|scenario| scenario.target.as_str()))
     }
 
-    /// A scenario's result on a target, and its index in the run.
+    /// Returns the index and result of the scenario `name` on the broker implementation `target`.
     #[must_use]
     pub fn find(&self, name: &str, target: &str) -> Option<(usize, &ScenarioRecord)> {
         self.scenarios
@@ -74,11 +74,12 @@ pub struct ScenarioRecord {
 }
 
 impl ScenarioRecord {
-    /// The step whose failure ended the scenario, and its number from 1.
+    /// Returns the step whose failure ended the scenario, with its 1-based step number.
     pub(super) fn failed_step(&self) -> Option<(usize, &Step)> {
         let reason = self.verdict.failure()?;
-        // Check that `reason` names the last failed step, since that step may have been allowed to fail. Such a
-        // step never matches, because its error is appended to its recorded name.
+        // The last failed step may have been allowed to fail, so return it only if the scenario's failure message
+        // contains its name. A step that was allowed to fail never matches, because its recorded name has its error
+        // appended.
         let (index, step) = self.steps.iter().enumerate().rfind(|(_, step)| !step.held)?;
         reason.contains(&step.name).then_some((index + 1, step))
     }

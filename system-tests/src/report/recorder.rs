@@ -27,7 +27,8 @@ pub struct Recorder {
     applications: Mutex<ApplicationLog>,
     running: Mutex<Running>,
     metrics: Mutex<BTreeMap<i32, String>>,
-    /// The latest activity and its time.
+    /// The most recent step transition (started, passed or failed) and its time. The watchdog uses it to detect a
+    /// hung scenario.
     activity: Mutex<(Activity, Duration)>,
 }
 
@@ -74,7 +75,7 @@ pub(crate) struct Latest {
     pub(crate) acknowledged_per_second: u64,
     /// The leader of each partition, -1 for none.
     pub(crate) leaders: Vec<i32>,
-    /// Used bytes, size and reported state, by names such as `1/data-0`.
+    /// Each disk's used bytes, total bytes and broker-reported state, keyed by a name such as `1/data-0`.
     pub(crate) disks: BTreeMap<String, (u64, u64, String)>,
 }
 
@@ -156,7 +157,8 @@ impl Recorder {
         result
     }
 
-    /// The names of the steps that have failed, each with its error if the scenario went on.
+    /// Returns the names of the failed steps. If a step was allowed to fail, its error message is appended to its
+    /// name.
     pub(crate) fn failed_steps(&self) -> Vec<String> {
         self.record().steps.iter().filter(|step| !step.held).map(|step| step.name.clone()).collect()
     }
@@ -166,7 +168,8 @@ impl Recorder {
         self.activity.lock().1 = self.clock.now();
     }
 
-    /// Tells the watchdog that the scenario continues after its last step, even if that failed.
+    /// Marks the most recent step as passed for the hang watchdog. Call this when the scenario keeps running after a
+    /// step that may have failed.
     pub(crate) fn resume(&self) {
         let last = self.record().steps.last().map(|step| step.name.clone());
         self.set_activity(last.map_or(Activity::Starting, Activity::Passed));
@@ -193,7 +196,7 @@ impl Recorder {
         *self.activity.lock() = (activity, self.clock.now());
     }
 
-    /// The latest activity and its age.
+    /// Returns the most recent step transition (started, passed or failed) and how long ago it happened.
     pub(crate) fn activity(&self) -> (Activity, Duration) {
         let (activity, at) = self.activity.lock().clone();
         (activity, self.clock.now().saturating_sub(at))
@@ -212,14 +215,16 @@ impl Recorder {
         self.running.lock().counters.push(counter);
     }
 
-    /// Like [`Self::follow`], and records the load's throughput even if [`Self::load`] is never called for it.
+    /// Adds a producer workload's counter of acknowledged records to the displayed rate, like [`Self::follow`]. Also
+    /// samples the counter, so that the report shows throughput even if the scenario fails before calling
+    /// [`Self::load`].
     pub(crate) fn follow_load(&self, load: &Load, counter: Arc<AtomicU64>) {
         let throughput = Throughput::new(&load.topic, load.record_bytes, &counter, self.now_s());
         self.running.lock().throughputs.push(throughput);
         self.follow(counter);
     }
 
-    /// Shows how many records are acknowledged a second.
+    /// Updates the displayed rate of acknowledged records per second.
     pub fn show_rate(&self) {
         let mut running = self.running.lock();
         let now = self.clock.now();
@@ -272,7 +277,7 @@ impl Recorder {
         self.metrics.lock().clone()
     }
 
-    /// Records leader changes. A partition that is missing has been deleted.
+    /// Records leader changes. A previously seen partition that is absent from `leaders` is treated as deleted.
     pub fn leaders(&self, leaders: &BTreeMap<String, Option<i32>>) {
         let now_s = self.now_s();
         let mut record = self.record();
@@ -319,7 +324,7 @@ impl Recorder {
         self.record().clocks.insert(node, ahead_s);
     }
 
-    /// Records the throughput and latency of a load.
+    /// Records the throughput and latency of a finished producer workload.
     pub fn load(&self, written: &Written) {
         let topic = &written.load.topic;
         let wait_s = written.longest_wait().as_secs_f64();

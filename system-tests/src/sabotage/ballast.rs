@@ -6,7 +6,8 @@ use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_millis(5);
 
-/// Puts a file of `bytes`, the ballast's size, into each directory as soon as the broker releases its ballast.
+/// Makes it look as if the broker never released its ballast (reserved space) file. As soon as the broker releases
+/// the file in one of `directories`, a copy of the same size, `bytes`, is moved into that directory.
 pub(super) fn keep(directories: Vec<PathBuf>, bytes: u64) {
     for directory in directories {
         std::thread::spawn(move || {

@@ -60,7 +60,8 @@ impl From<Sabotage> for Bug {
 }
 
 impl ClusterSpec {
-    /// Like [`Self::sabotaged`], for any [`Bug`].
+    /// Puts each broker behind a proxy that simulates `bug`, if one is given. Unlike [`Self::sabotaged`], this
+    /// accepts every [`Bug`].
     pub(crate) fn with_bug(mut self, bug: Option<Bug>) -> io::Result<Self> {
         if let Some(bug) = bug {
             self.brokers = Arc::new(Buggy::new(self.brokers, bug, std::env::current_exe()?));

@@ -1,4 +1,4 @@
-//! A client's connection, passed on to the real broker frame by frame.
+//! Proxies a client's connection to the real broker frame by frame, altering frames to simulate a bug.
 
 use std::collections::{HashSet, VecDeque};
 use std::io::{self, Read as _, Write as _};
@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::produce::{ProduceFilter, metadata, produced};
 use super::{Bug, fetch, state};
 
-/// The handling of the broker's next response.
+/// Tells the proxy what to do with the broker's response to a forwarded request.
 pub(super) enum Expected {
     /// Forward the response unchanged.
     Unchanged,
@@ -89,7 +89,8 @@ fn forward_requests(
     result
 }
 
-/// What the bug does to the response to `request`, if anything.
+/// Returns how the proxy must handle the response to `request` in order to simulate `bug`, or `None` if it needs no
+/// special handling.
 fn handling(bug: Bug, key: ApiKey, request: &[u8], version: i16) -> Option<Expected> {
     match key {
         ApiKey::Metadata if bug == Bug::NeverRejoins => Some(state::without_followers(version)),

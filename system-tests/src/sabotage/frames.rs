@@ -1,4 +1,4 @@
-//! Decodes and encodes the requests and responses that a bug changes.
+//! Decodes and re-encodes the requests and responses that the proxy alters to simulate a broker bug.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use crc_fast::CrcAlgorithm::Crc32Iscsi;

@@ -1,7 +1,7 @@
-//! Brokers with deliberate bugs, which show that each check can fail.
+//! Simulates broker bugs, to prove that the test runner's checks detect them.
 //!
-//! The broker has no code for this. A proxy takes its port, and changes requests and responses to imitate the
-//! bug.
+//! The bugs are not built into the broker. Instead, a proxy listens on the broker's port and alters requests and
+//! responses.
 
 mod ballast;
 mod bug;
@@ -80,7 +80,7 @@ impl Target for Sabotaged {
     }
 }
 
-/// Like [`Sabotaged`], for any [`Bug`].
+/// A broker behind a proxy that simulates a bug. Unlike [`Sabotaged`], this supports every [`Bug`].
 #[derive(Debug)]
 pub struct Buggy {
     target: Arc<dyn Target>,
@@ -119,7 +119,8 @@ impl Target for Buggy {
     }
 }
 
-/// Runs a broker behind the proxy until it exits, and returns whether it succeeded. [`Sabotaged`] starts this.
+/// Runs a broker behind a proxy that simulates a bug, and returns whether the broker exited successfully. This is the
+/// entry point of the process that [`Sabotaged`] launches.
 ///
 /// # Errors
 /// When the broker cannot be run, or its port is taken.
@@ -127,7 +128,7 @@ pub fn run(sabotage: Sabotage, properties: &Path, command: &[String]) -> anyhow:
     run_with_bug(sabotage.into(), properties, command)
 }
 
-/// Like [`run`], for any [`Bug`].
+/// Runs a broker behind a proxy that simulates `bug`. Unlike [`run`], this accepts every [`Bug`].
 pub(crate) fn run_with_bug(bug: Bug, properties: &Path, command: &[String]) -> anyhow::Result<bool> {
     let text =
         std::fs::read_to_string(properties).with_context(|| format!("reading {}", properties.display()))?;

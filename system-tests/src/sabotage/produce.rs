@@ -16,8 +16,8 @@ use super::frames::{decode, decode_response, encode_request, encode_response, se
 
 /// The bug affects one in this many requests.
 const EVERY: u64 = 20;
-/// The base offset in a fake acknowledgement. It stays negative (unknown) after the client adds a record's offset
-/// delta.
+/// The base offset in a fake acknowledgement. It is far below zero, so that it stays negative, meaning unknown, after
+/// the client adds a record's offset delta.
 const NO_OFFSET: i64 = i64::MIN / 2;
 /// The position of a batch's producer id, producer epoch and base sequence.
 const PRODUCER: std::ops::Range<usize> = 43..57;
@@ -26,7 +26,8 @@ const PRODUCER: std::ops::Range<usize> = 43..57;
 pub(super) struct ProduceFilter {
     bug: Bug,
     count: u64,
-    /// A request that the proxy has acknowledged, and will forward after the next one for the same partition.
+    /// A Produce request that the proxy has acknowledged but is holding back. It is forwarded after the next request
+    /// for the same partition, which reorders the records.
     held: Option<(PartitionId, Vec<u8>)>,
 }
 
@@ -68,7 +69,8 @@ impl ProduceFilter {
         let is_due = self.count.is_multiple_of(EVERY);
         let partition_id = partition_id(&request);
         if is_due && self.bug != Bug::Repeats {
-            // Send the broker a placeholder request, so that responses stay in order.
+            // Acknowledge the Produce request without forwarding it. The broker gets a placeholder request instead,
+            // so that responses stay in order.
             frames.extend(acknowledged(&header, &request, version, NO_OFFSET));
             if self.bug == Bug::Reorders {
                 self.held = partition_id.map(|partition_id| (partition_id, non_idempotent));
@@ -160,7 +162,7 @@ pub(super) fn produced(frame: Vec<u8>, version: i16, bug: Bug, lost: &FullPartit
     encode_response(correlation_id, &response, version).unwrap_or(frame)
 }
 
-/// Removes the leaders of partitions that were ever on a full directory from a Metadata response.
+/// Rewrites a Metadata response so that every partition whose log directory has ever been full appears leaderless.
 pub(super) fn metadata(frame: Vec<u8>, version: i16, lost: &FullPartitions) -> Vec<u8> {
     let Some((correlation_id, mut response)) = decode_response::<MetadataResponse>(&frame, version) else {
         return frame;

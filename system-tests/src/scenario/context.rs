@@ -142,7 +142,8 @@ impl TestContext {
         })
     }
 
-    /// Waits until node 1 has two partitions in different directories. Returns the directory index of `first`.
+    /// Waits until node 1 stores the partitions `first` and `second` in different log directories. Returns the index
+    /// of the directory that holds `first`.
     ///
     /// # Errors
     /// When they stay in the same directory.
@@ -161,7 +162,7 @@ impl TestContext {
         self.timeout
     }
 
-    /// Waits until every log directory uses less than `bytes`, including its ballast.
+    /// Waits until every log directory uses less than `bytes`, counting the space reserved by its ballast file.
     ///
     /// # Errors
     /// When one still holds more.
@@ -189,7 +190,7 @@ impl TestContext {
         self.recorder.load(&producers.abandon());
     }
 
-    /// Waits until the producers have had `more` further records acknowledged.
+    /// Waits until `more` additional records have been acknowledged to the producers.
     ///
     /// # Errors
     /// When the wait times out.

@@ -1,4 +1,4 @@
-//! The checks of groups: each gets every record, and its committed offsets never go back.
+//! Checks that each consumer group receives every record, and that its committed offsets never move backwards.
 
 use anyhow::{Context as _, ensure};
 
@@ -15,8 +15,8 @@ pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 type ExpectedRecord = (RecordId, (i32, i64));
 
 impl TestContext {
-    /// Like [`Self::verify`], for a topic that `groups` read. Each must get every record that is there at the
-    /// end, and must keep the offsets that it has committed.
+    /// Checks a topic like [`Self::verify`], and also checks the consumer `groups` that read it. Each group must
+    /// receive every record that the topic still holds, and must not lose any committed offset.
     ///
     /// # Errors
     /// When the topic cannot be read or something is wrong in the history.
@@ -57,7 +57,9 @@ impl TestContext {
                     .read
                     .extend(read.into_iter().map(|read| Read { reader: read.reader + first_member, ..read }));
 
-                // Keep only the anomalies, because `read_back` has already checked the topic's final contents.
+                // Check the history again, now that it includes this group's reads. Keep only `Finding::Anomaly`
+                // results: the other findings concern the topic's final contents, which `read_back` has already
+                // checked.
                 let anomalies = check::findings(&history, &rules).into_iter();
                 findings.splice(..0, anomalies.filter(|finding| matches!(finding, Finding::Anomaly(_))));
                 findings.extend(rewound);

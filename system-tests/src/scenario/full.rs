@@ -1,4 +1,4 @@
-//! Steps for clusters whose log directories are saturated.
+//! Scenario steps for clusters whose log directories are saturated (out of space).
 
 use anyhow::Context as _;
 
@@ -30,8 +30,9 @@ impl TestContext {
         })
     }
 
-    /// Fills the only log directory of every running node with `load`, and leaves the controllers' disks no
-    /// free space. Returns the producers, which keep retrying.
+    /// Runs the producer workload `load` until the log directory of every running node is full, then fills the
+    /// controllers' metadata disks. Each node must have one log directory. Returns the producers, which keep
+    /// retrying.
     pub(crate) fn fill_every_node(&self, cluster: &Cluster, load: &Load) -> anyhow::Result<Producers> {
         let nodes: Vec<_> = cluster.nodes().iter().filter(|node| node.is_running()).collect();
         self.create(cluster, &NewTopic::new(PADDING, nodes.iter().map(|node| vec![node.id]).collect()))?;
@@ -78,8 +79,8 @@ impl TestContext {
         })
     }
 
-    /// Waits until a partition has enough in-sync replicas to tolerate the next power loss, and returns its
-    /// leader.
+    /// Waits until every partition of `topic` has a leader and, if it is replicated, at least two in-sync replicas,
+    /// so that it can survive a power loss on one node. Returns the leader of partition 0.
     pub(crate) fn replicated_leader(&self, cluster: &Cluster, topic: &str) -> anyhow::Result<i32> {
         self.partitions(&format!("{topic} has min.insync.replicas"), cluster, topic, |partition| {
             partition.is_led() && partition.in_sync.len() >= partition.replicas.len().min(2)

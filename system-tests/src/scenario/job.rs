@@ -56,8 +56,8 @@ pub(super) struct JobRunner<'a> {
 }
 
 impl JobRunner<'_> {
-    /// Runs the scenario on the calling thread, which owns its processes and network namespace. Returns true if it
-    /// passed or was skipped.
+    /// Runs the scenario, and returns true if it passed or was skipped. The scenario runs on the calling thread,
+    /// because its child processes and network namespace are tied to that thread.
     pub(super) fn run(
         &self,
         position: usize,
@@ -97,8 +97,8 @@ impl JobRunner<'_> {
         Ok(passed)
     }
 
-    /// Reports a blocked scenario and exits. Nodes and mounts end with the process; the next run removes the
-    /// files.
+    /// Reports a hung scenario as failed and exits the process without teardown. The brokers and FUSE mounts go away
+    /// with the process, and the next run removes the leftover files.
     fn abort(&self, position: usize, context: &TestContext, view: &View, failure: String) -> ! {
         self.results.lock().enable_report();
         if let Err(error) = self.conclude(position, context, view, TestOutcome::Failed(failure)) {
@@ -134,7 +134,8 @@ impl JobRunner<'_> {
     }
 }
 
-/// Creates a directory called `name`, with a number if the same scenario is running already.
+/// Creates a directory called `name` in `parent`. Appends a number if the name is taken, as it is when the same
+/// scenario is already running.
 fn create_unique(parent: &Path, name: &str) -> anyhow::Result<PathBuf> {
     let mut path = parent.join(name);
     let mut number = 1;
@@ -150,7 +151,7 @@ fn create_unique(parent: &Path, name: &str) -> anyhow::Result<PathBuf> {
     }
 }
 
-/// Runs `play`, and calls `on_blocked` from another thread if it misses a deadline.
+/// Runs the scenario function `play` under a watchdog thread, which calls `on_blocked` if the scenario hangs.
 fn supervise(
     context: &TestContext,
     play: impl FnOnce(&TestContext) -> anyhow::Result<()>,

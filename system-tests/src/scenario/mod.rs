@@ -50,7 +50,7 @@ pub enum Tier {
     Long,
 }
 
-/// Every scenario, in the order of a report.
+/// All built-in scenarios, in the order in which the report lists them.
 pub const ALL: &[Scenario] = &[
     scenarios::one_directory_fills::SCENARIO,
     scenarios::every_directory_fills::SCENARIO,

@@ -1,4 +1,4 @@
-//! Lists of problems as short messages.
+//! Summarizes a list of problems as a short error message.
 
 use crate::wait::Probe;
 

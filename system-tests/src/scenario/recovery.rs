@@ -1,4 +1,4 @@
-//! The checks of a cluster whose faults have ended.
+//! Checks that a cluster recovers after its injected faults are removed.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -39,7 +39,8 @@ impl TestContext {
     /// partition takes a write, every last stable offset reaches its high watermark, and all replicas of a
     /// partition hold the same committed records.
     ///
-    /// This adds a record to every partition outside the internal topics, so it comes after [`Self::verify`].
+    /// Call this after [`Self::verify`], because it writes an extra record to every partition of every non-internal
+    /// topic.
     ///
     /// # Errors
     /// When any of that does not come true in time.
@@ -52,7 +53,8 @@ impl TestContext {
             Ok(settled.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect::<Vec<_>>())
         })?;
 
-        // These writes also propagate the high watermarks to the followers.
+        // Write one record to each partition. Besides checking availability, this propagates the high watermarks to
+        // the followers before the replicas are compared.
         self.step("every partition takes writes", || {
             let writable = partitions.iter().filter(|partition| !is_internal(&partition.topic));
             let writable = writable.map(|partition| (partition.topic.as_str(), partition.view.partition));
@@ -85,8 +87,9 @@ impl TestContext {
         for partition in partitions.iter().filter(|it| it.view.replicas.len() > 1 && it.high_watermark > 0) {
             let mut found = self.compare(readers, partition, &removals)?;
             if removals.is_compacted && !found.is_empty() {
-                // Keep only the differences that a second comparison confirms: a read slower than
-                // `delete.retention.ms` may see a value and miss its tombstone.
+                // Compare the replicas again, and keep only the differences found both times. A read that takes
+                // longer than `delete.retention.ms` may see a value but miss its tombstone, which would look like
+                // divergence.
                 let again = self.compare(readers, partition, &removals)?;
                 found.retain(|finding| again.contains(finding));
             }

@@ -1,4 +1,4 @@
-//! The verdicts of a run so far, and the report that is kept up to date with them.
+//! Collects the results of finished scenarios, and rewrites the report as each one finishes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -36,7 +36,8 @@ impl Results {
         self.report = self.report.take().or(self.failure_report.take());
     }
 
-    /// Records a scenario and updates the report, so that it survives whatever happens to later scenarios.
+    /// Records a scenario's result and updates the report immediately, so that the result is not lost if a later
+    /// scenario hangs or crashes.
     pub(super) fn add(
         &mut self,
         position: usize,

@@ -1,4 +1,4 @@
-//! The check that a built-in scenario has injected its faults.
+//! Checks that every fault injection rule set by a built-in scenario actually fired.
 
 use anyhow::ensure;
 
@@ -6,10 +6,11 @@ use super::{Scenario, TestContext};
 use crate::cluster::RULE_CHECK;
 
 impl Scenario {
-    /// Runs the scenario, and fails if one of its fault rules matched no call.
+    /// Runs the scenario, and fails if any of its fault injection rules never matched a filesystem call.
     pub(crate) fn run(&self, context: &TestContext) -> anyhow::Result<()> {
         (self.play)(context)?;
-        // The cluster has been dropped, which records each fault rule that never fired as a failed step.
+        // Fail if any fault rule never fired. Each unfired rule was recorded as a failed step when `play` dropped its
+        // cluster.
         let mut failed = context.recorder.failed_steps();
         failed.retain(|step| step.starts_with(RULE_CHECK));
         ensure!(failed.is_empty(), "{}", failed.join("\n"));

@@ -46,7 +46,8 @@ impl TestContext {
         })
     }
 
-    /// Starts a node that must exit with an error that mentions `cause`. Returns its last lines.
+    /// Starts a node and checks that it exits with an error that mentions `cause`. Returns the last lines of the
+    /// node's log.
     pub(crate) fn start_is_refused(
         &self,
         cluster: &mut Cluster,

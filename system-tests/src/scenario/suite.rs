@@ -33,7 +33,7 @@ pub struct Options {
     pub view: View,
 }
 
-/// A run: its directory and its results so far.
+/// A run of several scenarios. It owns the run's temporary directory and collects the results.
 #[derive(Debug)]
 pub struct Suite {
     options: Options,
@@ -59,7 +59,7 @@ impl Suite {
         Ok(Self { options, folder, results, secure: false })
     }
 
-    /// Gives every cluster from now on SASL_SSL listeners and ACLs.
+    /// Enables SASL_SSL listeners and ACLs on every cluster started after this call.
     pub fn secure(&mut self) {
         self.secure = true;
     }
@@ -97,8 +97,8 @@ impl Suite {
         self.runner(&view).run(position, Job { name, shows, spec: &spec, play })
     }
 
-    /// Runs up to `at_once` jobs at a time, until all have ended or the run is interrupted. They are recorded
-    /// in the given order.
+    /// Runs the scenarios in `jobs`, at most `at_once` at a time, until all have finished or the run is interrupted.
+    /// Results are recorded in the order of `jobs`.
     pub(crate) fn run_all<F>(
         &mut self,
         jobs: Vec<Job<'_, F>>,

@@ -58,7 +58,8 @@ impl TestContext {
         })
     }
 
-    /// Waits until no node has the first segment of any partition of `topic`.
+    /// Waits until the first segment of every partition of `topic` is gone from all local disks, so that the oldest
+    /// records are only in remote storage.
     pub(crate) fn is_offloaded(&self, cluster: &Cluster, topic: &str) -> anyhow::Result<()> {
         let script = format!("[ -z \"$(find . -path './{topic}-*/00000000000000000000.log')\" ]");
         self.until(&format!("the oldest records of {topic} are only remote"), || {

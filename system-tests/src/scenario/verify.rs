@@ -26,8 +26,8 @@ const ABORT_TIMEOUT: Duration = Duration::from_secs(90);
 impl TestContext {
     /// Reads the topic to its end and checks its history, including the records in `read` from other readers.
     ///
-    /// Every acknowledged record must be read now, unless the topic's retention or compaction, a deletion
-    /// through [`Cluster::operator`], or a [declared loss](Self::may_lose) explains its absence. The last stable
+    /// The final read must return every acknowledged record, unless its absence is explained by retention,
+    /// compaction, a deletion through [`Cluster::operator`], or a [declared loss](Self::may_lose). The last stable
     /// offset of each partition must reach its high watermark.
     ///
     /// # Errors
@@ -78,21 +78,23 @@ impl TestContext {
         })
     }
 
-    /// What the scenario permits to be missing from `topic`.
+    /// Works out which records of `topic` may legitimately be missing, given the retention settings, deletions and
+    /// declared losses in the scenario.
     pub(super) fn removals(&self, cluster: &Cluster, topic: &str) -> Removals {
         let nodes =
             cluster.nodes().iter().map(|node| Box::new(|key: &str| node.setting(key)) as NodeSettings<'_>);
         Removals::of(topic, &cluster.operator().journal().entries(), &nodes.collect::<Vec<_>>(), self.clock())
     }
 
-    /// Fails with a summary, if there are findings.
+    /// Returns an error that summarizes the correctness violations in `findings`, or `Ok` if there are none.
     pub(super) fn report(&self, topic: &str, findings: &[Finding]) -> anyhow::Result<()> {
         ensure!(findings.is_empty(), check::summary(topic, findings, |at| self.recorder.step_at(at)));
         Ok(())
     }
 
-    /// Confirms that deleted keys have really reappeared, by checking that their values are still present. A read
-    /// slower than `delete.retention.ms` may see a value and miss its tombstone.
+    /// Removes false reports that a deleted key has reappeared, by reading the topic again and keeping only the
+    /// reports whose record is still present. False reports arise when a read takes longer than
+    /// `delete.retention.ms`, so that it sees a value but misses its tombstone.
     fn confirm_returned_keys(
         &self,
         cluster: &Cluster,
@@ -181,8 +183,9 @@ impl TestContext {
     }
 }
 
-/// Returns why a partition cannot be read to its end yet, or `None` if it can. A log that ends before the
-/// `acknowledged` offset is not a reason to wait, because those records are lost.
+/// Returns the reason why a partition cannot be read to its end yet, or `None` if it can. If the log ends before the
+/// `acknowledged` offset, the high watermark only has to reach the log end, because waiting will not bring the lost
+/// records back.
 pub(super) fn unsettled(offsets: &PartitionOffsets, acknowledged: i64) -> Option<String> {
     let PartitionOffsets { last_stable, high_watermark, end, .. } = *offsets;
     if high_watermark < acknowledged.min(end) {

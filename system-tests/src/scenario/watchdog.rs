@@ -1,5 +1,5 @@
-//! Deadlines for a scenario that is blocked where no timeout applies: in a client library, a destructor or
-//! the kernel.
+//! A watchdog that fails a scenario if it hangs where no step timeout applies, such as in a client library, a
+//! destructor or the kernel.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
@@ -13,8 +13,8 @@ const TEARDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 const STALL_MARGIN: Duration = Duration::from_secs(600);
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Waits until the sender of `running` is dropped. Returns the failure instead if the scenario misses a
-/// deadline.
+/// Monitors a scenario until it finishes, which it signals by dropping the sender of `running`. Returns `None` in
+/// that case, or a failure message as soon as the scenario is considered hung.
 pub(super) fn watch(recorder: &Recorder, timeout: Duration, running: &Receiver<()>) -> Option<String> {
     let mut interrupted_at = None;
     while running.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {

@@ -9,8 +9,8 @@ use crate::workload::{Group, GroupType, Load, LoadOptions, Producers};
 const SHARE_CONFIGS: &[(&str, &str)] = &[
     ("share.auto.offset.reset", "earliest"),
     ("share.isolation.level", "read_committed"),
-    // A response lost to a fault counts as a delivery attempt, so use the highest delivery limit and the shortest
-    // lock duration that a broker allows by default.
+    // Use the highest delivery limit that a broker allows by default, because each response lost to a fault uses up a
+    // delivery attempt. Use the shortest lock duration, so that the affected records are redelivered soon.
     ("share.delivery.count.limit", "10"),
     ("share.record.lock.duration.ms", "15000"),
 ];
@@ -67,9 +67,9 @@ impl TestContext {
         })
     }
 
-    /// Declares that the records sent to `topic` until now may be lost, as after a fault that takes every
-    /// replica. Later records are still checked, but the topic's groups are not. For `__consumer_offsets`, it
-    /// declares that committed offsets may go back.
+    /// Tells the final checks that the records sent to `topic` so far may be lost, for example because a fault
+    /// destroyed every replica. Records sent later are still checked, but the topic's consumer groups are not. If
+    /// `topic` is `__consumer_offsets`, committed offsets are allowed to move backwards.
     pub fn may_lose(&self, cluster: &Cluster, topic: &str) {
         cluster.operator().journal().declare(Change::DeclareLoss(topic.into()));
     }

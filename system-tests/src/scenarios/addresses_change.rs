@@ -22,7 +22,7 @@ pub(crate) const VOTERS_MOVE: Scenario = Scenario {
     play: change_voters,
 };
 
-/// The time for which a host name still resolves to the old address.
+/// How long a node's host name keeps resolving to its old address after the node has moved, to simulate stale DNS.
 const STALE_TIME: Duration = Duration::from_secs(3);
 
 fn roll_with_new_addresses(context: &TestContext) -> anyhow::Result<()> {
@@ -50,7 +50,8 @@ fn change_voters(context: &TestContext) -> anyhow::Result<()> {
     let mut cluster = context.cluster_with(&Layout::new(3, 1).directory_bytes(256 * MIB), false, features)?;
     let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &Orders::light_load())?;
 
-    // The other nodes keep running with the old address in their configuration.
+    // Move each voter to a new address in turn. The other nodes are not restarted, so their configuration still lists
+    // the old address.
     for (round, id) in (1..=3).enumerate() {
         context.stop(&mut cluster, id)?;
         quorum_decides(context, &cluster, round, id)?;
@@ -75,7 +76,8 @@ fn change_voters(context: &TestContext) -> anyhow::Result<()> {
     context.finish(&cluster)
 }
 
-/// Creates a topic while node `away` is down, which requires both other voters.
+/// Checks that the controller quorum works while node `away` is down, by creating a topic. This succeeds only if the
+/// two remaining voters can reach each other.
 fn quorum_decides(context: &TestContext, cluster: &Cluster, round: usize, away: i32) -> anyhow::Result<()> {
     context.create(cluster, &NewTopic::new(format!("round-{round}"), vec![vec![away % 3 + 1]]))
 }

@@ -1,4 +1,4 @@
-//! Another program takes the last byte of a node's disks, again and again.
+//! Tests a node whose disks are repeatedly filled to the last byte by another program.
 
 use crate::cluster::{Cluster, Disk, Layout};
 use crate::operator::NewTopic;
@@ -35,8 +35,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.give_up(flood);
     commit(context, &cluster, 2)?;
 
-    // Do not commit offsets until the disks are freed: filling them again also takes the space that the broker
-    // gained by deleting its ballast file, so commits would fail.
+    // The following steps make no offset commits, because commits would fail: each `fill` also consumes the reserved
+    // space that the broker released by deleting its ballast file.
     fill(context, &cluster)?;
     delete(context, &cluster, first)?;
     fill(context, &cluster)?;

@@ -1,4 +1,5 @@
-//! The ballast file is released when a directory fills, and restored afterwards.
+//! Tests that the broker releases its ballast file, which reserves disk space, when a log directory fills, and
+//! recreates it afterwards.
 
 use anyhow::{Context as _, ensure};
 

@@ -1,4 +1,4 @@
-//! Compaction on a disk that is full for a while.
+//! Tests that log compaction resumes after the disk has been temporarily full.
 
 use crate::cluster::{Layout, Node};
 use crate::operator::NewTopic;

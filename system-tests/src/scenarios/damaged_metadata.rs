@@ -1,4 +1,4 @@
-//! One byte changes in the middle of the metadata log.
+//! Tests how a node handles one corrupt byte in the middle of its metadata log.
 
 use crate::cluster::{Cluster, Layout};
 use crate::operator::NewTopic;

@@ -13,7 +13,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     play: run,
 };
 
-/// In DeleteRecords, -1 means the high watermark.
+/// The `DeleteRecords` offset that deletes all records up to the high watermark.
 const ALL: i64 = -1;
 
 fn run(context: &TestContext) -> anyhow::Result<()> {

@@ -78,7 +78,8 @@ fn is_whole(context: &TestContext, cluster: &Cluster) -> anyhow::Result<()> {
     context.partitions("all replicas are in sync again", cluster, "orders", PartitionView::is_whole)
 }
 
-/// The pipeline's expected output: each readable order, once.
+/// Builds the expected output of the exactly-once pipeline: one record for each record that was read from the input
+/// topic.
 fn invoices(orders: &History) -> Written {
     let copy = |read: &Read| {
         let outcome = Outcome::Acknowledged { offset: None };

@@ -1,4 +1,4 @@
-//! DeleteRecords for a part of a segment that is as large as the disk.
+//! Tests that `DeleteRecords` frees space when it deletes only part of a single segment that fills the whole disk.
 
 use anyhow::ensure;
 

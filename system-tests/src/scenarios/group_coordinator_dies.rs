@@ -1,5 +1,5 @@
-//! The coordinator of a pipeline's group dies between two transactions, which can block librdkafka
-//! indefinitely.
+//! Tests a transactional consume-and-produce pipeline whose group coordinator goes down between two transactions.
+//! This situation can block librdkafka indefinitely.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     play: run,
 };
 
-/// Time for the idle client to refresh its metadata and reconnect, which cannot be observed from outside.
+/// How long to sleep so that the idle client refreshes its metadata and reconnects. A fixed delay is used because the
+/// test cannot observe the refresh.
 const CLIENT_REFRESH: Duration = Duration::from_secs(3);
 
 fn run(context: &TestContext) -> anyhow::Result<()> {

@@ -26,7 +26,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
 
     let disk = cluster.disk(1, hanging)?;
     context.step("its disk hangs", || disk.hang())?;
-    // Enough records to show that the hung disk has not blocked all of the broker's request threads.
+    // Wait for many records, to show that requests for the hung disk do not gradually block all of the broker's
+    // request threads.
     context.progress("the other directory continues", &calm, 1_000)?;
     context.step("the disk responds", || disk.repair())?;
     context.progress("the partition that was stuck continues", &stuck, 200)?;

@@ -1,4 +1,5 @@
-//! One node's disk is smaller than the others'.
+//! Tests that leadership moves away from a node whose disk fills first because it is smaller than the other nodes'
+//! disks.
 
 use anyhow::Context as _;
 

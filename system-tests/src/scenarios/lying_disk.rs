@@ -16,8 +16,8 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 };
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    // Keep all data in the active segment. As in Apache Kafka, recovery assumes that earlier ones are
-    // durable.
+    // Use a large segment size to keep all data in the active segment. As in Apache Kafka, log recovery assumes that
+    // older segments are durable, so it would not detect writes lost from them.
     let layout = Layout::new(3, 1).directory_bytes(256 * MIB).property("log.segment.bytes", 128 * MIB);
     let mut cluster = context.cluster(&layout)?;
     let topic = NewTopic::new("orders", vec![vec![2, 3, 1]]).config("min.insync.replicas", 2);

@@ -38,7 +38,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.partitions("there is no leader", &cluster, ORDERS, |partition| !partition.is_led())?;
     context.step("raise it again", || Ok(operator.configure_brokers(None, &[(MIN_ISR, "2")])?))?;
 
-    // Restart the out-of-date replica, node 3, first.
+    // Restart the out-of-date replica, node 3, first. If it were wrongly elected leader, the check below would find
+    // records missing.
     context.start(&mut cluster, 3)?;
     context.start(&mut cluster, 2)?;
     context.partitions("both replicas are in sync", &cluster, ORDERS, PartitionView::is_whole)?;

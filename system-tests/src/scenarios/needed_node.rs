@@ -1,4 +1,5 @@
-//! A node is stopped while another one still catches up, as in a rolling restart that does not wait.
+//! Tests stopping a node while another node is still catching up, as in a rolling restart that does not wait for
+//! replicas to rejoin the ISR.
 
 use std::time::Duration;
 

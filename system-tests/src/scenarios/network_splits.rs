@@ -1,4 +1,4 @@
-//! A node is cut off while another one is full.
+//! Tests a network partition that isolates one node while another node's disk is full.
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};

@@ -14,7 +14,8 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
     let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(256 * MIB))?;
-    // Small records, so that no disk fills by itself on a slow machine.
+    // Use small records, so that the workload does not fill a disk when the test runs for a long time on a slow
+    // machine.
     let load = Load { record_bytes: 1000, ..Orders::load() };
     let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &load)?;
 

@@ -49,7 +49,8 @@ fn crowd(context: &TestContext) -> anyhow::Result<()> {
     let leader = context.quorum_in_sync(&cluster)?;
     context.kill(&mut cluster, leader % 3 + 1)?;
 
-    // The restarted node must connect to a quorum leader whose `max.connections` is used up by clients.
+    // Exhaust the quorum leader's `max.connections` with client connections, to check that a restarted node can still
+    // connect to the leader.
     let address = cluster.find(leader)?.address;
     let clients = context.step("clients take every connection of the active controller's node", || {
         Ok((0..2 * CONNECTIONS_MAX).map(|_| TcpStream::connect(address)).collect::<Result<Vec<_>, _>>()?)

@@ -1,4 +1,4 @@
-//! A disk that is full again and again.
+//! Tests a disk that repeatedly alternates between being full and having free space.
 
 use anyhow::Context as _;
 

@@ -1,4 +1,4 @@
-//! An operator deletes single files of the only replica, and copies old ones back.
+//! Tests an operator deleting individual files from a partition's only replica, and copying outdated files back in.
 
 use anyhow::Context as _;
 

@@ -1,4 +1,5 @@
-//! A reassignment gets a new target while a replica that it added is the only one in sync.
+//! Tests changing the target replicas of an ongoing reassignment while the only in-sync replica is one that the
+//! reassignment added.
 
 use crate::cluster::Layout;
 use crate::operator::NewTopic;

@@ -1,4 +1,4 @@
-//! A full topic is given a shorter retention.
+//! Tests that shortening a topic's retention frees space after the topic has filled the disk.
 
 use crate::cluster::Layout;
 use crate::operator::NewTopic;

@@ -1,4 +1,5 @@
-//! Every replica of a topic is full, and all its records are in active segments.
+//! Tests that retention frees space when the disks of all replicas are full and all records are still in active
+//! segments.
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::NewTopic;

@@ -1,4 +1,4 @@
-//! One replica's disk is much slower than the load.
+//! Tests a replica whose disk is much too slow to keep up with the producers.
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};

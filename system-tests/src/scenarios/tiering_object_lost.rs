@@ -53,7 +53,8 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
         } else {
             manifest.clone()
         };
-        // Restart the broker around the damage, so that it cannot serve the segment from its caches.
+        // Stop the broker before damaging the remote object and start it afterwards, so that it cannot serve the
+        // segment from its caches.
         context.stop(cluster, 1)?;
         context.step(&format!("{fault} of the segment at {base}"), || {
             if fault.starts_with("delete") { store.delete(&object) } else { store.overwrite(&object) }

@@ -1,4 +1,4 @@
-//! A topic grows far beyond its disk.
+//! Tests that tiered storage lets a topic grow far larger than the local disk.
 
 use crate::cluster::{Layout, MIB, StoreKind};
 use crate::operator::NewTopic;

@@ -30,7 +30,8 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
     context.progress("records are written", &producers, 400)?;
     context.is_offloaded(cluster, "orders")?;
 
-    // Let the disks drain first, or they could fill before the progress check below completes.
+    // Pause the producers until tiering has freed local space. Otherwise the disks could fill before the check that
+    // writes continue while the remote store hangs.
     producers.set_paused(true);
     context.space_is_back(cluster, 20 * MIB)?;
     context.step("the store hangs", || store.set_hung(true))?;

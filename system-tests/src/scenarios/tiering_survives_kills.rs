@@ -1,4 +1,4 @@
-//! Kills and leader changes during uploads.
+//! Tests broker kills and leader changes while segments are being uploaded to remote storage.
 
 use crate::cluster::{Layout, MIB, StoreKind};
 use crate::operator::{NewTopic, PartitionView};

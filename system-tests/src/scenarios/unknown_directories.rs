@@ -1,4 +1,4 @@
-//! A broker returns with directories that the metadata does not list.
+//! Tests a broker that restarts with directories on its disk that the cluster metadata does not list.
 
 use crate::cluster::Layout;
 use crate::operator::NewTopic;

@@ -82,7 +82,8 @@ impl Launcher {
         })
     }
 
-    /// Runs a command until it exits. The inner error says how it failed.
+    /// Runs a command until it exits. The outer error means that the command could not be started or did not finish
+    /// in time. The inner error means that it exited unsuccessfully.
     pub(super) fn run(&self, line: &CommandLine, timeout: Duration) -> anyhow::Result<anyhow::Result<()>> {
         let mut program = self.start("commands", line, &Settings::new())?;
         program.wait(timeout)?;
@@ -177,7 +178,7 @@ impl Program {
 impl Drop for Program {
     fn drop(&mut self) {
         self.signal(Signal::KILL);
-        // This fails only if the child was already reaped.
+        // Reap the child. Ignore the error, which occurs only if the child was already reaped.
         let _ = self.child.wait();
     }
 }

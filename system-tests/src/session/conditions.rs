@@ -16,7 +16,8 @@ use crate::wait::{self, Probe};
 /// The maximum number of partitions listed in a failure message.
 const PARTITIONS_NAMED: usize = 5;
 
-/// The values that a condition refers to, as they were when its step began.
+/// A snapshot taken when a `wait` or `expect` step begins. Conditions such as "100 more records are acknowledged" are
+/// evaluated relative to it.
 #[derive(Default)]
 struct Baseline {
     nodes: Vec<i32>,
@@ -39,7 +40,8 @@ impl Session<'_> {
         timeout: Duration,
     ) -> anyhow::Result<()> {
         let baseline = self.baseline(condition, timeout)?;
-        // A request that gets no response is repeated, but a condition that is false fails at once.
+        // Fail immediately if the condition is false. Retry only if it could not be evaluated, for example because a
+        // broker did not respond.
         let check = |session: &mut Self| {
             session.wait(timeout, |session| {
                 Ok(match session.probe(condition, &baseline, timeout)? {

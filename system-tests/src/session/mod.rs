@@ -153,7 +153,8 @@ impl<'a> Session<'a> {
             Start::After(delay) => delay,
         };
         match &step.task {
-            // Skip the liveness check while sleeping: it would report the expected exit as a failure.
+            // This step expects a node to exit, so do not check for dead processes during the delay before it. The
+            // check would report the exit as a failure.
             Task::Wait(Condition::Exited(_)) | Task::Expect(Condition::Exited(_), _) => {
                 self.sleep(delay, |_| Ok(()))
             }
@@ -227,7 +228,8 @@ impl<'a> Session<'a> {
         self.applications.get_mut(name).with_context(|| format!("application {name} has not been started"))
     }
 
-    /// Fails if a node has exited without cause or an application has failed.
+    /// Fails if a node has exited unexpectedly, an application has failed, or a producer's history of sent records
+    /// has reached its size limit.
     fn check_processes(&mut self) -> anyhow::Result<()> {
         let failed = |error: anyhow::Error| ProcessFailed(format!("{error:#}"));
         while let Some(line) = self.injector.reap(&self.expected_exits).map_err(failed)? {

@@ -45,8 +45,9 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Removes the client faults and reports their hit counts. This happens even with `heal = false`, because the
-    /// final checks use clients too.
+    /// Removes the faults injected between clients and brokers, and reports how many requests each one affected. They
+    /// are removed even if the scenario sets `heal = false`, because the final checks need working client
+    /// connections.
     fn end_client_faults(&mut self) -> anyhow::Result<()> {
         self.injector.apply(&Action::RepairClients(None))?;
         let recorder = self.context.recorder();
@@ -68,8 +69,8 @@ impl Session<'_> {
         Ok(running.try_for_each(|producers| producers.check_limit())?)
     }
 
-    /// Tells the history checker which effects of the plan's faults to tolerate. Admin requests are recorded
-    /// separately.
+    /// Tells the final checks to tolerate the side effects of the plan's faults: clock skew, and lost offset commits
+    /// if the faults could destroy every copy.
     fn declare_plan(&self) {
         let cluster = &self.injector.cluster;
         cluster.operator().journal().declare(Change::DeclareClockSkew(clock_skew(self.plan)));
@@ -132,8 +133,8 @@ fn clock_skew(plan: &Plan) -> Duration {
     Duration::from_secs(max.abs_diff(min))
 }
 
-/// Whether the steps may destroy every copy of an offset commit before the replicas are in sync again. As in
-/// Kafka, commits are replicated but not flushed.
+/// Whether the plan's faults could destroy every copy of an offset commit before the replicas are back in sync. This
+/// is possible because, as in Kafka, commits are replicated but not flushed to disk.
 fn may_lose_commits(plan: &Plan) -> bool {
     let number = |key: &str| plan.broker.get(key).and_then(|value| value.parse::<usize>().ok());
     let replicas = number("offsets.topic.replication.factor").unwrap_or(plan.cluster.nodes.min(3).into());

@@ -1,4 +1,5 @@
-//! Counts how often each pair of features occurred in the same run.
+//! Measures soak test coverage by counting how often each pair of features (cluster properties and fault kinds)
+//! occurred in the same run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -36,7 +37,8 @@ static POSSIBLE: LazyLock<Coverage> = LazyLock::new(|| {
     possible
 });
 
-/// A triangular table of the features that occurred, whose columns are numbered like its rows.
+/// Formats the pair counts as a triangular table. Each row is a numbered feature, and the column headings refer to
+/// those numbers.
 impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (used, unused): (Vec<_>, Vec<_>) =

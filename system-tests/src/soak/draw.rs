@@ -59,7 +59,8 @@ impl Draw {
         self.features_where(|_| true)
     }
 
-    /// The features of the cluster, and of the events whose last action is among the `performed` steps.
+    /// Returns the features that a run actually exercised: those of the cluster, plus those of each event whose last
+    /// action appears in the `performed` step names.
     pub(crate) fn features_in(&self, performed: &[&str]) -> BTreeSet<Feature> {
         self.features_where(|event| {
             event.actions.last().is_some_and(|action| {

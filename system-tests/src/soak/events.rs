@@ -1,4 +1,5 @@
-//! Generates the candidate events for each fault kind, limited to events that cannot lose a verified record.
+//! Generates the candidate soak test events for each fault kind. Only events that a correct cluster survives without
+//! losing any checked record are generated.
 
 use quotafs::fault::{Aftermath, Corruption, Effect, ErrorNumber, Operation, Rule};
 use rand::RngExt as _;
@@ -133,7 +134,8 @@ impl<'a> Choices<'a> {
         let lose = |action, disks| Action::Disk(action, self.losing_node().into(), disks);
         let damage = |action, disks| Action::Disk(action, self.damaged_node.into(), disks);
         each(match feature {
-            // A power loss loses no records even with one replica, because every record is then flushed.
+            // Power loss is allowed even with a replication factor of 1, because the cluster is then configured to
+            // flush every record.
             Feature::PowerLoss => vec![Action::Node(NodeAction::PowerLoss, self.losing_node().into())],
             Feature::WipedDisk if is_replicated => {
                 let all = if self.setup.keeps_quorum() { Disks::All } else { Disks::Logs };
@@ -259,8 +261,8 @@ impl<'a> Choices<'a> {
         [segment(action, self.node, FLOOD, false)].into_iter().chain(offloaded).collect()
     }
 
-    /// The node that may lose data. With two replicas it must be the node that gets silent corruption, or no
-    /// intact copy might remain.
+    /// Chooses the node on which to inject data loss. With two replicas, this must be the same node that gets silent
+    /// corruption. Otherwise one copy of a record could be lost while the other is corrupt.
     const fn losing_node(&self) -> i32 {
         if self.setup.replicas == 2 { self.damaged_node } else { self.node }
     }

@@ -28,7 +28,7 @@ pub(crate) enum Feature {
     ShareGroup,
     StreamsGroup,
 
-    // The kinds of faults begin here.
+    // This variant and all later ones are fault kinds. `is_fault` relies on this order.
     ForeignFile,
     FullDisk,
     NoInodes,

@@ -1,4 +1,4 @@
-//! What an action does to a node, and how that is undone.
+//! Classifies how a fault impairs a node (outage or data loss), and lists the actions that undo it.
 
 use quotafs::fault::Effect;
 
@@ -41,7 +41,7 @@ pub(super) const fn is_corruption(action: &Action) -> bool {
     )
 }
 
-/// The actions that end the impairment which `action` causes.
+/// Returns the actions that bring a node back to health after the fault `action`.
 pub(super) fn undo(action: &Action) -> Vec<Action> {
     let Some(nodes) = action.nodes() else { return Vec::new() };
     let node = |action| Action::Node(action, nodes.clone());

@@ -1,4 +1,5 @@
-//! Seeded random clusters and faults, and the shrinking of a sequence that fails.
+//! Soak testing: generates random clusters and faults from a seed, and minimizes the sequence of steps when a run
+//! fails.
 
 mod coverage;
 mod draw;
@@ -58,7 +59,7 @@ pub fn shorten(
     shrink(steps, fails)
 }
 
-/// [`shorten`], for any kind of step.
+/// Minimizes a failing sequence of steps. This is [`shorten`] made generic over the step type.
 pub(crate) fn shrink<T: Clone>(
     mut steps: Vec<T>,
     mut fails: impl FnMut(&[T]) -> anyhow::Result<bool>,

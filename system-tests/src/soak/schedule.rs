@@ -1,9 +1,9 @@
 //! Turns randomly generated events into a plan that the cluster must survive, with availability checks during the
 //! faults.
 //!
-//! At most one node is impaired at a time. A node loses data only if no other has been impaired since all
-//! replicas were last in sync, and no other is impaired until they are in sync again. Any number of disks may
-//! be full.
+//! The plan follows three rules. At most one node is impaired (down, isolated or given a faulty disk) at a time. If a
+//! node loses data, it is the only node impaired between two points at which all replicas are in sync. A full disk
+//! does not count as an impairment, so any number of disks may be full.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,9 +21,10 @@ use crate::step::FLOOD;
 /// The pause before each action. It is fixed because there is no way to observe that a fault has taken full
 /// effect.
 const DWELL: Duration = Duration::from_secs(1);
-/// The time for logs to roll, or for a broker to notice that a directory is full.
+/// How long to sleep so that segments roll, or so that a broker notices that a directory is full.
 const SETTLE: Duration = Duration::from_secs(3);
-/// The duration of every second outage. It exceeds the broker session timeout, to force a failover.
+/// The duration of a long outage. Outages alternate between short and long, and a long one exceeds the broker session
+/// timeout to force a failover.
 const LONG_OUTAGE: Duration = Duration::from_secs(7);
 /// The time for which to retry a request that may be refused.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -64,10 +65,10 @@ struct Scheduler<'a> {
     outages: u32,
 }
 
-/// What has happened since every replica was last in sync.
+/// The faults that the plan has injected since all replicas were last in sync.
 #[derive(Default)]
 struct State {
-    /// The action that has impaired a node, and those that restore it.
+    /// The current outage, if any: the action that caused it, and the actions that will end it.
     outage: Option<(Action, Vec<Action>)>,
     impaired: BTreeSet<i32>,
     /// Whether an impaired node has lost data.
@@ -84,8 +85,9 @@ impl Scheduler<'_> {
             self.prepare_for_advice();
         }
         for action in &event.actions {
-            // When testing the broker's suggestions for freeing space, do not shrink an already full disk: acting
-            // on them needs the space that the broker gained by deleting its ballast file.
+            // An `Advice` event fills a disk and then follows the broker's suggestions for freeing space. Skip the
+            // filling if the disk is already full: it would take away the reserved (ballast) space that the broker
+            // needs to carry out the suggestions.
             if event.feature != Feature::Advice || !self.state.space.is_full(action, self.setup.shape) {
                 self.add(action);
             }
@@ -108,12 +110,14 @@ impl Scheduler<'_> {
     }
 
     fn add_harmless(&mut self, action: &Action) {
-        // Recover first: a controller whose disk was replaced needs free space to preallocate its files.
+        // If a node has lost data, let the cluster recover before filling a metadata disk. A controller whose disk
+        // was wiped needs free space to preallocate its files.
         if matches!(action, Action::Disk(_, _, Disks::Metadata)) && self.state.has_loss {
             self.recover();
         }
         match action {
-            // Confirming the removal of a deleted segment ends the outage that the deletion caused.
+            // A deleted segment counts as an outage until the operator confirms its removal, so this action ends the
+            // outage.
             Action::Node(NodeAction::ConfirmRemoval, _) => self.state.outage = None,
             Action::Store(action) => self.state.is_store_faulty = *action != StoreAction::Repair,
             _ if self.needs_every_node(action) => self.end_outage(),
@@ -157,7 +161,8 @@ impl Scheduler<'_> {
             self.keep_tombstones();
         }
 
-        // A node that already has a fault may also be crashed. One `Heal` then undoes both.
+        // Normally the current outage is ended before the next one begins. The exception is a crash of the node that
+        // is already impaired: the two faults overlap, and a single `Heal` undoes both.
         let is_crash = matches!(action, Action::Node(NodeAction::Kill | NodeAction::PowerLoss, _));
         let is_on_top =
             is_crash && self.state.outage.as_ref().is_some_and(|(it, _)| it.nodes() == action.nodes());
@@ -189,8 +194,8 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Raises `delete.retention.ms` to a day. As in Kafka, a replica that lags by more than that setting misses
-    /// tombstones and transaction markers.
+    /// Raises the compacted topic's `delete.retention.ms` to a day, before a step that may make a replica lag. As in
+    /// Kafka, a replica that lags for longer than this setting would miss tombstones and transaction markers.
     fn keep_tombstones(&mut self) {
         if self.setup.has(Feature::Compaction) && self.setup.replicas > 1 && !self.state.keeps_tombstones {
             self.state.keeps_tombstones = true;
@@ -221,7 +226,8 @@ impl Scheduler<'_> {
         let is_degraded = self.state.outage.is_some() || self.state.space.is_any_full();
         match action {
             Action::Topic(Delete, _) => false,
-            // The topic may not exist: on a degraded cluster, an earlier step may have failed to recreate it.
+            // Reconfiguring the `FLOOD` topic may fail, because an earlier step may have deleted the topic or failed
+            // to recreate it.
             Action::Topic(Configure(_), topic) => {
                 topic == FLOOD && (is_degraded || self.state.was_flood_deleted)
             }
@@ -239,8 +245,9 @@ impl Scheduler<'_> {
         let is_long = self.outages.is_multiple_of(2);
         self.outages += 1;
         self.steps.push(Task::Sleep(if is_long { LONG_OUTAGE } else { DWELL }).into());
-        // Skip the availability check for these disk faults: a broker remains leader while it can write, even if
-        // its followers' fetches fail.
+        // Skip the availability check if the outage is an injected I/O fault or dropped writes. The broker stays
+        // leader as long as its writes appear to succeed, even if its followers cannot fetch, so no failover is
+        // guaranteed.
         let is_on_disk = matches!(cause, Action::Disk(DiskAction::Fault(_) | DiskAction::LoseWrites, ..));
         if is_long && !is_on_disk {
             self.check_availability();

@@ -34,8 +34,8 @@ const SEGMENT_MS: u32 = 2_500;
 /// permanently.
 const TRANSACTION_TIMEOUT_MS: &str = "86400000";
 
-/// Broker properties. Background tasks run many times per run, but rarely enough for five nodes to fit on a small
-/// machine.
+/// The broker properties for soak runs. The intervals are short enough for background tasks to run many times per
+/// test, but long enough that five nodes do not overload a small machine.
 const BROKER: [(&str, &str); 12] = [
     ("broker.heartbeat.interval.ms", "1000"),
     ("controlled.shutdown.wait.ms", "3000"),
@@ -165,7 +165,8 @@ impl Setup {
         let mut topic = self.topic(name, partitions, first_node);
         let load =
             Load { records_per_second: Some(20), record_bytes: 1 << 10, ..Load::new(name, partitions) };
-        // Use a long linger: a run's cost depends on the number of requests, not of records.
+        // Use a long `linger.ms` to send fewer, larger requests. The cost of a soak run depends mostly on the number
+        // of requests.
         let mut producer = Producer::new(load.client("linger.ms", "500"));
         if self.has(Feature::Transactions) && [LEDGER, ACCOUNTS].contains(&name) {
             producer.load.transaction_records = Some(20);

@@ -1,4 +1,5 @@
-//! Tracks which filesystems the steps have filled, and therefore which guarantees still hold.
+//! Tracks which filesystems a soak plan has filled, so that the plan expects an operation such as an offset commit to
+//! succeed only if there is space for it.
 
 use std::collections::BTreeSet;
 
@@ -21,8 +22,9 @@ impl Space {
         use DiskAction::{Fill, LimitFiles, Shrink, Squeeze};
         let Action::Disk(kind @ (Fill | Shrink | Squeeze | LimitFiles(_)), ..) = action else { return false };
         let filled = filesystems(action, shape);
-        // `fill` and `squeeze` are gradual, so they may also consume the space that the broker frees by deleting
-        // its ballast file. So may a second `shrink` of a shared filesystem.
+        // A broker whose disk fills deletes its ballast file to free some reserved space. Record whether this action
+        // may consume that space too. That can happen if the action is gradual (`Fill` and `Squeeze`), shrinks a
+        // shared filesystem once per log directory, or targets a filesystem that is already full.
         let is_repeated = shape.shared_filesystem && matches!(action, Action::Disk(Shrink, _, Disks::Logs));
         self.is_reserve_taken |=
             matches!(kind, Fill | Squeeze) || is_repeated || !self.full.is_disjoint(&filled);
@@ -46,8 +48,8 @@ impl Space {
         !self.is_reserve_taken
     }
 
-    /// Whether all of the broker's suggestions for freeing space can be expected to work. That takes the ballast
-    /// file's space and free inodes, because compaction and offloading create files.
+    /// Whether the broker's suggested ways of freeing space can all be expected to work. Compaction and offloading
+    /// create files, so they need free inodes as well as the space released by deleting the ballast file.
     pub(super) const fn can_be_reclaimed(&self) -> bool {
         self.has_reserve() && !self.lacks_inodes
     }

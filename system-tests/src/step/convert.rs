@@ -15,8 +15,8 @@ const STEP_PAUSE: Duration = Duration::from_secs(2);
 /// replica is down.
 pub(crate) const REFUSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The workload of `chaos` and `steps.json`: idempotent producers with a group, transactions, and the
-/// topic that fills the disks.
+/// Builds a plan with the standard workloads used by the `chaos` command and by `steps.json` files: idempotent
+/// producers with a consumer group, transactional producers, and a topic whose purpose is to fill the disks.
 pub(crate) fn standard_plan(name: &str, cluster: ClusterShape) -> Plan {
     let mut plan = Plan::new(name, cluster);
     // Let a node start even if its disk is too full to create the ballast file.

@@ -1,4 +1,4 @@
-//! The topic that fills the disks.
+//! Defines the `flood` topic and its producer workload, whose purpose is to fill the brokers' disks.
 
 use crate::operator::NewTopic;
 use crate::workload::Load;

@@ -1,4 +1,5 @@
-//! The steps of `steps.json` files. They run as the equivalent scenario file would.
+//! The `steps.json` format, which lists faults and operator actions. A file is converted to a plan and then runs like
+//! a scenario file.
 
 mod convert;
 mod flood;
@@ -71,7 +72,7 @@ impl Script {
         network.into_iter().chain(nodes).chain([Step::Relieve]).collect()
     }
 
-    /// Reads what [`Self::write`] wrote.
+    /// Reads a `steps.json` file, as saved by [`Self::write`].
     ///
     /// # Errors
     /// When the file cannot be read, holds no steps, or names a node or directory that its cluster lacks.

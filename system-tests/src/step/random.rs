@@ -1,4 +1,5 @@
-//! A seeded, endless mixture of steps that always leaves a majority of controllers.
+//! Generates an endless sequence of random steps from a seed. The steps always leave a majority of the controllers
+//! available.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;

@@ -24,7 +24,8 @@ pub use crate::deprecated::target::*;
 pub struct ClusterSpec {
     /// The brokers.
     pub brokers: Arc<dyn Target>,
-    /// The controller, on a node of its own; without it every broker is a controller too.
+    /// The implementation to run on a dedicated controller node. If `None`, every node is a combined broker and
+    /// controller.
     pub controller: Option<Arc<dyn Target>>,
     /// The broker implementation to upgrade to. Defaults to `brokers`.
     pub next: Option<Arc<dyn Target>>,
@@ -46,12 +47,13 @@ impl ClusterSpec {
         self
     }
 
-    /// Starts the nodes as `older`, to be upgraded to these brokers.
+    /// Makes the nodes start on the `older` implementation. The spec's current `brokers` becomes the implementation
+    /// to upgrade to.
     pub(crate) fn upgraded_from(self, older: impl Target + 'static) -> Self {
         Self { next: Some(self.brokers), brokers: Arc::new(older), ..self }
     }
 
-    /// Gives every broker this deliberate bug, if there is one.
+    /// Puts each broker behind a proxy that simulates the bug `sabotage`. Does nothing if it is `None`.
     ///
     /// # Errors
     /// When the running executable, which serves as the proxy, cannot be found.

@@ -71,7 +71,7 @@ impl View {
             Kind::Bars { all, step, disks } => {
                 step.set_message("");
                 disks.lock().clear();
-                // This fails only if the terminal is gone.
+                // Ignore the error, because clearing fails only if the terminal is gone.
                 let _ = all.clear();
             }
             Kind::Row(row) => row.clear(),

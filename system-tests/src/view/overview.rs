@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::{Kind, View, style};
 
-/// The number of a scenario's latest lines that are shown if it fails. The report has every step.
+/// How many of a scenario's most recent output lines are kept for printing if it fails.
 const LINES_KEPT: usize = 40;
 const TICK: Duration = Duration::from_millis(200);
 
@@ -43,7 +43,8 @@ impl Overview {
         View(Arc::new(Kind::Row(Row { name: name.to_owned(), bars: self.bars.clone(), bar, lines })))
     }
 
-    /// Counts a scenario as ended. `print` runs with the bars out of the way, and for one scenario at a time.
+    /// Advances the overall progress bar when a scenario ends, and calls `print` while the bars are hidden.
+    /// Concurrent calls to `print` are serialized.
     pub(crate) fn end(&self, print: impl FnOnce()) {
         self.total.inc(1);
         self.bars.suspend(print);

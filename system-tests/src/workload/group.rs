@@ -1,4 +1,4 @@
-//! Members of a group, each a real client on a thread of its own.
+//! Runs a consumer group. Each member is a librdkafka client on its own thread.
 
 mod streams;
 
@@ -28,7 +28,7 @@ const POLL: Duration = Duration::from_millis(50);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum GroupType {
-    /// A member assigns the partitions.
+    /// The classic protocol, in which the group leader assigns the partitions.
     #[default]
     Classic,
     /// The coordinator assigns the partitions (KIP-848).
@@ -169,7 +169,7 @@ fn client(group_type: GroupType, bootstrap: &str) -> ClientConfig {
         GroupType::Classic => config.set("session.timeout.ms", "10000").set("heartbeat.interval.ms", "500"),
         GroupType::Consumer => config.set("group.protocol", "consumer"),
         GroupType::Streams => config.set("enable.auto.commit", "false"),
-        // librdkafka rejects these properties for a share consumer.
+        // Remove the properties that librdkafka rejects for a share consumer.
         GroupType::Share => config
             .remove("auto.offset.reset")
             .remove("isolation.level")
@@ -184,7 +184,7 @@ pub(super) fn leave(consumer: impl Send + 'static) {
     std::thread::spawn(move || drop(consumer));
 }
 
-/// Counts a member's assignments.
+/// Counts how many times a group member's partition assignment has changed.
 #[derive(Default)]
 pub(super) struct Assignments(AtomicU32);
 
@@ -263,8 +263,8 @@ fn read(consumer: BaseConsumer<Member>) {
 fn read_shared(mut consumer: ShareConsumer, member: &Member) {
     while !member.is_stopped() {
         consumer.poll(POLL, |partition, offset, stamp| {
-            // A share group guarantees no order, so count each record as a new assignment to skip the order
-            // checks.
+            // Offset order is checked only within one assignment. A share group guarantees no order, so treat each
+            // record as a new assignment, which disables that check.
             member.assignments.advance();
             member.record_read(partition, offset, stamp);
         });

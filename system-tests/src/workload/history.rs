@@ -124,7 +124,7 @@ pub struct History {
 }
 
 impl History {
-    /// The fate of a record's transaction; a record outside of one counts as committed.
+    /// Returns the outcome of a record's transaction. A non-transactional record counts as committed.
     #[must_use]
     pub fn fate(&self, stamp: &Stamp) -> Fate {
         let key = |transaction| (stamp.id.producer, transaction);

@@ -1,5 +1,5 @@
-//! The key of each record, and which records are tombstones. Both follow from the record's id, so that a
-//! history need not store them.
+//! Derives a record's key, and whether the record is a tombstone, from its ID. The history of sent records therefore
+//! does not need to store either.
 
 use std::fmt;
 
@@ -10,12 +10,13 @@ const KEYS: u64 = 100;
 
 /// The number of keys in use at a time, per producer and partition, in a workload with tombstones.
 const SLOTS: u64 = 20;
-/// The key lifetimes of the first six key slots: the number of writes before the slot switches to a new key, and
-/// whether the last write is a tombstone. Lifetimes vary so that tombstones land both in the same segment as their
-/// key's values and in much later segments.
+/// Controls how keys are retired. A producer writes to `SLOTS` keys in rotation, and each entry here applies to one
+/// of the first six positions. It gives the number of writes before that key is replaced with a new one, and whether
+/// the last write is a tombstone. The counts vary so that some tombstones land in the same segment as their key's
+/// values, and others much later.
 const LIFETIMES: [(u64, bool); 6] = [(2, true), (4, true), (16, true), (64, true), (8, false), (32, false)];
 
-/// A record's key, in a load without tombstones. No two producers share one.
+/// Returns a record's key in a workload without tombstones. Different producers never use the same key.
 #[must_use]
 pub fn key_of(record: RecordId) -> String {
     Keys::Cycling.key(record).to_string()

@@ -43,7 +43,8 @@ impl OpenTransactions {
         Ok(open)
     }
 
-    /// Sends a record and logs it as acknowledged. If the send fails, the commit will fail too.
+    /// Sends a record and logs it as acknowledged without waiting for the delivery report. This is safe because a
+    /// failed send also makes the transaction's commit fail.
     fn send(&mut self, producer: &BaseProducer, id: RecordId, now: Duration) -> anyhow::Result<()> {
         let stamp = Stamp { id, transaction: Some(0) };
         let mut value = Vec::new();

@@ -5,8 +5,9 @@ use std::time::Duration;
 /// The maximum delay that a producer catches up on, so that a long stall does not cause a large burst.
 const CATCH_UP: Duration = Duration::from_millis(250);
 
-/// A fixed-rate send schedule. Intervals are measured between due times, not actual send times, because the
-/// client's waits last at least a millisecond and always overshoot.
+/// A fixed-rate send schedule. Each record is due one interval after the previous record was due, regardless of when
+/// that record was sent. Otherwise the rate would fall short, because librdkafka's waits last at least a millisecond
+/// and always overshoot.
 pub(super) struct Pace {
     interval: Duration,
     due: Option<Duration>,

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crate::conformance::protocol::Reader;
 
-/// Rows of integers. Each is stored as a varint of its difference from the row before, which for most columns
-/// of a history takes one byte.
+/// A compact table of integers. Each value is stored as a varint delta from the same column in the previous row,
+/// which usually takes one byte.
 pub(super) struct Packed<const COLUMNS: usize> {
     bytes: Vec<u8>,
     last: [i64; COLUMNS],

@@ -1,5 +1,5 @@
-//! Exactly-once copies: workers that read one topic and write what they read to another, offsets and records
-//! in one transaction.
+//! An exactly-once pipeline. Its workers copy records from one topic to another, committing the output records and
+//! the consumed offsets in the same transaction.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -25,7 +25,8 @@ use crate::wait;
 const POLL: Duration = Duration::from_millis(50);
 const RECORDS_MAX: usize = 50;
 
-/// Running workers. Dropping them makes them stop after their transactions.
+/// The running workers of an exactly-once pipeline. Dropping this stops each worker once its current transaction
+/// ends.
 pub struct Pipeline {
     stop: Arc<AtomicBool>,
     copied: Arc<AtomicU64>,
@@ -33,8 +34,8 @@ pub struct Pipeline {
 }
 
 impl Pipeline {
-    /// Starts `workers` workers of one consumer group that copy `from` to `to`, each record to the partition
-    /// of the same number.
+    /// Starts `workers` threads that form one consumer group and copy topic `from` to topic `to`. Each record keeps
+    /// its partition number.
     ///
     /// # Errors
     /// When a thread cannot be started.
@@ -166,8 +167,8 @@ impl Worker {
     }
 }
 
-/// Retries a transaction step until the run is interrupted. Stopping the worker does not cancel it, so that
-/// no open transaction blocks consumers.
+/// Retries a transactional call until it completes, times out or the test run is interrupted. A request to stop the
+/// worker does not cancel the call, because a transaction left open would block `read_committed` consumers.
 fn retry_step(step: impl FnMut(Timeout) -> Result<(), KafkaError>) -> Result<(), KafkaError> {
     transaction::retry_step(wait::is_interrupted, step)
 }

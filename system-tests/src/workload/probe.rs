@@ -11,7 +11,7 @@ use rdkafka::{ClientConfig, ClientContext};
 use super::transaction::flush;
 use crate::wait::{self, WaitError};
 
-/// The key of the probe record. Compacted topics reject records without a key.
+/// The key of the probe record. It needs one because compacted topics reject records without a key.
 const KEY: &str = "probe";
 
 /// Writes a record with `acks=all` to each partition. Returns a message for each write that is not

@@ -19,7 +19,7 @@ use crate::wait::{self, WaitError};
 
 const POLL: Duration = Duration::from_millis(100);
 
-/// The [`Read::reader`] of the consumer that reads a whole topic for a check.
+/// The consumer number, stored in [`Read::reader`], that identifies the final read of a whole topic for verification.
 pub(crate) const FINAL_READER: u32 = u32::MAX;
 
 /// The contents of a topic.
@@ -33,8 +33,8 @@ pub struct Contents {
     pub unfinished: Vec<i32>,
 }
 
-/// Reads each partition of `topic` with `read_committed`, at least up to its offset in `ends` (exclusive),
-/// and on to the end that the broker reports.
+/// Reads every partition of `topic` to its end with `read_committed`. A partition is finished once the consumer has
+/// reached both its end offset in `ends` and the end of the log as reported by the broker.
 ///
 /// # Errors
 /// When the client rejects its settings, or the log start offsets cannot be fetched.
@@ -133,7 +133,8 @@ fn read(
                     read_at: clock.now(),
                 });
             }
-            // Accept an EOF only if no records remain, because a new leader's high watermark may lag briefly.
+            // Before accepting an EOF, check that no expected records remain. An EOF can come too early, because a
+            // new leader's high watermark may lag briefly.
             Some(Err(KafkaError::PartitionEOF(partition))) => {
                 let position = position(consumer, topic, partition).max(next.get(&partition).copied());
                 let position = position.unwrap_or(0);

@@ -79,7 +79,8 @@ impl Stamp {
         [self.id.producer.into(), self.id.sequence.cast_signed(), self.transaction.map_or(-1, i64::from)]
     }
 
-    /// The inverse of [`Self::to_columns`]. A negative producer means no stamp.
+    /// Decodes the columns written by [`Self::to_columns`]. Returns `None` if the producer column is negative, which
+    /// marks a record whose value could not be decoded.
     pub(super) fn from_columns([producer, sequence, transaction]: [i64; 3]) -> Option<Self> {
         let id = RecordId { producer: u32::try_from(producer).ok()?, sequence: sequence.cast_unsigned() };
         Some(Self { id, transaction: u32::try_from(transaction).ok() })

@@ -1,4 +1,4 @@
-//! The records that running producers have sent, in about ten bytes each.
+//! A compact in-memory log of the records that producers have sent. It uses about ten bytes per record.
 
 use std::collections::BTreeMap;
 
@@ -11,11 +11,11 @@ pub(crate) const RECORDS_MAX: usize = 5_000_000;
 /// The maximum number of records sampled from a workload that is not verified.
 const SAMPLE_MAX: usize = 200_000;
 
-/// A send's outcome is stored as one integer. This value means acknowledged without an offset. Higher values are
-/// offsets, and lower values encode an index into `errors`.
+/// The outcome code for a record that was acknowledged without an offset. Each send's outcome is stored as one
+/// integer: codes above this one are offsets, and codes below it encode an index into `errors`.
 const NO_OFFSET: i64 = -1;
 
-/// The load on this topic has too many records to be checked.
+/// The error returned when the producers of the named topic have sent more records than can be verified.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the history of {0} has reached its limit of {RECORDS_MAX} records\n\

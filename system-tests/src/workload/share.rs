@@ -21,7 +21,8 @@ unsafe impl Send for ShareConsumer {}
 impl ShareConsumer {
     pub(super) fn subscribe(config: &ClientConfig, topic: &str) -> anyhow::Result<Self> {
         let config = config.create_native_config()?;
-        // SAFETY: the configuration is valid. Without a callback, the client would log to the terminal.
+        // SAFETY: `config` is a valid librdkafka configuration. A null log callback is allowed, and stops librdkafka
+        // from logging to the terminal.
         unsafe { sys::rd_kafka_conf_set_log_cb(config.ptr(), None) };
         let mut error = [0_u8; 512];
         // SAFETY: the configuration is valid, and the buffer has the stated size.
@@ -53,14 +54,14 @@ impl ShareConsumer {
             std::thread::sleep(timeout);
         }
 
-        // SAFETY: the list is valid or null, which counts as empty.
+        // SAFETY: `messages` is either a valid list or null, and librdkafka treats null as an empty list.
         for index in 0..unsafe { sys::rd_kafka_messages_count(messages) } {
             // SAFETY: the index is below the count.
             let message = unsafe { sys::rd_kafka_messages_get(messages, index) };
             // SAFETY: the message lives until its list is destroyed.
             let message = unsafe { &*message };
             if message.err == NO_ERROR {
-                // SAFETY: the client made this message.
+                // SAFETY: librdkafka returned `message` without an error, as `stamp` requires.
                 take(message.partition, message.offset, unsafe { stamp(message) });
             }
         }
@@ -78,9 +79,11 @@ impl Drop for ShareConsumer {
     }
 }
 
-/// Frees the result of a call, and returns whether it was an error.
+/// Frees the error object returned by a librdkafka call. Returns true if the call failed, meaning that `error` is not
+/// null.
 fn release(error: *mut sys::rd_kafka_error_t) -> bool {
-    // SAFETY: the callers pass what the client has just returned to them. The function accepts null.
+    // SAFETY: every caller passes a pointer that librdkafka has just returned and that has not been freed.
+    // `rd_kafka_error_destroy` accepts null.
     unsafe { sys::rd_kafka_error_destroy(error) };
     !error.is_null()
 }
@@ -95,7 +98,7 @@ unsafe fn stamp(message: &sys::rd_kafka_message_t) -> Option<Stamp> {
     if bytes.is_null() {
         let name = CString::new(STAMP_HEADER).ok()?;
         let mut headers = ptr::null_mut();
-        // SAFETY: the message is the client's, and keeps owning its headers.
+        // SAFETY: `message` is a valid librdkafka message. It retains ownership of the returned headers.
         if unsafe { sys::rd_kafka_message_headers(message, &raw mut headers) } != NO_ERROR {
             return None;
         }
@@ -105,6 +108,6 @@ unsafe fn stamp(message: &sys::rd_kafka_message_t) -> Option<Stamp> {
     if bytes.is_null() {
         return None;
     }
-    // SAFETY: the message owns `length` bytes there.
+    // SAFETY: `bytes` is non-null and points to `length` bytes owned by `message`, which outlives the slice.
     Stamp::decode(unsafe { std::slice::from_raw_parts(bytes.cast(), length) })
 }

@@ -1,4 +1,5 @@
-//! Bounded waits for client threads. A call into librdkafka cannot be cancelled, and some calls never return.
+//! Joins client threads with a timeout. The timeout is needed because calls into librdkafka cannot be cancelled, and
+//! some never return.
 
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};

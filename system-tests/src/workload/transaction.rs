@@ -24,10 +24,10 @@ const SEND_OFFSETS_DEADLINE: Duration = Duration::from_secs(15);
 
 /// Adds consumed offsets to the open transaction. After an error, the producer must be replaced.
 ///
-/// librdkafka 2.16 applies no timeout while this call waits for a connection to the group coordinator
-/// (`rdkafka_coord.c` never reads `creq_ts_timeout`). If the cached coordinator has dropped out of the
-/// Metadata response, the client has decommissioned that broker, and waits until some other connection opens
-/// or closes. The call therefore runs on a thread that can be abandoned.
+/// The call runs on a separate thread that can be abandoned, because it can block indefinitely. librdkafka 2.16
+/// applies no timeout while waiting for a connection to the group coordinator (`rdkafka_coord.c` never reads
+/// `creq_ts_timeout`). If the cached coordinator has disappeared from the Metadata response, librdkafka has discarded
+/// that broker, and waits until some other connection opens or closes.
 pub(super) fn send_offsets(
     producer: &Arc<BaseProducer>,
     offsets: TopicPartitionList,
@@ -42,8 +42,9 @@ pub(super) fn send_offsets(
     Ok(result.context("librdkafka's send_offsets_to_transaction ignored its timeout")??)
 }
 
-/// Waits briefly for every delivery report, as a step for [`retry_step`]. The client's own `flush` looks for
-/// them only every 100 ms, which would limit a producer to ten transactions a second.
+/// Waits briefly for all outstanding delivery reports, and is meant to be called repeatedly by [`retry_step`]. A
+/// blocking `flush` call is avoided because it polls only every 100 ms, which would limit a producer to ten
+/// transactions a second.
 pub(super) fn flush<C: ProducerContext>(producer: &BaseProducer<C>) -> Result<(), KafkaError> {
     producer.flush(Duration::ZERO).or_else(|_| {
         producer.poll(FLUSH_INTERVAL);
@@ -69,8 +70,8 @@ pub(super) fn retry_step(
     }
 }
 
-/// Whether the operation can be resumed after `error`. A timed-out `init_transactions` reports the broker's last
-/// error instead of a timeout.
+/// Whether a transactional call can be resumed after `error`. Retriable errors count as well as timeouts, because a
+/// timed-out `init_transactions` reports the broker's last error instead of a timeout.
 fn is_resumable(error: &KafkaError) -> bool {
     error.rdkafka_error_code() == Some(RDKafkaErrorCode::OperationTimedOut)
         || matches!(error, KafkaError::Transaction(error) if error.is_retriable())

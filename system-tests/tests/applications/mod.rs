@@ -1,4 +1,4 @@
-//! The runner as a test bed for a user's application.
+//! Tests using `system-tests` to run a user's application against a cluster with injected faults.
 
 mod full_disk;
 mod planted_bugs;

@@ -1,4 +1,4 @@
-//! The console in a terminal of 80 columns and 24 lines.
+//! Tests the interactive console in an 80 by 24 terminal.
 
 use std::fs;
 use std::process::Command;
@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use super::{RUNNER, run, wait_for_text};
 
-/// A tmux server of the test's own.
+/// A terminal provided by a tmux server that is private to one test.
 struct Terminal(TempDir);
 
 impl Terminal {

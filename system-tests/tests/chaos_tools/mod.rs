@@ -1,4 +1,4 @@
-//! Scenario files, the console, `up` and `--secure`, through the command line.
+//! Command-line tests of scenario files, the interactive console, the `up` subcommand and the `--secure` option.
 
 mod console;
 mod scenario_files;

@@ -22,7 +22,8 @@ fn on_one_node(text: &str) -> anyhow::Result<(Option<i32>, String)> {
     run(directory.path(), &["run", "test.toml"])
 }
 
-/// The output as one line, since failures are wrapped and indented.
+/// Collapses all whitespace in `output` to single spaces, so that assertions can match failure messages that were
+/// wrapped and indented.
 fn unwrapped(output: &str) -> String {
     output.split_whitespace().collect::<Vec<_>>().join(" ")
 }

@@ -49,7 +49,7 @@ fn the_disks_answer_quotafs_and_a_killed_node_can_be_started() -> anyhow::Result
         Operator::new(vec![(1, between("bootstrap.servers=", '\n').context("no address")?.parse()?)]);
     wait::until(TIMEOUT, || Ok(Probe::holds(operator.brokers_known_to(1)? == 1, String::new)))?;
 
-    // Shutdown must work even while a user has a file open on the mount.
+    // Keep a file open on the mount, to check that a busy mount does not prevent shutdown.
     let _open = File::open(disk)?;
     kill_process(Pid::from_child(&runner.0), Signal::INT)?;
     assert!(runner.0.wait()?.success());

@@ -1,4 +1,4 @@
-//! The columns of the matrix: the ways to damage a file.
+//! The ways in which a file can be damaged. The tests apply each one to every kind of file.
 
 const BLOCK_BYTES: usize = 4096;
 

@@ -1,4 +1,4 @@
-//! The rows of the matrix: the kinds of file found on a node's disks.
+//! Lists and classifies the files on a node's disks, so that the tests can damage one file of each kind.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -33,7 +33,8 @@ impl Files {
         }
     }
 
-    /// The segments in `directory`, other than `damaged`, whose bytes are no longer in any file of `later`.
+    /// Returns the segments in `directory` whose contents appear in no file of the `later` snapshot. The deliberately
+    /// `damaged` file is excluded.
     pub(crate) fn destroyed_segments(
         &self,
         directory: &Path,

@@ -1,5 +1,5 @@
-//! A cluster with enough history to have every kind of file, and older versions of them. Node 1 is the one to
-//! damage.
+//! Sets up a cluster for the file damage tests, which always damage node 1. It writes enough data to create every
+//! kind of file, and saves older versions of the files along the way.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -20,15 +20,17 @@ use super::writer::{self, Deliveries, Partition, Records};
 /// The topic with one partition per matrix cell (a combination of file kind and damage).
 pub(crate) const CELLS: &str = "cells";
 pub(crate) const COMPACTED: &str = "compacted";
-/// A topic created after the oldest file copies were taken. Its log start offset is above 0.
+/// A topic that is created after the first snapshots of the node's files are taken, so that the oldest file versions
+/// do not mention it. Its log start offset is above 0.
 pub(crate) const LATE: &str = "late";
-/// Timestamps jump by this much to roll segments, since `segment.bytes` cannot be small.
+/// The topics' `segment.ms`. The fixture rolls a segment by advancing record timestamps by this much, because the
+/// minimum `segment.bytes` is too large to roll by size.
 const SEGMENT_MS: i64 = 600_000;
 
 pub(crate) struct Fixture {
     pub(crate) cluster: Cluster,
-    /// The committed records. An open transaction after them pins the last stable offset, so later writes never
-    /// become visible.
+    /// The committed records that consumers must see. A transaction is left open after them to pin the last stable
+    /// offset, so later writes never become visible.
     pub(crate) expected: Records,
     /// The timestamp of the latest batch.
     pub(crate) timestamp: i64,
@@ -164,7 +166,8 @@ impl Fixture {
         self.cluster.node(1)?.stop(TIMEOUT).map(drop)
     }
 
-    /// Damages a file of the stopped node. Returns false if that does not change it.
+    /// Applies `damage` to a file of the stopped node. Returns false if the file's contents are unchanged as a
+    /// result.
     pub(crate) fn damage(&self, path: &Path, damage: Damage) -> anyhow::Result<bool> {
         let intact = fs::read(path)?;
         let versions = self.history.iter().filter_map(|files| files.0.get(path));

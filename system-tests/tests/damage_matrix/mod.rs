@@ -1,4 +1,5 @@
-//! Every kind of file in a log or metadata directory, damaged in every way, on one node and on one of three.
+//! Tests every kind of damage on every kind of file in a log or metadata directory. Each combination runs on a
+//! single-node cluster and on one node of a three-node cluster.
 //!
 //! A single node must serve every record or report an explicit error. A three-node cluster must lose nothing. See
 //! docs/testing/system-tests.md.

@@ -65,8 +65,9 @@ impl<'a> Reader<'a> {
                 let records = &records[records.len() * sixths / 6..];
                 self.pending.insert(*index, records);
                 let position = match sixths {
-                    // Read from offset 0, except in the `LATE` topic: as in Kafka, its deleted records may
-                    // reappear if its log start offset is lost.
+                    // Start at offset 0, except in the `LATE` topic, which is read from its first expected record.
+                    // That topic's earlier records were deleted, and as in Kafka they may reappear if the log start
+                    // offset is lost.
                     0 if self.topic != LATE => 0,
                     _ if by_time => records[0].timestamp,
                     _ => records[0].offset,

@@ -31,7 +31,8 @@ const ALTER_CONFIGS: i8 = 11;
 const LITERAL: i8 = 3;
 const ALLOW: i8 = 3;
 
-/// User, resource type and the operations allowed on every resource of that type.
+/// The ACLs to create. Each entry gives a user, a resource type and the operations that the user may perform on every
+/// resource of that type.
 const GRANTS: &[(&str, i8, &[i8])] = &[
     (APPLICATION, TOPIC, &[READ, WRITE]),
     (APPLICATION, GROUP, &[READ]),

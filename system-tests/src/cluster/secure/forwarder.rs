@@ -1,7 +1,7 @@
 //! Carries plaintext connections from this machine to a SASL_SSL listener.
 //!
-//! The runner's librdkafka is built without OpenSSL. For each connection, the forwarder opens TLS, logs in with
-//! SASL PLAIN, and then copies bytes unchanged.
+//! The forwarder is needed because the test runner's librdkafka is built without OpenSSL. For each client connection,
+//! it opens a TLS connection, logs in with SASL PLAIN, and then copies bytes unchanged.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -17,13 +17,13 @@ use super::properties::{Properties, add_internal_listener, move_behind_proxy, to
 use super::{Node, proxy_runtime};
 use forwarder::Connector;
 
-/// The super user, as which nodes log in to each other.
+/// The super user that nodes use to authenticate to each other.
 const NODE: &str = "node";
-/// The user of the runner's admin requests.
+/// The user that sends the test runner's admin requests.
 const OPERATOR: &str = "operator";
-/// The user of all other clients.
+/// The user for all non-admin clients, such as producers and consumers.
 const APPLICATION: &str = "application";
-/// A user without ACLs, to check that they are enforced.
+/// A user that has no ACLs. It is used to check that brokers deny unauthorized requests.
 const UNPRIVILEGED: &str = "unprivileged";
 
 const LOGIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";

@@ -11,7 +11,8 @@ use crate::conformance::session::{Client, errors};
 
 /// The coordinators' topics, with one partition each.
 const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
-/// The name of the tool's own replicated topic, group and transactional id.
+/// The topic name, group ID and transactional ID of the dummy writes that the test runner uses to wait for
+/// replication.
 const PROBE: &str = "replication-probe";
 const TIMEOUT_MS: i32 = 30_000;
 
@@ -25,7 +26,8 @@ pub(super) struct Coordinators {
 }
 
 impl Coordinators {
-    /// Creates the internal topics before a broker does, since it would choose their leaders at random.
+    /// Creates the internal topics with a fixed replica assignment. If a broker auto-created them, their leaders
+    /// would be chosen at random.
     pub(super) fn create(leader: SocketAddr, follower: SocketAddr) -> anyhow::Result<Self> {
         let mut client = Client::connect(leader)?;
         for name in INTERNAL_TOPICS.into_iter().chain([PROBE]) {
@@ -78,8 +80,8 @@ pub(super) fn complete_waiting_fetch(client: &mut Client) -> anyhow::Result<()> 
     client.await_metadata()
 }
 
-/// Makes the first of `replicas` the leader of the internal topics, and waits until `client`'s broker has
-/// acted on it.
+/// Makes the first of `replicas` the leader of the internal topics, and waits until the broker that `client` is
+/// connected to has applied the change.
 pub(super) fn elect(client: &mut Client, replicas: [i32; 2]) -> anyhow::Result<()> {
     let topics = INTERNAL_TOPICS.map(|name| json!({"Name": name, "Partitions": [{"Replicas": replicas}]}));
     let reassignment = json!({"TimeoutMs": TIMEOUT_MS, "Topics": topics});

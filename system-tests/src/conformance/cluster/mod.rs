@@ -1,4 +1,5 @@
-//! The cluster of the `cluster` cases: two brokers, and a controller that stays up whatever happens to them.
+//! The cluster used by conformance test cases marked `cluster`. It has two brokers, and a separate controller that
+//! keeps running while the brokers are paused or stopped.
 //!
 //! Broker 1 gets the cases' requests and leads every partition. Broker 2 follows the internal topics, so a
 //! coordinator's write is committed only once broker 2 has fetched it.
@@ -52,8 +53,8 @@ impl TestCluster {
         Ok((Self { process, coordinators, state: State::Running }, broker))
     }
 
-    /// Applies an operation and waits for its full effect. `client` is connected to the leader, and is
-    /// reconnected after a start.
+    /// Applies an operation, such as a pause or a failover, and waits until it has taken effect. `client` must be
+    /// connected to the leader broker, and is reconnected when the brokers restart.
     pub(super) fn apply(&mut self, operation: Operation, client: &mut Client) -> anyhow::Result<()> {
         ensure!(
             (self.state == State::Stopped) == (operation == Operation::Start),
@@ -82,7 +83,7 @@ impl TestCluster {
         self.state == State::Stopped
     }
 
-    /// A broker that exited unexpectedly, with the end of its log.
+    /// If a broker has exited unexpectedly, returns a message that names the broker and quotes the end of its log.
     pub(super) fn death(&self) -> Option<String> {
         self.process.cluster.death()
     }
@@ -100,8 +101,8 @@ impl TestCluster {
         self.coordinators.commit_writes(LEADER)
     }
 
-    /// Moves the coordinators to the follower and back. A paused follower is elected before it resumes, so the
-    /// writes since the pause are truncated.
+    /// Moves the coordinators to the follower and back. If the follower is paused, it is elected leader before it is
+    /// resumed, so that the old leader must truncate everything written since the pause.
     fn fail_over(&mut self, client: &mut Client) -> anyhow::Result<()> {
         coordinators::elect(client, [FOLLOWER, LEADER])?;
         self.continue_follower()?;

@@ -7,7 +7,8 @@ use super::batch_writer::{DEFAULT_TIMESTAMP, FLAGS};
 use super::compression::{CODECS, decompress};
 use super::reader::Reader;
 
-/// Decodes the whole batches of a fetch. Like a consumer, it skips a partial batch at the end.
+/// Decodes the record batches in a Fetch response. A truncated batch at the end is skipped, as a consumer would skip
+/// it.
 pub(super) fn read(bytes: &[u8]) -> Vec<Value> {
     let mut reader = Reader(bytes);
     let mut next = || {

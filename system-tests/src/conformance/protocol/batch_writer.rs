@@ -107,7 +107,7 @@ fn put_zigzag(out: &mut Vec<u8>, value: i64) {
     put_varint(out, (value << 1 ^ value >> 63) as u64);
 }
 
-/// A structure whose field names have been checked.
+/// The fields that a test case gives for a batch or record. The constructor rejects unknown field names.
 struct Fields<'a>(&'a Value);
 
 impl<'a> Fields<'a> {

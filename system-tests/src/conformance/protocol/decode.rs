@@ -16,7 +16,8 @@ pub(crate) fn response(api: &Api, mut version: i16, frame: &[u8]) -> anyhow::Res
     let mut reader = Reader(frame);
     ensure!(reader.int(4)? == i64::from(CORRELATION_ID), "the correlation id is not the request's");
     if api.name == "ApiVersions" {
-        // The header never has tagged fields, and UNSUPPORTED_VERSION is sent as a version 0 response.
+        // ApiVersions is a special case: its response header never has tagged fields, and a response with
+        // UNSUPPORTED_VERSION must be decoded as version 0.
         if reader.0.starts_with(&ResponseError::UnsupportedVersion.code().to_be_bytes()) {
             version = 0;
         }

@@ -28,7 +28,8 @@ pub(crate) fn request(api: &Api, version: i16, fields: &Value) -> anyhow::Result
     Ok(encoder.out)
 }
 
-/// The content of a `bytes` field: text, or `{Message=Name Version=0 Fields={...}}` for an embedded message.
+/// Encodes the value of a `bytes` field. The value is either text, or an embedded message written as
+/// `{Message=Name Version=0 Fields={...}}`.
 fn bytes(value: &Value) -> anyhow::Result<Vec<u8>> {
     let Some(name) = value.get("Message").and_then(Value::as_str) else {
         return Ok(notation::text(value).into_bytes());

@@ -21,7 +21,8 @@ static APIS: LazyLock<Vec<Api>> = LazyLock::new(|| MESSAGES.iter().filter_map(Ap
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Bool,
-    /// A signed integer of this many bytes. A `float64` is carried as its bits.
+    /// A signed integer with the given width in bytes. A `float64` field is also treated as an integer, holding the
+    /// float's raw bits.
     Int(usize),
     Uint16,
     Uuid,

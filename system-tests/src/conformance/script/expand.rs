@@ -56,7 +56,8 @@ impl Expander<'_> {
         let Some(definition) = self.library.find(BlockKind::Define, name) else {
             return Ok(self.choose(Step::parse(words)?));
         };
-        // A parameter may have a default, as in `COUNT=1`. The last one takes all remaining arguments.
+        // Bind the macro's parameters to the arguments. A parameter may have a default, as in `COUNT=1`, and the last
+        // parameter takes all remaining arguments.
         let parameters = notation::words(&definition.arguments);
         let mut bindings = Bindings::new();
         for (index, parameter) in parameters.iter().enumerate() {
@@ -72,7 +73,8 @@ impl Expander<'_> {
         Ok(steps)
     }
 
-    /// Expands `text` into its variants, each with the alternatives that were chosen.
+    /// Expands the `(a|b)` groups in `text`. Returns each resulting text together with the alternatives chosen for
+    /// it.
     pub(super) fn texts(
         &mut self,
         text: &str,

@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use super::Request;
 use crate::conformance::protocol::{Field, Kind, ZERO_UUID};
 
-/// Fields that are never mutated, because another value could affect other sequences or start work that no
-/// later step waits for. The same goes for durations, whose names end in `Ms`. An unknown config operation,
-/// or a null value for one, makes Kafka's controller resign.
+/// Request fields that are never mutated, because a different value could affect concurrent tests or start background
+/// work that no later step waits for. For example, an unknown config operation or a null config value makes Kafka's
+/// controller resign. Durations, whose names end in `Ms`, are not mutated either.
 const FIXED: [&str; 9] = [
     "Host",
     "Port",

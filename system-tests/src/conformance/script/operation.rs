@@ -1,4 +1,4 @@
-//! The steps of a `cluster` case that act on its brokers.
+//! Test steps that pause, resume, fail over, stop or start brokers. They are used by test cases marked `cluster`.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {

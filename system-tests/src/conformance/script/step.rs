@@ -21,7 +21,7 @@ pub(crate) enum Listener {
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub(crate) listener: Listener,
-    /// The loopback address to connect from, by which ACLs can tell clients apart.
+    /// The loopback address to connect from. Tests set it so that host-based ACLs can tell clients apart.
     pub(crate) source: Option<Ipv4Addr>,
     /// The name of a separate connection to send the request on, so that it can stay pending while later steps
     /// run.
@@ -71,7 +71,8 @@ impl Step {
             .collect())
     }
 
-    /// Moves a request to a named connection.
+    /// Makes this step send its request on the connection named `connection`. Steps that send no request are
+    /// unchanged.
     pub(super) fn on(mut self, connection: &str) -> Self {
         if let Action::Send(request) = &mut self.action {
             request.connection = Some(connection.into());
@@ -151,7 +152,8 @@ fn until_keyword<'a>(words: &'a [&'a str]) -> &'a [&'a str] {
     words.split(|word| ["until", "ignore", "->"].contains(word)).next().unwrap_or_default()
 }
 
-/// Parses `*`, `3`, `3+` or `3-5`. A single version need not be one that Kafka supports.
+/// Parses an API version range: `*`, `3`, `3+` or `3-5`. A single version is accepted even if Kafka does not support
+/// it, so that tests can send unsupported versions.
 fn parse_versions(api: &Api, range: &str) -> anyhow::Result<Vec<i16>> {
     let number =
         |text: &str| text.parse::<i16>().with_context(|| format!("v{range} is not v3, v3-5, v3+ or v*"));

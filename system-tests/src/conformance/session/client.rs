@@ -1,4 +1,5 @@
-//! Requests that the tool makes for itself: warming up, waiting for asynchronous effects, cleaning up.
+//! The test runner's housekeeping requests, which warm up the broker, wait for asynchronous effects and clean up.
+//! Their responses are not compared.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -15,8 +16,8 @@ use crate::wait;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A connection for the tool's own requests. To wait for metadata propagation, it changes a config of a private
-/// marker topic and polls until the broker reports the new value.
+/// A connection for the test runner's housekeeping requests. To wait for metadata propagation, it changes a config of
+/// a dedicated topic, `marker_topic`, and polls until the broker reports the new value.
 pub(crate) struct Client {
     address: SocketAddr,
     connection: Connection,
@@ -25,7 +26,8 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Connects without creating the topic that `await_metadata` needs, so that method cannot be used.
+    /// Connects to a broker without creating `marker_topic`. Do not call `await_metadata` on the returned client,
+    /// because it needs that topic.
     pub(crate) fn connect(address: SocketAddr) -> anyhow::Result<Self> {
         let marker_topic = format!("{}marker", Variables::new().prefix);
         Ok(Self { address, connection: Connection::open(address)?, marker_topic, marker: 1 })
@@ -133,7 +135,8 @@ impl Client {
         })
     }
 
-    /// Deletes the topics whose names start with `prefix`, which keeps the broker small over many sequences.
+    /// Deletes the topics whose names start with `prefix`, so that topics do not accumulate on a broker that many
+    /// tests share.
     pub(super) fn delete_topics(&mut self, prefix: &str) -> anyhow::Result<()> {
         let mut names = self.topic_names()?;
         names.retain(|name| notation::text(name).starts_with(prefix));

@@ -22,7 +22,8 @@ const CHANGING_METADATA: [&str; 12] = [
     "UpdateFeatures",
 ];
 
-/// Waits until what a request started is done, so that the next step sees the same state on every run.
+/// Waits until a request's asynchronous effects are complete, so that the next step sees the same broker state on
+/// every run.
 pub(super) fn wait(client: &mut Client, request: &Request, fields: &Value) -> anyhow::Result<()> {
     if CHANGING_METADATA.contains(&request.api.name) && fields.get("ValidateOnly") != Some(&Value::Bool(true))
     {

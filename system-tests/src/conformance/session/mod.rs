@@ -1,4 +1,4 @@
-//! One run of a sequence against one broker.
+//! Runs the steps of one conformance test against one broker.
 
 mod client;
 mod connection;
@@ -29,12 +29,14 @@ pub(super) use variables::{PREDEFINED, Variables};
 const PENDING: &str = "pending";
 /// The JSON key under which the last response is recorded when a request's `until` condition times out.
 pub(super) const UNMET: &str = "Unmet";
-/// How long to wait before recording an asynchronous request as pending, unless a response is expected.
+/// How long to wait for the response to an asynchronous request before recording the request as pending. A longer
+/// timeout applies if Kafka is known to have responded at this step.
 const PENDING_AFTER: Duration = Duration::from_millis(150);
-/// Replaces [`PENDING_AFTER`] on a cluster when the expected outcome is unknown, because Kafka's JVM is cold
-/// after a restart.
+/// How long to wait before recording a request as pending in a cluster test whose expected outcome is unknown. It is
+/// longer than [`PENDING_AFTER`] because these tests restart Kafka, and a cold JVM responds slowly.
 const PENDING_ON_CLUSTER_AFTER: Duration = Duration::from_millis(500);
-/// How long to retry a request, and how long to wait for Plimsoll to respond where Kafka did.
+/// How long to retry a request until its `until` condition is met. Also the timeout for an asynchronous response that
+/// is expected to arrive.
 const UNTIL_TIMEOUT: Duration = Duration::from_secs(20);
 const REPEAT_INTERVAL: Duration = Duration::from_millis(25);
 
@@ -42,7 +44,8 @@ type ConnectionName = (Listener, Option<Ipv4Addr>, Option<String>);
 
 /// Runs the steps, and returns a normalized response or a word such as `closed` for each.
 ///
-/// `expected` holds the other broker's outcomes, if known. They only decide how long to wait for a response.
+/// When running against Plimsoll, `expected` holds Kafka's outcome for each step. It is used only to decide how long
+/// to wait for each response, and may be empty.
 pub(super) fn run(
     broker: &Broker,
     client: &mut Client,
@@ -228,7 +231,8 @@ impl<'a> Session<'a> {
     fn receive_held(&mut self, request: &'a Request, timeout: Duration) -> anyhow::Result<Value> {
         let mut response = self.receive(request, timeout);
         if response == PENDING {
-            // A round trip through the group coordinator makes the wait scale with the broker's load.
+            // Before declaring the request pending, make a round trip through the group coordinator and check again.
+            // This gives a heavily loaded broker more time to respond.
             self.client.call("ListGroups", 4, &json!({"StatesFilter": ["Dead"]}))?;
             response = self.receive(request, REPEAT_INTERVAL);
         }

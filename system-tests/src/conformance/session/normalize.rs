@@ -1,4 +1,4 @@
-//! Removal of everything from a response that two correct brokers may disagree on.
+//! Normalizes responses by removing the details that may differ between two correct brokers.
 
 use serde_json::{Map, Value, json};
 
@@ -21,12 +21,12 @@ const OPAQUE: [&str; 8] = [
     "TotalBytes",
     "UsableBytes",
 ];
-/// Lists whose order has a meaning.
+/// The list fields whose order is significant. They are not sorted before comparison.
 const ORDERED: [&str; 4] = ["Records", "Headers", "Synonyms", "AcquiredRecords"];
 /// Producer IDs at or above this value are hard-coded in test cases. Brokers assign smaller IDs.
 const LITERAL_PRODUCER_IDS: i64 = 1_000_000_000;
 const DAY_MS: u64 = 86_400_000;
-/// The shortest repetition of a character that is written as `x^count`.
+/// A character that is repeated at least this many times is abbreviated as `x^count`.
 const LONG_RUN: usize = 32;
 
 pub(super) struct Normalizer<'a> {
@@ -85,8 +85,8 @@ impl Normalizer<'_> {
     fn is_foreign(&self, element: &Value) -> bool {
         let mut texts = element.as_object().into_iter().flat_map(Map::values).filter_map(Value::as_str);
         if element.is_object() && matches!(self.request.api.name, "ListGroups" | "ListTransactions") {
-            // These APIs also return IDs with no test sequence's prefix, such as the empty ID. Keep only IDs with
-            // our prefix.
+            // `ListGroups` and `ListTransactions` can return IDs that have no test's name prefix, such as the empty
+            // ID. Treat every ID without this test's prefix as belonging to another test.
             return !texts.any(|text| text.starts_with(&self.variables.prefix));
         }
         texts.any(|text| self.variables.is_foreign(text))

@@ -86,7 +86,8 @@ fn selector(field: Field<'_>) -> Result<Selector> {
     selector.ok_or_else(|| field.expected(r#""key", "value", "header:NAME" or "json:FIELD""#))
 }
 
-/// Checks that `selector` extracts distinct IDs from two input records that have the same `{key}`.
+/// Checks that `selector` identifies input records uniquely. It generates two records that have the same value for
+/// the `{key}` placeholder, and fails if `selector` extracts the same ID from both.
 fn check_unique(field: Field<'_>, selector: &Selector, input: &Input) -> Result<()> {
     let topic = &input.topic;
     let id = |number| {

@@ -1,4 +1,4 @@
-//! Typed access to TOML values, with errors that know their position.
+//! Typed access to TOML values. Errors carry the position of the invalid value in the file.
 
 use std::cell::RefCell;
 use std::fmt::Display;
@@ -177,7 +177,7 @@ impl<'a> Field<'a> {
         self.table_named(format!("[{}]", self.key))
     }
 
-    /// The tables written as `[[key]]`.
+    /// Parses this value as a TOML array of tables, written as `[[key]]`.
     pub(super) fn tables(self) -> Result<Vec<Fields<'a>>> {
         let items = self
             .as_list()

@@ -1,7 +1,7 @@
 //! Checks the values of broker and topic properties.
 //!
-//! The runner does not link the broker, so the types come from the configuration reference, which is generated
-//! from the broker's own tables.
+//! The allowed values are parsed from the configuration reference in the docs, because the test runner does not link
+//! the broker's code. That reference is generated from the broker's config definitions.
 
 use std::ops::RangeInclusive;
 
@@ -43,8 +43,9 @@ enum Values {
 }
 
 impl Values {
-    /// Parses a "Values" cell of the configuration reference. Returns `None` (no validation) for free text, and
-    /// for a single allowed value, since Apache Kafka allows others.
+    /// Parses a cell in the "Values" column of the configuration reference. Returns `None`, which disables
+    /// validation, if the cell is free text. Also returns `None` if Plimsoll allows only one value, because the
+    /// scenario may run on Apache Kafka, which allows more.
     fn parse(cell: &'static str) -> Option<Self> {
         let choices = |list: &'static str| list.split(", ").map(|word| word.trim_matches('`')).collect();
         Some(match cell.split(' ').collect::<Vec<_>>().as_slice() {

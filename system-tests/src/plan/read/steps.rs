@@ -89,7 +89,7 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// Reads the name of the action or condition, by which later errors refer to the step.
+    /// Reads the name of the step's action or condition, and uses it to identify the step in later error messages.
     fn kind<'a>(&self, field: Field<'a>) -> Result<&'a str> {
         let name = field.text()?;
         self.table.title.replace(format!("the step `{}`", name.escape_debug()));
@@ -332,7 +332,8 @@ impl Reader<'_, '_> {
         defined(self.table.required("application")?, "[[application]]", names)
     }
 
-    /// Reads a group name. The group's topic must have a producer, or there would be nothing to catch up with.
+    /// Reads the name of the consumer group that a step expects to catch up. Fails if no producer writes to the
+    /// group's topic, because the group would have nothing to read.
     fn group(&self) -> Result<String> {
         let field = self.table.required("group")?;
         let group = defined(

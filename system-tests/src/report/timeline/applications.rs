@@ -1,4 +1,4 @@
-//! The traffic, the lag and the printed output of a user's applications.
+//! Renders the throughput, consumer lag and printed output of user-supplied applications.
 
 use maud::{Markup, html};
 

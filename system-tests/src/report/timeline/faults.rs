@@ -1,4 +1,4 @@
-//! Node outages and faults, each in a row with its name.
+//! Renders node outages and injected faults as labelled rows of the timeline.
 
 use maud::{Markup, html};
 use quotafs::Size;

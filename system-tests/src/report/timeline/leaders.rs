@@ -12,7 +12,8 @@ use crate::report::record::split_partition;
 const NODE_CLASSES: [&str; 5] = ["node1", "node2", "node3", "node4", "node5"];
 /// The number of rows shown by default. The rest are collapsed.
 const ROWS_SHOWN: usize = 16;
-/// The limits on topics, and on partition ranges per topic, in a row label. The tooltip lists everything.
+/// A row's label lists at most `TOPICS_LISTED` topics, and at most `RANGES_LISTED` partition ranges per topic. The
+/// tooltip has the full list.
 const TOPICS_LISTED: usize = 2;
 const RANGES_LISTED: usize = 4;
 

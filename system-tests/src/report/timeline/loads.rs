@@ -8,7 +8,7 @@ use super::axis::round_up;
 use super::shapes::{Key, Point, area, curve, plot};
 use crate::report::record::LoadSeries;
 
-/// The time that the last sample of a series covers.
+/// The duration for which the last sample of a series is drawn, since no later sample marks its end.
 const LAST_SAMPLE_S: f64 = 0.5;
 /// The bottom of the latency scale.
 const LATENCY_MIN_MS: f64 = 1.0;

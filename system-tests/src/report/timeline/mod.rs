@@ -1,4 +1,4 @@
-//! Everything that was recorded of a scenario, in labelled rows on one time axis.
+//! Renders a scenario's steps, faults and measurements as labelled rows that share one time axis.
 
 mod applications;
 mod axis;
@@ -57,7 +57,7 @@ pub(super) fn timeline(record: &ScenarioRecord, recorded: Option<&ScenarioEvents
     }
 }
 
-/// Puts rows under one heading and one legend. Without rows there is no heading.
+/// Renders the rows of `parts` under one heading, with a merged legend. Renders nothing if there are no rows.
 fn combine(title: &str, parts: impl IntoIterator<Item = (Vec<Key>, Markup)>) -> Markup {
     let (keys, rows): (Vec<_>, Vec<_>) = parts.into_iter().unzip();
     html! {

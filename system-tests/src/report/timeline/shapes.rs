@@ -10,7 +10,7 @@ use super::axis::Axis;
 /// The horizontal resolution of a plot. Curves are downsampled to at most two points per column.
 const COLUMNS: f64 = 500.0;
 
-/// A time, and a height from 0 to 1.
+/// A point on a plot: the time in seconds, and the height as a fraction from 0 to 1.
 pub(super) type Point = (f64, f64);
 
 /// A legend entry: a bar's CSS class and its label.
@@ -40,7 +40,8 @@ pub(super) fn lane(label: &Markup, bars: &Markup) -> Markup {
     html! { div.row.lane { div.label { (label) } div.track { (bars) } } }
 }
 
-/// A bar with `text` in it, as far as that fits. Its tooltip has the whole text and the times.
+/// Renders a bar labelled with as much of `text` as fits. The tooltip shows the full text and the start and end
+/// times.
 pub(super) fn bar(axis: Axis, class: &str, from_s: f64, to_s: f64, text: &str) -> Markup {
     let left = axis.percent(from_s);
     let width = (axis.percent(to_s) - left).max(0.0);
@@ -53,7 +54,8 @@ pub(super) fn bar(axis: Axis, class: &str, from_s: f64, to_s: f64, text: &str) -
     }
 }
 
-/// A plot with labels for the top and the bottom of its scale. `shapes` are in percent of its size.
+/// Renders a plot whose vertical scale is labelled with `top` and `bottom`. Coordinates in `shapes` are percentages
+/// of the plot's size.
 pub(super) fn plot(description: &str, top: &str, bottom: &str, shapes: &Markup) -> Markup {
     html! {
         div.plot {
@@ -81,7 +83,8 @@ pub(super) fn area(axis: Axis, points: &[Point]) -> String {
     format!("{}V100H{:.2}Z", curve(axis, points), axis.percent(*first_s))
 }
 
-/// Drops the points that would not show, so that the page of a long run stays small. Peaks remain.
+/// Downsamples a curve to keep the report of a long run small. The lowest and highest point in each plot column are
+/// kept, so that peaks stay visible.
 fn thin_out(axis: Axis, points: &[Point]) -> Vec<Point> {
     let column = |point: &Point| (axis.percent(point.0) / 100.0 * COLUMNS).floor();
     let mut kept: Vec<Point> = Vec::new();

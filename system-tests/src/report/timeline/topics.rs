@@ -24,7 +24,7 @@ pub(super) fn failed(record: &ScenarioRecord) -> Vec<&str> {
     if topics.len() == 1 { topics.into_iter().collect() } else { Vec::new() }
 }
 
-/// The topics whose name, or the name of one of whose partitions, is a word of `line`.
+/// Returns the topics that `line` mentions, either by name (`orders`) or through a partition name (`orders-2`).
 fn named_in<'a>(line: &str, topics: &BTreeSet<&'a str>) -> Vec<&'a str> {
     let is_in_name = |character: char| character.is_ascii_alphanumeric() || "._-".contains(character);
     let mut named = Vec::new();

@@ -1,7 +1,7 @@
 //! A member of a streams group (KIP-1071) whose topology only reads one topic.
 //!
-//! librdkafka lacks this protocol. The member therefore sends its heartbeats and commits itself, and has the
-//! client read the partitions of its active tasks.
+//! librdkafka does not implement the streams group protocol, so the member sends heartbeats and offset commits
+//! directly. It uses librdkafka only to fetch the partitions of its active tasks.
 
 use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
@@ -64,18 +64,20 @@ impl StreamsMember {
 
     pub(super) fn run(mut self) {
         while !self.member.is_stopped() {
-            // After a lost response the member cannot know its tasks, so every error makes it join again.
+            // Rejoin the group after any error, because a lost response may have changed the member's task
+            // assignment.
             if self.commit().and_then(|()| self.heartbeat()).is_err() {
                 self.coordinator = None;
                 self.epoch = JOIN_EPOCH;
-                // Removing an assignment cannot fail.
+                // Ignore the result, because clearing the assignment cannot fail.
                 let _ = self.assign(Vec::new());
             }
             self.read_for(HEARTBEAT_INTERVAL);
         }
         if self.coordinator.is_some() && self.commit().is_ok() {
             self.epoch = LEAVE_EPOCH;
-            // If leaving fails, the session expires instead.
+            // Send a final heartbeat to leave the group. Ignore a failure, because the coordinator then removes the
+            // member when its session expires.
             let _ = self.heartbeat();
         }
         leave(self.consumer);
@@ -128,8 +130,8 @@ impl StreamsMember {
         Ok(self.consumer.assign(&assignment)?)
     }
 
-    /// Fetches a committed offset directly. The client's own lookup, for `Offset::Stored`, can leave a
-    /// partition unread after the coordinator has moved.
+    /// Fetches a committed offset directly from the coordinator. librdkafka's `Offset::Stored` lookup is avoided
+    /// because it can leave a partition unread after the coordinator has moved.
     fn committed(&mut self, partition: i32) -> anyhow::Result<Offset> {
         let topics = json!([{"Name": self.topic, "PartitionIndexes": [partition]}]);
         let response = self.call("OffsetFetch", 7, &json!({"GroupId": self.group, "Topics": topics}))?;

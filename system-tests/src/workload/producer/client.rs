@@ -46,7 +46,8 @@ impl Load {
             .set("topic.metadata.refresh.interval.ms", "2000");
 
         if self.transaction_records.is_some() {
-            // librdkafka requires `message.timeout.ms` to be at most `transaction.timeout.ms`.
+            // Lower `message.timeout.ms` for a transactional producer, because librdkafka requires it to be at most
+            // `transaction.timeout.ms`.
             config
                 .set("linger.ms", "5")
                 .set("message.timeout.ms", "60000")
@@ -57,7 +58,7 @@ impl Load {
             // OUT_OF_ORDER_SEQUENCE_NUMBER, and librdkafka then bumps its epoch and resends the unacknowledged
             // batches of all partitions, including those already written.
             config.set("max.in.flight.requests.per.connection", "1");
-            // Without a longer linger, a rate-limited producer sends one request per record.
+            // Raise `linger.ms`, because a rate-limited producer would otherwise send one request per record.
             config.set("linger.ms", "50");
         }
 
@@ -68,7 +69,7 @@ impl Load {
     }
 }
 
-/// Handles delivery reports. The opaque value is the send time in microseconds.
+/// Handles librdkafka's delivery reports. Each record's opaque (user data) value holds its send time in microseconds.
 pub(super) struct Deliveries(Arc<Shared>);
 
 impl ClientContext for Deliveries {}
@@ -78,7 +79,8 @@ impl ProducerContext for Deliveries {
 
     fn delivery(&self, result: &DeliveryResult<'_>, sent_at_us: usize) {
         let (message, outcome) = match result {
-            // A retried record may be acknowledged without an offset, which the client reports as negative.
+            // Treat a negative offset as unknown. librdkafka reports one when a retried record is acknowledged
+            // without an offset.
             Ok(message) => (
                 message,
                 Outcome::Acknowledged { offset: Some(message.offset()).filter(|offset| *offset >= 0) },

@@ -1,4 +1,4 @@
-//! Producers: each a real client on a thread of its own.
+//! Runs producer workloads. Each producer is a librdkafka client on its own thread.
 
 mod client;
 mod load;
@@ -147,7 +147,7 @@ impl Producers {
         self.shared.sent.lock().last_offsets().clone()
     }
 
-    /// Fails if the producers have stopped because their history is full.
+    /// Fails if the producers have stopped because their history of sent records reached its size limit.
     pub(crate) fn check_limit(&self) -> Result<(), HistoryFull> {
         if self.shared.sent.lock().is_full() { Err(HistoryFull(self.load.topic.clone())) } else { Ok(()) }
     }

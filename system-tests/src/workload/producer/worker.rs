@@ -107,9 +107,10 @@ impl Worker {
         }
     }
 
-    /// Whether the client failed fatally by aborting a transaction whose AddPartitionsToTxn never reached the
-    /// coordinator, which Kafka rejects too. False if a record of the transaction was acknowledged, because the
-    /// error is then a broker bug.
+    /// Whether the producer hit a fatal error because it aborted a transaction before its `AddPartitionsToTxn`
+    /// request reached the coordinator. Apache Kafka also rejects such an abort, so it is not a broker bug. Returns
+    /// false if any record of the transaction was acknowledged, because the coordinator must then have known about
+    /// the transaction.
     fn has_aborted_too_early(&self, transaction: u32) -> bool {
         let is_acknowledged = |sent: Sent| {
             (sent.stamp.id.producer, sent.stamp.transaction) == (self.number, Some(transaction))
@@ -143,7 +144,8 @@ impl Worker {
         }
     }
 
-    /// Retries a transaction step, unless the load is abandoned.
+    /// Retries a transactional call, such as a commit. Gives up early if the producers are told to stop without
+    /// waiting for in-flight records.
     fn retry_step(&self, step: impl FnMut(Timeout) -> Result<(), KafkaError>) -> Result<(), KafkaError> {
         retry_step(|| self.shared.is_abandoned(), step).inspect_err(|error| self.shared.record_error(error))
     }
