@@ -17,7 +17,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! Its [faults](QuotaDir::faults) break it on purpose:
+//! Add [fault rules](QuotaDir::faults) to make operations in the directory fail on purpose:
 //!
 //! ```
 //! use quotafs::QuotaDir;
@@ -32,10 +32,10 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! A [sweep](mod@sweep) runs a workload with a fault at every point.
+//! A [sweep](mod@sweep) runs a workload many times, injecting a fault at a different filesystem call each time.
 //!
-//! From the kernel's request to the disk: [`fuse`](self) → [`fault`] → [`volume`] → [`quota`] → the backing
-//! directory.
+//! A request from the kernel passes through these layers: [`fuse`](self) → [`fault`] → [`volume`] → [`quota`] → the
+//! backing directory.
 
 pub mod cli;
 pub mod control;

@@ -19,8 +19,9 @@ use crate::volume::{CrashError, Volume};
 /// The FUSE subtype: `/proc/mounts` shows the type as `fuse.quotafs`.
 pub(crate) const SUBTYPE: &str = "quotafs";
 
-/// The number of session threads: half of the CPUs, because the callers need the others. The kernel wakes
-/// them in turn, so more make each request slower. Blocking calls run on other threads.
+/// The number of threads that read FUSE requests. Uses half of the CPUs, leaving the rest to the programs that use
+/// the mount. More threads would make each request slower, because the kernel wakes them in rotation. Blocking calls
+/// can be handed to separate worker threads.
 fn threads() -> usize {
     std::thread::available_parallelism().map_or(2, |processors| (processors.get() / 2).clamp(2, 8))
 }
@@ -41,8 +42,8 @@ impl Mount {
         Self::start(volume, faults, path, ended, fusermount().is_some())
     }
 
-    /// Like [`new`](Self::new), for a mount that has a watchdog. It omits `fusermount3`'s auto-unmount, which
-    /// would leave the mount's users blocked when this process dies.
+    /// Like [`new`](Self::new), for a mount that a watchdog process cleans up if this process dies. It does not use
+    /// `fusermount3`'s auto-unmount, which would leave the mount's users blocked in that case.
     pub(crate) fn watched(volume: Volume, faults: Faults, path: &Path) -> io::Result<Self> {
         Self::start(volume, faults, path, channel().0, false)
     }
@@ -102,7 +103,8 @@ impl Mount {
         self.kernel.crash(survives)
     }
 
-    /// Make everything durable. `sync(2)` and `syncfs(2)` do not reach the mount.
+    /// Makes all changes durable. Use this instead of `sync(2)` or `syncfs(2)`, which the kernel does not forward to
+    /// this mount.
     pub fn sync(&self) -> io::Result<()> {
         Ok(self.kernel.sync()?)
     }
@@ -160,7 +162,8 @@ impl Drop for Mount {
 fn config(volume: &Volume, threads: usize, uses_fusermount: bool) -> fuser::Config {
     let mut config = fuser::Config::default();
     let is_root = rustix::process::geteuid().is_root();
-    // A mount made without `fusermount3` has no subtype, so prefix the source with it, as libfuse does.
+    // A mount made without `fusermount3` has no subtype field, so prefix the source name with `quotafs#` instead, as
+    // libfuse does.
     let subtype = if is_root && !uses_fusermount { format!("{SUBTYPE}#") } else { String::new() };
     config.mount_options = vec![
         MountOption::FSName(format!("{subtype}{}", volume.root().display())),
@@ -171,7 +174,7 @@ fn config(volume: &Volume, threads: usize, uses_fusermount: bool) -> fuser::Conf
         config.acl = SessionACL::All;
         config.mount_options.extend([MountOption::Dev, MountOption::Suid]);
         if uses_fusermount {
-            // `fusermount3` unmounts when this process exits, even if it is killed.
+            // Have `fusermount3` unmount the filesystem when this process exits, even if it is killed.
             config.mount_options.push(MountOption::AutoUnmount);
         }
     }

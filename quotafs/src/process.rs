@@ -29,7 +29,7 @@ impl Process {
         Some(Self { id, parent: field(4)?.parse().ok()?, started: field(22)?.parse().ok()? })
     }
 
-    /// This process, its parent, and so on, up to but not including the calling process.
+    /// Iterates over `self` and its ancestors, stopping before the process that runs this code.
     pub(crate) fn ancestry(self) -> impl Iterator<Item = Self> {
         let own = std::process::id();
         let all = std::iter::successors(Some(self), |process| Self::with_id(process.parent));
@@ -48,7 +48,8 @@ impl Process {
     }
 }
 
-/// The fields of `/proc/ID/stat` that follow the name, which can contain anything.
+/// Returns the fields of `/proc/ID/stat` after the process name. The name can contain spaces and parentheses, so the
+/// line is split at the last closing parenthesis.
 fn stat_fields(id: u32) -> Option<String> {
     let stat = std::fs::read(format!("/proc/{id}/stat")).ok()?;
     Some(String::from_utf8_lossy(&stat).rsplit_once(") ")?.1.to_owned())
@@ -65,7 +66,7 @@ pub(crate) fn ids() -> impl Iterator<Item = u32> {
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
-/// The children of a process that has one thread.
+/// Returns the PIDs of a process's children. The process must be single-threaded.
 pub(crate) fn children(id: u32) -> Vec<u32> {
     match std::fs::read_to_string(format!("/proc/{id}/task/{id}/children")) {
         Ok(listed) => listed.split_whitespace().filter_map(|child| child.parse().ok()).collect(),

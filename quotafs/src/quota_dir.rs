@@ -72,13 +72,14 @@ impl Builder {
         self
     }
 
-    /// Refuse an overwrite unless as many blocks are free as it changes, as Btrfs and ZFS do.
+    /// Simulates a copy-on-write filesystem such as Btrfs or ZFS: an overwrite fails unless there is a free block for
+    /// every block that it changes.
     pub fn copy_on_write(mut self) -> Self {
         self.copies_on_write = true;
         self
     }
 
-    /// Set the seed for probabilistic faults. The same calls then get the same faults.
+    /// Sets the seed for probabilistic faults. With the same seed, the same sequence of calls gets the same faults.
     pub fn seed(mut self, seed: u64) -> Self {
         self.seed = seed;
         self
@@ -97,8 +98,8 @@ impl Builder {
         self
     }
 
-    /// Mounts the directory. This forks a watchdog process, so files that are currently memory-mapped stay in
-    /// use until the directory is dropped.
+    /// Mounts the directory. This forks a watchdog process that inherits the caller's memory mappings, so any file
+    /// that is mapped now stays in use until the [`QuotaDir`] is dropped.
     pub fn build(self) -> Result<QuotaDir, Error> {
         self.limits.check()?;
         let failed = |operation| move |source| Error::Io { operation, source };
@@ -119,8 +120,8 @@ impl Builder {
     }
 }
 
-/// A mounted temporary directory with a quota; unmounted and removed on drop. Files that are still open in it
-/// then fail every call.
+/// A mounted temporary directory with a quota. Dropping it unmounts and removes the directory, after which every call
+/// on a file that is still open in it fails.
 #[derive(Debug)]
 pub struct QuotaDir {
     // Fields are dropped in order, and the unmount must precede the directory's removal.
@@ -166,7 +167,8 @@ impl QuotaDir {
         Ok(self.watched.mount.crash(survives)?)
     }
 
-    /// Make everything durable. `sync(2)` and `syncfs(2)` do not reach the mount.
+    /// Makes all changes durable. Use this instead of `sync(2)` or `syncfs(2)`, which the kernel does not forward to
+    /// this mount.
     pub fn sync(&self) -> Result<(), Error> {
         self.watched.mount.sync().map_err(|source| Error::Io { operation: "sync", source })
     }

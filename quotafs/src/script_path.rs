@@ -1,7 +1,8 @@
-//! Lets a command that runs in a mount name its program relative to the caller's directory.
+//! Makes a command's program path absolute, so that a path relative to the user's current directory still works when
+//! the command runs inside the mount.
 //!
-//! Only the program, and the script that follows an interpreter, are changed. Other arguments may name data,
-//! which belongs in the mount.
+//! Only the program path and an interpreter's script argument are rewritten. Other arguments are left alone, because
+//! they may name data files that should resolve inside the mount.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

@@ -19,7 +19,8 @@ use rustix::net::{
     SendFlags, recvmsg, sendmsg,
 };
 
-/// `AUDIT_ARCH_*` of this program. Calls in another ABI have other numbers, and are not seen.
+/// The `AUDIT_ARCH_*` value of this build's architecture. System calls made through another ABI are numbered
+/// differently, so the filter does not intercept them.
 const ARCHITECTURE: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
 const IS_SUPPORTED: bool = cfg!(any(target_arch = "x86_64", target_arch = "aarch64"));
 
@@ -81,7 +82,7 @@ fn send_listener(socket: &UnixStream) -> io::Result<()> {
         control.push(SendAncillaryMessage::ScmRights(descriptor.as_slice()));
     }
     sendmsg(socket, &[IoSlice::new(&[0])], &mut control, SendFlags::NOSIGNAL)?;
-    // Wait until the parent has updated `is_unseen`.
+    // Before running the command, wait until the parent has recorded whether the filter was installed.
     rustix::io::retry_on_intr(|| rustix::io::read(socket, &mut [0]))?;
     Ok(())
 }
@@ -110,7 +111,7 @@ fn install_filter() -> Option<OwnedFd> {
         rustix::thread::set_no_new_privs(true).ok()?;
         listener = install();
     }
-    // SAFETY: the call has returned a new descriptor.
+    // SAFETY: a non-negative result of `seccomp(2)` is a new descriptor that nothing else owns.
     (listener >= 0).then(|| unsafe { OwnedFd::from_raw_fd(listener as i32) })
 }
 
@@ -140,9 +141,10 @@ fn serve(listener: &OwnedFd, device: (u32, u32), on_sync: impl Fn(u32)) {
             _ => return,
         }
 
-        // SAFETY: the structure has only integers, and the kernel wants them zero.
+        // SAFETY: `seccomp_notif` contains only integers, so all zeros is a valid value. The kernel requires it to be
+        // zeroed.
         let mut call: libc::seccomp_notif = unsafe { std::mem::zeroed() };
-        // SAFETY: the request writes one such structure.
+        // SAFETY: the ioctl writes one `seccomp_notif`, and `call` has that type.
         if unsafe { libc::ioctl(listener.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_RECV, &raw mut call) } != 0 {
             // The calling process was killed, so there is no notification to answer.
             continue;
@@ -156,7 +158,8 @@ fn serve(listener: &OwnedFd, device: (u32, u32), on_sync: impl Fn(u32)) {
         }
         let flags = if is_ours { 0 } else { libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32 };
         let mut response = libc::seccomp_notif_resp { id: call.id, val: 0, error: 0, flags };
-        // SAFETY: the request reads one such structure. It fails if the caller has been killed.
+        // SAFETY: the ioctl reads one `seccomp_notif_resp`, and `response` has that type. The result is ignored,
+        // because the ioctl fails harmlessly if the intercepted process has been killed.
         unsafe { libc::ioctl(listener.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SEND, &raw mut response) };
     }
 }

@@ -105,7 +105,7 @@ pub(crate) trait Observer: fmt::Debug + Send + Sync {
         Vec::new()
     }
 
-    /// Called before the caller gets its result.
+    /// Called when the operation has completed, before the result is sent to the program that requested it.
     fn after(&self, operation: Traced);
 }
 
@@ -182,7 +182,7 @@ pub struct Trace {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// The number of operations so far, and those that were not read yet.
+    /// The total number of operations traced so far, and the queue of operations that have not been read yet.
     operations: Mutex<(u64, VecDeque<Traced>)>,
     more: Condvar,
 }

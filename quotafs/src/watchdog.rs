@@ -75,7 +75,7 @@ impl Watchdog {
 
 impl Drop for Watchdog {
     fn drop(&mut self) {
-        // These fail only if the watchdog has already exited.
+        // Ignore errors: `kill` and `wait` fail only if the watchdog has already exited.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
@@ -95,7 +95,8 @@ fn command(path: &Path, connection: Connection) -> Command {
     // Use a separate process group, so that a signal to the FUSE server's group does not kill the watchdog.
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
     let watch = move || {
-        // This also closes the pipe on which `spawn` waits for the `exec`, so `spawn` returns.
+        // Close the inherited descriptors. They include the pipe on which the parent's `spawn` waits for the `exec`,
+        // so this lets `spawn` return.
         close_descriptors(0)?;
         while rustix::io::read(rustix::stdio::stdin(), &mut [0; 1]) == Err(Errno::INTR) {}
         if connection.end() {
@@ -105,7 +106,7 @@ fn command(path: &Path, connection: Connection) -> Command {
         }
         Ok(())
     };
-    // SAFETY: it makes system calls alone, and neither allocates nor takes a lock.
+    // SAFETY: the `watch` closure only makes system calls. It does not allocate or take locks.
     unsafe { command.pre_exec(watch) };
     command
 }

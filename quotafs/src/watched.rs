@@ -1,4 +1,4 @@
-//! A mount that is unmounted when its process exits, even if that is killed.
+//! A mount that is unmounted when the process that serves it exits or is killed.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,15 +11,16 @@ use crate::mount::{Mount, detach};
 use crate::volume::Volume;
 use crate::watchdog::{Connection, Watchdog};
 
-/// The variable that tells a command where its disk is.
+/// The environment variable that passes the mounted directory's path to a child command.
 pub(crate) const DIRECTORY_VARIABLE: &str = "QUOTAFS_DIR";
-/// The variable that tells a command where the disk's control socket is.
+/// The environment variable that passes the path of the mount's control socket to a child command.
 pub(crate) const SOCKET_VARIABLE: &str = "QUOTAFS_CONTROL";
 
-/// A mount with a watchdog. After the drop, files that are still open in it fail every call.
+/// A mount with a watchdog process that unmounts it if this process dies. Once this value is dropped, every call on a
+/// file that is still open in the mount fails.
 #[derive(Debug)]
 pub(crate) struct Watched {
-    // Fields are dropped in this order.
+    // Fields are dropped in declaration order: the control server stops first, and the watchdog outlives the mount.
     control: Option<(Server, PathBuf)>,
     pub(crate) mount: Mount,
     connection: Connection,
@@ -34,7 +35,7 @@ impl Watched {
         Ok(Self { control: None, mount, connection, _watchdog: watchdog })
     }
 
-    /// Serve the control socket, except for requests to unmount.
+    /// Starts serving control requests on `socket`. Clients cannot use it to unmount the filesystem.
     pub(crate) fn listen(&mut self, socket: PathBuf) -> io::Result<()> {
         self.control = Some((Server::start(&socket, &self.mount, channel().0)?, socket));
         Ok(())

@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use quotafs::{MIB, QuotaDir};
 
-/// Enables all features that need no remount or other OS. The users exist on every Linux system.
+/// The pjdfstest configuration. It enables every feature that works on Linux without a remount, and names test users
+/// that exist on every Linux system.
 const PJDFSTEST: &str = r#"
 [features]
 posix_fallocate = {}
@@ -20,7 +21,7 @@ naptime = 0.01
 entries = [["nobody", "nogroup"], ["daemon", "daemon"]]
 "#;
 
-/// Every operation that fsx has, on one file.
+/// An fsx configuration that runs every supported operation on one file.
 const FSX_ALL: &str = "flen = 1048576
 [weights]
 close_open = 1.0
@@ -39,7 +40,7 @@ posix_fadvise = 1.0
 copy_file_range = 5.0
 ";
 
-/// The operations that need no new space in a fully allocated file.
+/// An fsx configuration with only the operations that need no new space in a fully allocated file.
 const FSX_OVERWRITE: &str = "flen = 1048576
 blockmode = true
 [weights]

@@ -1,4 +1,4 @@
-//! A disk on which an overwrite needs space.
+//! Tests the copy-on-write mode, in which overwriting data requires free space.
 
 use std::fs::File;
 use std::io::ErrorKind;

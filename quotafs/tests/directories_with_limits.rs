@@ -1,4 +1,4 @@
-//! Directories in a mount have quotas of their own, each like a disk.
+//! Tests per-directory quotas, which make a directory in a mount behave like a separate disk.
 
 use std::path::Path;
 

@@ -95,7 +95,7 @@ fn step(links: bool) -> impl Strategy<Value = Step> {
     ]
 }
 
-/// A filesystem with some open files.
+/// One of the two filesystems being compared (quotafs or tmpfs), with the files that the test has open on it.
 struct Side<'a> {
     root: &'a Path,
     directory: OwnedFd,
@@ -210,7 +210,7 @@ impl<'a> Side<'a> {
         self.slots.iter().flatten().any(|file| fstat(file).unwrap().st_nlink == 0)
     }
 
-    /// The figures of `df`.
+    /// The block and inode counts from `statvfs`, as `df` reports them.
     fn space(&self) -> [u64; 5] {
         let space = statvfs(self.root).unwrap();
         [space.f_blocks, space.f_bfree, space.f_bavail, space.f_files, space.f_ffree]
@@ -278,7 +278,7 @@ impl Drop for Tmpfs {
     }
 }
 
-/// Both filesystems, reused across test cases.
+/// The quotafs mount and the tmpfs that it is compared with. Both are reused across test cases.
 struct Pair {
     disk: QuotaDir,
     tmpfs: Tmpfs,

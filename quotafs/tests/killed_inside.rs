@@ -10,7 +10,7 @@ use quotafs::QuotaDir;
 use quotafs::fault::{Effect, Operation, Rule};
 
 const DEADLINE: Duration = Duration::from_secs(60);
-/// Set in the re-executed test process: the directory in which to mount and hang.
+/// The environment variable that tells a re-executed test process where to create its mount.
 const DIRECTORY_VARIABLE: &str = "QUOTAFS_TEST_STUCK_IN";
 
 #[test]

@@ -63,7 +63,8 @@ fn a_database_sees_a_failed_sync() {
 /// Opens a SQLite database in WAL mode with the given `synchronous` setting, and creates the test table.
 fn sqlite(disk: &QuotaDir, synchronous: &str) -> rusqlite::Result<Connection> {
     let connection = Connection::open(disk.path().join("sqlite"))?;
-    // Without exclusive locking SQLite maps a file, and accessing that after the crash would kill the test.
+    // Use exclusive locking. Otherwise SQLite memory-maps its WAL index, and accessing that mapping after the
+    // simulated crash would kill the test process.
     connection.pragma_update(None, "locking_mode", "exclusive")?;
     connection.pragma_update(None, "journal_mode", "wal")?;
     connection.pragma_update(None, "synchronous", synchronous)?;

@@ -1,4 +1,4 @@
-//! A process that has no descriptor left.
+//! Tests how quotafs behaves when its process runs out of file descriptors.
 
 #![allow(clippy::panic, clippy::unwrap_used, reason = "a test that fails may panic")]
 

@@ -1,4 +1,4 @@
-//! Concurrent writers at a changing quota never exceed it and lose no data.
+//! Tests that concurrent writers never exceed the quota or lose data while the quota is being changed.
 
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -31,7 +31,7 @@ fn write(disk: &QuotaDir, writer: u64) -> u64 {
 #[test]
 fn the_quota_is_never_exceeded_and_nothing_is_lost() {
     let disk = QuotaDir::builder().quota(256 * KIB).build().unwrap();
-    // The limit only rises, so reading it after the usage gives an upper bound for that usage.
+    // The test only ever raises the limit, so a usage sample must not exceed the limit that is read after it.
     let (limit, done) = (AtomicU64::new(256 * KIB), AtomicBool::new(false));
     let lengths: Vec<u64> = std::thread::scope(|threads| {
         threads.spawn(|| {

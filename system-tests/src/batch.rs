@@ -1,4 +1,4 @@
-//! Record batches as they travel in requests and responses.
+//! Parses record batches in Kafka's wire format.
 
 use std::borrow::Cow;
 
@@ -6,9 +6,10 @@ use anyhow::{Context as _, ensure};
 
 use crate::conformance::protocol::{CODECS, Reader, decompress};
 
-/// The base offset and the length field. The batch's length excludes both.
+/// The combined size of a batch's base offset and length fields. The value of the length field does not include these
+/// bytes.
 const PREFIX_BYTES: usize = 12;
-/// Everything before the first record.
+/// The size of the record batch header.
 pub(crate) const HEADER_BYTES: usize = 61;
 
 const CODEC_MASK: i64 = 0x07;

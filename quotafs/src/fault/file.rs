@@ -22,7 +22,7 @@ struct File {
     fault: Vec<Spanned<Rule>>,
 }
 
-/// A file of rules that cannot be used.
+/// An error in loading a file of fault rules.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
     /// The file cannot be read.
@@ -38,7 +38,7 @@ pub enum FileError {
     Syntax {
         /// The file.
         path: PathBuf,
-        /// The line, what was found and what is allowed.
+        /// The parser's error, which gives the line, the rejected value and the allowed values.
         reason: toml::de::Error,
     },
     /// A rule in the file is invalid.

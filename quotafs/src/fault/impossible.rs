@@ -1,4 +1,4 @@
-//! Finds rules that no call can hit.
+//! Detects fault rules that can never fire, because no filesystem call can meet their conditions.
 
 use super::{Kind, Only, Operation, Rule};
 

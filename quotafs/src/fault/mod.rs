@@ -60,11 +60,11 @@ pub use crate::deprecated::Pretence;
 pub struct RuleStatus {
     /// The rule.
     pub rule: Rule,
-    /// The number of hits.
+    /// The number of times that the rule has fired.
     pub hits: u64,
 }
 
-/// The faults of a mount.
+/// The fault rules installed on a mount. Clones share the same rules.
 #[derive(Debug, Clone, Default)]
 pub struct Faults {
     shared: Arc<Shared>,
@@ -73,13 +73,14 @@ pub struct Faults {
 #[derive(Default)]
 struct Shared {
     seed: u64,
-    /// Whether durability tracking is on.
+    /// Whether the volume tracks which changes are durable. Effects such as a power loss require this.
     has_record: bool,
     rules: RwLock<Rules>,
     in_force: AtomicBool,
     /// Whether a rule in effect has caused a power loss.
     has_outage: AtomicBool,
-    /// Whether a power loss hits every process.
+    /// Whether a simulated power loss rejects writes from every process, rather than only from the program that was
+    /// using the mount.
     stays_off: AtomicBool,
     events: Arc<Events>,
     /// Serializes rule changes. Calls keep using the old rules until the new set is built.
@@ -129,8 +130,8 @@ impl Faults {
         })
     }
 
-    /// Replace all rules, or none if one is invalid. An unchanged rule keeps its call count and its blocked
-    /// calls.
+    /// Replaces all rules. If any new rule is invalid, the old rules stay in effect. A rule that is in both sets
+    /// keeps its call count, and the calls that it blocks stay blocked.
     pub fn replace(&self, rules: Vec<Rule>) -> Result<(), RuleError> {
         let before = self.shared.rules.read().all.clone();
         let same = |rule: &Rule| before.iter().find(|active| active.rule == *rule).cloned();
@@ -139,7 +140,7 @@ impl Faults {
         self.change(|all| *all = active)
     }
 
-    /// Remove a rule; calls that hang on it resume. False if there is none of this name.
+    /// Removes a rule and resumes the calls that it was blocking. Returns false if no rule has this name.
     pub fn remove(&self, name: &str) -> bool {
         let is_there = self.shared.rules.read().all.iter().any(|active| active.rule.name == name);
         // `change` cannot fail here, because the remaining rules are already validated.
@@ -149,7 +150,7 @@ impl Faults {
     /// Removes all rules.
     pub fn clear(&self) {
         if self.in_force() {
-            // An empty rule set is always valid.
+            // `change` cannot fail here, because an empty rule set is always valid.
             let _ = self.change(Vec::clear);
         }
     }
@@ -180,7 +181,8 @@ impl Faults {
         let gone = before.all.iter().filter(|active| !all.iter().any(|other| Arc::ptr_eq(active, other)));
         gone.for_each(|active| active.release());
         drop(changing);
-        // Read the state under the listener's lock, so that the last notification is current.
+        // Evaluate `needs_stale_data` while holding the callback's lock, so that after concurrent rule changes the
+        // last callback gets the latest value.
         if let Some(changed) = &*self.shared.changed.lock() {
             changed(self.needs_stale_data());
         }
@@ -193,7 +195,8 @@ impl Faults {
         rules.all.iter().map(|active| RuleStatus { rule: active.rule.clone(), hits: active.hits() }).collect()
     }
 
-    /// The events after number `last`, waiting up to `timeout` for one. Only recent events are retained.
+    /// Returns the fault events with a sequence number above `last`, waiting up to `timeout` if there are none yet.
+    /// Only recent events are retained.
     pub fn events_after(&self, last: u64, timeout: Duration) -> Vec<Event> {
         self.shared.events.after(last, timeout)
     }
@@ -209,7 +212,7 @@ impl Faults {
         self.shared.in_force.load(Ordering::Acquire)
     }
 
-    /// The faults for a call, and the caching allowed for its path.
+    /// Decides which faults to inject into a call, and what the kernel may cache for the call's path.
     pub fn plan(&self, call: &Call, subject: &dyn Subject) -> (Option<Plan>, Caching) {
         if !self.in_force() {
             return (None, Caching::Everything);
@@ -275,7 +278,8 @@ impl Faults {
         self.shared.has_outage.load(Ordering::Acquire)
     }
 
-    /// Whether a call would change or sync the disk for a process that a simulated power loss has hit.
+    /// Whether the call must fail because it would modify or sync the disk, and its process is affected by a
+    /// simulated power loss.
     pub(crate) fn has_no_power(&self, call: &Call) -> bool {
         let covers =
             |active: &Arc<Active>| active.outages.lock().iter().any(|outage| outage.covers(call.thread));

@@ -1,4 +1,4 @@
-//! The operations that a rule can address.
+//! The filesystem operations that a fault rule can match.
 
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -28,7 +28,7 @@ operations! {
     Removexattr
 }
 
-/// Names for several operations at once.
+/// Named groups of operations. A rule can give a group's name instead of listing its members.
 const GROUPS: [(&str, &[Operation]); 4] = {
     use Operation::*;
     [
@@ -58,7 +58,7 @@ const GROUPS: [(&str, &[Operation]); 4] = {
     ]
 };
 
-/// System calls that reach the filesystem under another name.
+/// System call names that a rule can use in place of the FUSE operation that they cause, such as `close` for `flush`.
 const ALIASES: [(Operation, &[&str]); 14] = {
     use Operation::*;
     [

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use crate::process::{self, Process};
 
-/// The processes that a power loss has hit.
+/// The processes that may no longer modify the disk after a simulated power loss.
 #[derive(Debug)]
 pub(super) enum Outage {
     Everyone,

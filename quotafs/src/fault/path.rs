@@ -1,4 +1,4 @@
-//! Turns a rule's path, as people type it, into globs over paths in the mount.
+//! Converts the user-supplied path of a fault rule into globs relative to the root of the mount.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +7,8 @@ pub(crate) fn is_pattern(component: &str) -> bool {
     component.contains(['*', '?', '[', '{', '\\'])
 }
 
-/// The globs for `path`, where `roots` are the mount's absolute paths. Empty if it escapes the mount.
+/// Converts a rule's `path` into globs. `roots` are the absolute paths at which the mount can be reached. Returns no
+/// globs if `path` leads outside the mount.
 pub(super) fn globs(path: &str, roots: &[PathBuf]) -> Vec<String> {
     if path.is_empty() {
         return vec![String::new()];
@@ -19,7 +20,7 @@ pub(super) fn globs(path: &str, roots: &[PathBuf]) -> Vec<String> {
         let glob = components.join("/");
         match components.last() {
             None => globs.push("**".to_owned()),
-            // A directory stands for everything in it.
+            // The path may name a directory, so match everything below it as well.
             Some(last) if !is_pattern(last) || path.ends_with('/') => {
                 globs.extend([format!("{glob}/**"), glob])
             }

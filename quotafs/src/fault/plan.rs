@@ -18,7 +18,7 @@ const SECTOR_BYTES: usize = 512;
 pub struct Call {
     /// The operation.
     pub operation: Operation,
-    /// The first byte, where the operation has a range.
+    /// The file offset of the first byte accessed, if the operation has a byte range.
     pub offset: u64,
     /// The length of the range.
     pub length: u64,
@@ -31,7 +31,8 @@ pub struct Call {
 /// The caching that the kernel is allowed for a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Caching {
-    /// Data, entries and attributes. This is safe because all changes go through the kernel.
+    /// The kernel may cache data, directory entries and attributes. This is safe because all changes go through the
+    /// kernel.
     Everything,
     /// Data only. Lookups and `stat` must reach the filesystem, so that rules can match them.
     Data,
@@ -105,7 +106,8 @@ impl Plan {
         hits.into_iter().try_for_each(|(active, hit)| {
             active.record(&self.call, &self.path);
             if let Effect::PowerLoss(survives) = active.rule.effect {
-                // The first power loss wins.
+                // If several rules trigger a power loss on this call, keep the first one's settings and ignore the
+                // rest.
                 let _ = self.power_loss.set(survives);
             }
             active.act(&self.call, *hit)
@@ -221,7 +223,7 @@ fn revert_unwritten(data: &mut [u8], old: &[u8], is_written: impl Fn(usize) -> b
 fn corrupt(data: &mut [u8], corruption: Corruption, seed: u64) {
     match corruption {
         Corruption::Zeros => data.fill(0),
-        // The caller has already substituted the stale data.
+        // Nothing to do: the caller has already substituted the stale data.
         Corruption::Stale => {}
         Corruption::Random => {
             for (number, bytes) in data.chunks_mut(8).enumerate() {

@@ -3,7 +3,8 @@
 //! Each draw is a pure function of the seed and an index, so a rule's draws depend neither on other rules nor
 //! on thread scheduling.
 
-/// The `number`th draw: SplitMix64 (Steele, Lea and Flood, 2014).
+/// Returns the random number at index `number` of the sequence for `seed`, using SplitMix64 (Steele, Lea and Flood,
+/// 2014).
 pub(crate) fn draw(seed: u64, number: u64) -> u64 {
     let mut bits = seed.wrapping_add(number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
     bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -11,7 +12,7 @@ pub(crate) fn draw(seed: u64, number: u64) -> u64 {
     bits ^ (bits >> 31)
 }
 
-/// The `number`th draw as a number from 0 to just below 1.
+/// Like [`draw`], but scales the random number to the range `0.0..1.0`.
 pub(crate) fn fraction(seed: u64, number: u64) -> f64 {
     (draw(seed, number) >> 11) as f64 / (1_u64 << 53) as f64
 }

@@ -34,10 +34,10 @@ pub struct Rule {
     pub path: String,
     /// The effect.
     pub effect: Effect,
-    /// Before or after the operation.
+    /// Whether the effect is injected before or after the operation runs.
     #[serde(default)]
     pub when: When,
-    /// Further conditions.
+    /// Additional conditions that a call must meet for the rule to fire.
     #[serde(default)]
     pub only: Only,
 }
@@ -134,7 +134,8 @@ impl Rule {
         self
     }
 
-    /// Validates a rule from a fault file or the control socket, where `probability = 0` turns a rule off.
+    /// Validates a rule from a fault file or the control socket. A rule that can never fire is rejected, unless it
+    /// was turned off on purpose with `probability = 0`.
     pub(crate) fn check_to_load(&self) -> Result<(), RuleError> {
         if self.is_turned_off() { self.check() } else { self.check_can_fire() }
     }

@@ -1,4 +1,4 @@
-//! The rules in effect, by path.
+//! The set of installed fault rules, with lookup by path.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -33,7 +33,8 @@ pub(super) struct Rules {
     pub(super) needs_stale_data: bool,
 }
 
-/// Caches the rules that match each path, because matching a thousand globs can cost more than the call.
+/// Caches the rules that match each path, because matching a thousand globs can take longer than serving the
+/// filesystem call itself.
 #[derive(Debug)]
 struct PathCache(Cache<OsString, Arc<[usize]>>);
 

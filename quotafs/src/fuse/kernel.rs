@@ -63,7 +63,7 @@ impl Kernel {
             let invalidate = move || {
                 let next = || left_to_do.lock().next();
                 std::iter::from_fn(next).for_each(|inode| kernel.invalidate(inode));
-                // The caller may have stopped waiting.
+                // Ignore a send error, which only means that the caller has stopped waiting.
                 let _ = done.send(());
             };
             if let Err(error) =
@@ -97,7 +97,7 @@ impl Kernel {
         Ok(())
     }
 
-    /// Make everything durable, including the pages that were changed through mappings.
+    /// Makes all changes durable, including those made through memory mappings.
     pub(crate) fn sync(&self) -> rustix::io::Result<()> {
         // Invalidate first, which makes the kernel write back its dirty pages.
         self.invalidate_all();
@@ -127,7 +127,7 @@ impl Kernel {
         if let Some(notifier) = self.notifier.get().filter(|_| !bytes.is_empty()) {
             let offset = bytes.start.cast_signed();
             let length = (bytes.end - bytes.start).cast_signed();
-            // ENOENT means that the kernel has already evicted the inode.
+            // Ignore errors: `ENOENT` means that the kernel has already evicted the inode.
             let _ = notifier.inval_inode(INodeNo(inode.0), offset, length);
         }
     }
@@ -135,7 +135,7 @@ impl Kernel {
     /// Invalidates an inode's cached data and attributes.
     pub(crate) fn invalidate(&self, inode: InodeId) {
         if let Some(notifier) = self.notifier.get() {
-            // ENOENT means that the kernel has already evicted the inode.
+            // Ignore errors: `ENOENT` means that the kernel has already evicted the inode.
             let _ = notifier.inval_inode(INodeNo(inode.0), 0, 0);
         }
     }

@@ -35,11 +35,11 @@ const WRITE_BYTES_MAX: u32 = 1 << 20;
 /// The maximum number of pending background requests: readahead and asynchronous I/O.
 const BACKGROUND_MAX: u16 = 64;
 
-/// The FUSE capabilities to request, where the kernel has them.
+/// The FUSE capabilities to request if the kernel supports them.
 ///
-/// Deliberately omitted: the writeback cache, with which `write(2)` succeeds before the quota is checked;
-/// lock forwarding, because the kernel's local locks suffice for a single mount; and `FUSE_ATOMIC_O_TRUNC`,
-/// which truncates a file before the kernel has finished checking that this is allowed.
+/// Three capabilities are omitted on purpose. The writeback cache would let `write(2)` succeed before the quota is
+/// checked. Lock forwarding is unnecessary, because the kernel's local locks suffice for a single mount.
+/// `FUSE_ATOMIC_O_TRUNC` truncates a file before the kernel has finished checking that this is allowed.
 const CAPABILITIES: [InitFlags; 9] = [
     InitFlags::FUSE_ASYNC_DIO,
     InitFlags::FUSE_CACHE_SYMLINKS,
@@ -66,7 +66,7 @@ pub(crate) struct Server {
     maps_uncached_files: bool,
 }
 
-/// A call with its faults and observers.
+/// A call that is ready to be served, with the faults to inject and the observers (such as traces) to notify.
 struct Planned {
     call: Call,
     /// The target inode.
@@ -141,7 +141,7 @@ impl fault::Subject for CallTarget<'_> {
 }
 
 impl Server {
-    /// Creates a server for `threads` session threads.
+    /// Creates a server. `threads` is the number of threads that read requests from the FUSE device.
     pub(crate) fn new(
         faults: Faults,
         kernel: Kernel,
@@ -193,7 +193,8 @@ impl Server {
         let subjects = subject.into();
         let names = [Some(subjects.0), subjects.1].into_iter().flatten();
         let names = names.filter_map(|(id, name)| Some((id, name?.to_owned())));
-        // Only faults need the names, so skip the allocation otherwise.
+        // Collect the entry names only if a fault rule is installed. Nothing else uses them, so this saves an
+        // allocation.
         let names: Vec<_> = if self.faults.in_force() { names.collect() } else { Vec::new() };
         self.serve_with_plan(call, subjects, reply, move |volume, _, plan| {
             let done = operation(volume)?;
@@ -256,8 +257,8 @@ impl Server {
         planned
     }
 
-    /// Serves a request inline, or on a worker thread if its faults require one or it would block the last
-    /// session thread.
+    /// Serves a request on the current thread if possible. Hands it to a worker thread if its faults require that, or
+    /// if blocking here would leave no thread to read FUSE requests.
     fn dispatch<T, R: SendReply<T>>(
         &self,
         may_block: bool,
@@ -330,8 +331,8 @@ fn ranged(operation: Operation, request: &Request, offset: u64, length: u64) -> 
     Call { operation, offset, length, thread: request.pid(), changes: operation.changes() }
 }
 
-/// Whether the caller may use the reserved blocks. Kernel writeback may, because its data was already
-/// accepted.
+/// Whether the caller may use the blocks reserved for root. Kernel writeback counts as privileged, because the data
+/// that it writes has already been accepted from the application.
 fn is_privileged(request: &Request) -> bool {
     request.uid().is_none_or(|uid| uid == 0)
 }

@@ -28,11 +28,11 @@ fn open_flags(access: OpenAccMode, caching: Caching) -> FopenFlags {
     }
 }
 
-/// A reply that takes a `T` or an error.
+/// A FUSE reply that can send either a `T` or an error to the kernel.
 pub(super) trait SendReply<T>: Send + 'static {
     fn send_reply(self, result: Result<T>, caching: Caching);
 
-    /// The number of bytes that a result transfers.
+    /// The number of bytes read or written, if the result is from an operation that transfers data.
     fn bytes(_result: &T) -> Option<u64> {
         None
     }
@@ -148,7 +148,8 @@ impl SendReply<usize> for ReplyWrite {
     }
 }
 
-/// An extended attribute's value or a name list, with the caller's buffer size. Size 0 queries the length.
+/// Replies with an extended attribute's value or a list of attribute names. The `u32` is the size of the caller's
+/// buffer. If it is 0, only the length is sent.
 impl SendReply<(Vec<u8>, u32)> for ReplyXattr {
     fn send_reply(self, result: Result<(Vec<u8>, u32)>, _: Caching) {
         match result {

@@ -48,7 +48,7 @@ impl Filesystem for Server {
     }
 
     fn destroy(&mut self) {
-        // The receiver may have been dropped.
+        // Ignore a send error, which only means that nobody is waiting for the unmount.
         let _ = self.ended.send(());
     }
 

@@ -1,8 +1,8 @@
 //! Finds out which part of a file a sync request is for.
 //!
-//! FUSE's request has no range. The kernel also sends it for `msync(2)`, and after a synchronous write
-//! through the page cache, and neither promises anything for the rest of the file. The caller's system call
-//! tells them apart.
+//! A FUSE fsync request carries no byte range. Besides `fsync(2)`, the kernel sends it for `msync(2)` and after a
+//! synchronous write through the page cache, and those two make only part of the file durable. We tell the cases
+//! apart by reading the caller's current system call from `/proc`.
 
 use std::ops::Range;
 

@@ -1,9 +1,9 @@
 //! Chooses the session thread that reads the next request.
 //!
-//! Waking a thread that sleeps in `read(2)` takes longer than serving most requests, so a thread busy-polls
-//! briefly after each one. The kernel would still wake a sleeping reader, so the other threads park while one
-//! is enough. The pattern is Leader/Followers (Schmidt et al., Pattern Languages of Program Design 4, 2000),
-//! with polling as in `SO_BUSY_POLL` and KVM's `halt_poll_ns`.
+//! Waking a thread that sleeps in `read(2)` takes longer than serving most requests, so a thread busy-polls briefly
+//! after each request. The kernel would still wake any other thread that sleeps in `read(2)`, so the remaining
+//! threads park as long as a single thread can keep up. The pattern is Leader/Followers (Schmidt et al., Pattern
+//! Languages of Program Design 4, 2000), with polling as in `SO_BUSY_POLL` and KVM's `halt_poll_ns`.
 
 use std::hint::spin_loop;
 use std::os::fd::OwnedFd;
@@ -21,7 +21,7 @@ const POLL: Duration = Duration::from_micros(30);
 const POLL_MAX: Duration = Duration::from_micros(100);
 /// The number of spin-loop hints between two polls. They let the sibling hyperthread use the core.
 const PAUSES: usize = 16;
-/// Polling pays off if this many of the last 32 polls found a request.
+/// Busy-polling stays enabled while at least this many of the last 32 polls found a request.
 const POLL_HITS_MIN: u32 = 8;
 /// If no request completes for this long, a parked thread resumes reading the FUSE device, in case the active
 /// thread is blocked on disk I/O.
@@ -39,10 +39,10 @@ const POLL_TRIAL_INTERVAL: u64 = 16;
 pub(crate) struct Turns {
     /// The FUSE device.
     device: OnceLock<OwnedFd>,
-    /// The threads that are reading or polling for a request.
+    /// The number of threads that are reading or polling for a request.
     readers: AtomicUsize,
     served: AtomicU64,
-    /// The ID of the last forget request, which may be a batch.
+    /// The ID of the last FUSE forget request, used to recognize further entries of the same batch.
     last_forget: AtomicU64,
     /// For each recent request, whether it was slow and kept another request waiting.
     backlogs: History,
@@ -64,7 +64,7 @@ struct Parked {
 /// A thread's next step after a request.
 #[derive(Debug, PartialEq, Eq)]
 enum Next {
-    /// Read at once, and sleep if there is nothing.
+    /// Read from the FUSE device right away, blocking until a request arrives.
     Read,
     BusyPoll,
     Park,
@@ -78,7 +78,7 @@ pub(super) struct Turn<'a> {
 }
 
 impl Turns {
-    /// All `threads` start as readers.
+    /// Creates the shared state for `threads` FUSE session threads, all of which start out reading requests.
     pub(crate) fn new(threads: usize) -> Self {
         Self {
             device: OnceLock::new(),
@@ -92,7 +92,7 @@ impl Turns {
         }
     }
 
-    /// Set the device to poll. There is no polling before this.
+    /// Sets the FUSE device to poll. Busy-polling is disabled until this is called.
     pub(crate) fn connect(&self, device: OwnedFd) {
         // `set` cannot fail: a mount has only one FUSE device.
         let _ = self.device.set(device);

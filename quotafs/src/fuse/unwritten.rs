@@ -1,7 +1,8 @@
-//! Keeps the unwritten part of a write from being read.
+//! Evicts data from the page cache after a failed or short write, so that readers never see bytes that were not
+//! written.
 //!
-//! The kernel copies a write into its cache before sending it. Some kernels (seen on 7.3) keep all of it
-//! after an error or a short count, so the rest is invalidated before the reply.
+//! The kernel copies a write into the page cache before sending the FUSE request. Some kernels (seen on 7.3) keep all
+//! of that data after an error or a short count, so we invalidate the unwritten range before replying.
 
 use std::ops::Range;
 use std::sync::mpsc::channel;
@@ -15,14 +16,16 @@ use crate::fault::Caching;
 use crate::quota::{BLOCK_BYTES, blocks_within};
 use crate::volume::{InodeId, Result};
 
-/// The timeout for invalidating a partly written page. An up-to-date page is invalidated at once. Any other
-/// stays locked until the reply, so it cannot be read meanwhile.
+/// How long to wait for the invalidation of a partly written page before replying anyway. The kernel invalidates an
+/// up-to-date page at once. A page that is not up to date stays locked until we reply, so the wait times out, but
+/// nobody can read the page in the meantime.
 const PARTIAL_PAGE_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The reply to a write.
 pub(super) struct WriteReply {
     pub(super) reply: ReplyWrite,
-    /// `None` if there is nothing to invalidate: the write bypassed the page cache, or is a writeback.
+    /// The handle used to invalidate unwritten pages. `None` if there is nothing to invalidate, because the write
+    /// bypassed the page cache or is a writeback.
     pub(super) kernel: Option<Kernel>,
     pub(super) id: InodeId,
     pub(super) range: Range<u64>,
@@ -54,7 +57,7 @@ fn invalidate(kernel: Kernel, id: InodeId, rest: Range<u64>) {
     spawn_invalidation(move || {
         for range in [whole.start * BLOCK_BYTES..whole.end * BLOCK_BYTES, rest.start..rest.end.min(size)] {
             kernel.invalidate_range(id, range);
-            // The receiver may have timed out.
+            // Ignore a send error, which only means that the receiver has timed out.
             let _ = done.send(());
         }
     });

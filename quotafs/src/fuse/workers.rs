@@ -1,7 +1,8 @@
 //! Worker threads for calls that block on the disk or on a fault.
 //!
-//! There are few session threads, because the kernel wakes them in turn and each one slows all requests. They
-//! may block only while one is left to read requests.
+//! Only a few threads (the session threads) read FUSE requests, because the kernel wakes them in rotation and each
+//! additional one slows down all requests. A session thread serves a blocking call itself only if another remains
+//! free to read requests. Otherwise the call goes to a worker.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ type Work = Box<dyn FnOnce() + Send>;
 #[derive(Debug)]
 pub(super) struct Workers {
     shared: Arc<Shared>,
-    /// The number of session threads that may still block.
+    /// How many more FUSE session threads may enter a blocking call while still leaving one free to read requests.
     permits: AtomicUsize,
 }
 

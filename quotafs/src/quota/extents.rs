@@ -36,7 +36,7 @@ impl Extents {
         self.blocks
     }
 
-    /// The runs, in order.
+    /// The contiguous ranges of allocated blocks, in ascending order.
     pub fn runs(&self) -> impl Iterator<Item = &Range<u64>> {
         self.runs.iter()
     }

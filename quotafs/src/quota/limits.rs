@@ -8,10 +8,10 @@ use super::BLOCK_BYTES;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum WhenFull {
-    /// "No space left on device", as a full disk and XFS's project quota say.
+    /// `ENOSPC` ("No space left on device"), as returned by a full disk or an XFS project quota.
     #[default]
     Enospc,
-    /// "Disk quota exceeded", as ext4's project quota says.
+    /// `EDQUOT` ("Disk quota exceeded"), as returned by an ext4 project quota.
     Edquot,
 }
 
@@ -34,7 +34,8 @@ pub struct Limits {
     pub bytes: Option<u64>,
     /// The maximum number of inodes.
     pub inodes: Option<u64>,
-    /// Bytes of the limit that only root can use: they are free but not available.
+    /// The part of the byte limit that only root can use. `statfs` counts it as free space, but not as available
+    /// space.
     pub reserved_bytes: u64,
     /// The error returned when the quota is full.
     pub when_full: WhenFull,
@@ -63,7 +64,7 @@ pub enum LimitsError {
 }
 
 impl Limits {
-    /// The largest quota: the whole blocks that a file offset can address.
+    /// The largest allowed quota: the maximum file offset, rounded down to whole blocks.
     pub const BYTES_MAX: u64 = i64::MAX as u64 / BLOCK_BYTES * BLOCK_BYTES;
 
     /// Validates the limits.

@@ -1,8 +1,8 @@
 //! The quotas of a mount, and what is charged to them.
 //!
-//! Invariants, held by one lock: what is charged to a quota is also charged to every quota above it,
-//! and a charge is granted only where every one of them has room. A limit can be set below what is
-//! used: then nothing is free until enough was deleted.
+//! A single lock protects two invariants: usage charged to a quota is also charged to all of its ancestors, and a
+//! charge succeeds only if the quota and all of its ancestors have room. A limit may be set below the current usage,
+//! in which case the quota has no free space until enough data is deleted.
 
 use std::collections::BTreeMap;
 
@@ -41,7 +41,7 @@ pub struct Space {
     pub used_inodes: u64,
     /// The inode limit of this quota, or of the nearest ancestor that has one.
     pub limit_inodes: Option<u64>,
-    /// Inodes that can still be made.
+    /// The number of inodes that can still be created.
     pub free_inodes: Option<u64>,
     /// The number of operations refused because this quota was full.
     pub refusals: u64,

@@ -38,8 +38,8 @@ pub(super) fn of(point: Point, trial: &Trial) -> Cause {
 
     match (point.fault(), hit) {
         (Fault::PowerLoss, _) if trial.recovery.is_some() => {
-            // The power loss interrupted the check command, not the workload. Pass no next call: it only serves to
-            // detect writes that the workload acknowledged too early.
+            // The power loss interrupted the check command, not the workload. Pass `None` as the next call, because
+            // that argument is only used to detect writes that the workload acknowledged too early.
             let Cause { path, text } = power_loss(trial, before, None);
             cause(path, format!("in the recovery, {text}"))
         }
@@ -157,7 +157,7 @@ fn history_of(done: &[&Traced], path: &Path) -> (bool, u64) {
     found
 }
 
-/// Blames the lost directory entry whose last change is the oldest.
+/// Picks one of the lost directory entries as the failure's cause: the entry whose last change is the oldest.
 fn unsynced_name(done: &[&Traced], lost: &[PathBuf]) -> Option<Cause> {
     let last_change = |name: &PathBuf| {
         let is_about =

@@ -16,7 +16,7 @@ use super::injector::Injector;
 use super::reaper::{Reaper, Streams};
 use crate::sync_calls::SyncCalls;
 
-/// The interval at which the timeout and an interruption are checked.
+/// How often to check whether a running command has timed out or the sweep has been interrupted.
 const TICK: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
 /// How the setup, workload or check ended.
@@ -25,7 +25,7 @@ pub(super) enum Exit {
     Code(i32),
     Signal(i32),
     TimedOut(Duration),
-    /// A check has failed, and then passed on the same disk.
+    /// The check command is flaky: it failed, and then passed when rerun on the same disk state.
     Unrepeatable,
 }
 

@@ -1,4 +1,5 @@
-//! Checks the crash states of one power loss, and finds the fewest lost changes with which the check fails.
+//! Runs the check command on the disk states that one power loss could leave. If the check fails, minimizes the set
+//! of lost changes that reproduces the failure.
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
@@ -10,8 +11,8 @@ use super::job::{Crash, Job, Trial};
 use super::{Error, Fault, Point, Sweep, states};
 use crate::fault::random;
 
-/// Cached check results, keyed by the disk's fingerprint, the workload's output hash and exit status, and
-/// whether the recovery is interrupted too.
+/// Cached results of the check command. The key is the disk's fingerprint, the workload's output hash and exit
+/// status, and whether a second power loss is injected during recovery.
 pub(super) type Verdicts = Mutex<HashMap<(u64, u64, i32, bool), bool>>;
 
 /// Counters of check runs and crash states.
@@ -131,8 +132,8 @@ impl Explorer<'_, '_> {
         let key =
             (crash.snapshot.fingerprint(lost)?, trial.output_hash(), trial.workload.status(), interrupts);
         let known = self.verdicts.lock().get(&key).copied();
-        // Use the cached result, unless it is a failure and power losses are also injected during recovery. Then
-        // rerun the check, because the report needs the call at which it fails.
+        // Use the cached result if there is one. The exception is a cached failure when power losses are also
+        // injected during recovery: that check is rerun, because the report needs the call at which it fails.
         if let Some(has_passed) = known.filter(|has_passed| *has_passed || !interrupts) {
             return Ok(has_passed);
         }

@@ -30,13 +30,14 @@ pub(super) struct Injector {
 struct State {
     history: History,
     is_off: bool,
-    /// The workload's process group, while its leader is not reaped.
+    /// The workload's process group, which a simulated power loss kills. It is set only while the workload's command
+    /// is running.
     group: Option<Pid>,
     /// The files that each process has written since their last sync or close.
     unflushed: HashSet<(String, u32)>,
 }
 
-/// The calls of one run.
+/// The filesystem calls recorded during one run of the workload or the check.
 #[derive(Debug, Default)]
 pub(super) struct History {
     pub(super) calls: Vec<Observed>,
@@ -148,7 +149,7 @@ impl State {
 
     fn kill_if_off(&self) {
         if let Some(group) = self.group.filter(|_| self.is_off) {
-            // The process group may already have exited.
+            // Ignore errors, because the process group may already have exited.
             let _ = kill_process_group(group, Signal::KILL);
         }
     }

@@ -1,7 +1,7 @@
 //! A sweep worker, which runs the workload repeatedly on its own mount.
 //!
-//! The mount stays and its content is replaced, which is faster than mounting. Each job runs the setup on its
-//! own disk, so absolute paths in the data stay valid.
+//! Between runs, the worker keeps its mount and replaces the contents, which is faster than remounting. Each worker
+//! runs the setup step on its own mount, so that absolute paths stored in the data stay valid.
 
 use std::cell::OnceCell;
 use std::fs::{self, File};
@@ -46,15 +46,15 @@ pub(super) struct Job<'a> {
     disk: Option<Watched>,
     runs: usize,
     pub(super) timeout: Duration,
-    /// Whether the check consumes something that the workload leaves outside the disk. The workload then runs
-    /// again before each check.
+    /// Whether to rerun the workload before each check. This is needed if the check consumes state that the workload
+    /// leaves outside the mount.
     pub(super) repeats_workload: bool,
     has_checked_since_workload: bool,
-    /// Started lazily by the first external command. Steps that are Rust functions need no launcher.
+    /// Runs external commands. It is started on first use, because steps that are Rust functions do not need it.
     launcher: OnceCell<Launcher>,
 }
 
-/// The disk at a power loss.
+/// A snapshot of the disk at the moment of a simulated power loss.
 #[derive(Debug)]
 pub(super) struct Crash {
     pub(super) snapshot: Snapshot,
@@ -73,9 +73,10 @@ pub(super) struct Trial {
     /// some of its changes.
     pub(super) lost: Loss,
     pub(super) is_reordered: bool,
-    /// The calls of the check, if the failure followed a second power loss during it.
+    /// The filesystem calls that the check command made. Set only if the failure was caused by a second power loss,
+    /// injected while the check was running.
     pub(super) recovery: Option<History>,
-    /// `None` if the workload timed out.
+    /// How the check command ended, or `None` if it was skipped because the workload timed out.
     pub(super) check: Option<Exit>,
 }
 
@@ -164,8 +165,8 @@ impl<'a> Job<'a> {
         String::from_utf8_lossy(tail).trim_end().to_owned()
     }
 
-    /// Runs the workload from the initial state, then the check. For faults that have only one possible resulting
-    /// disk state.
+    /// Runs the workload from the initial state, and then runs the check once. Use this for faults that can leave
+    /// only one disk state.
     pub(super) fn run(&mut self, point: Option<Point>) -> Result<Trial, Error> {
         let mut trial = self.run_workload(point)?;
         let mount = &self.disk()?.mount;
@@ -251,7 +252,7 @@ impl<'a> Job<'a> {
         tree::copy(&self.home.join("backing"), &self.path(DISK))
     }
 
-    /// Replace the disk's content with what `fill` puts into the empty backing directory.
+    /// Replaces the disk's contents: empties the backing directory, then calls `fill` to populate it.
     fn load(&mut self, fill: impl FnOnce(&Path) -> io::Result<()>) -> Result<(), Error> {
         self.runs += 1;
         if self.runs.is_multiple_of(RUNS_PER_MOUNT) {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Outcome, PointResult, Report};
 
 impl Report {
-    /// The report as JUnit XML, with a test case for each point.
+    /// Renders the report as JUnit XML, with one test case for each injected fault.
     pub fn junit(&self) -> String {
         let failures =
             self.failures.iter().flat_map(|failure| failure.points.iter().map(move |point| (point, failure)));

@@ -1,4 +1,5 @@
-//! Runs a workload with a fault at every point, and checks the disk after each.
+//! Runs a workload many times, injecting a fault at a different filesystem call each time, and checks the disk after
+//! each run. A call together with the fault to inject at it is a *fault point*.
 //!
 //! ```
 //! use quotafs::sweep::{Step, Sweep};
@@ -51,7 +52,7 @@ use crate::quota::{Limits, LimitsError};
 /// The default limit on the crash states checked per power loss. See [`Sweep::states`].
 const DEFAULT_STATES: usize = 200;
 
-/// The reason why a sweep has no result.
+/// An error that prevents a sweep from producing a report.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -60,7 +61,7 @@ pub enum Error {
     Setup {
         /// How the step ended, such as its exit status.
         exit: String,
-        /// The end of its output.
+        /// The last part of the setup's output.
         output: String,
     },
     /// The workload fails without a fault.
@@ -68,7 +69,7 @@ pub enum Error {
     Workload {
         /// How the step ended, such as its exit status.
         exit: String,
-        /// The end of its error output.
+        /// The last part of the workload's standard error.
         output: String,
     },
     /// The check fails without a fault.
@@ -76,13 +77,13 @@ pub enum Error {
     Check {
         /// How the step ended, such as its exit status.
         exit: String,
-        /// The end of its output.
+        /// The last part of the check's output.
         output: String,
     },
     /// The workload does not use the disk.
     #[error("the workload did not use the disk: its files belong in its working directory, $QUOTAFS_DIR")]
     NoCalls,
-    /// None of the workload's calls can take one of the selected faults, or the fault to replay.
+    /// The workload makes no call into which the selected faults, or the fault to replay, can be injected.
     #[error("the workload makes no call that can have the chosen fault")]
     NoPoints,
     /// The sweep was stopped before the initial fault-free run completed.
@@ -109,15 +110,16 @@ impl From<io::Error> for Error {
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct Progress {
-    /// The number of points that have run.
+    /// The number of fault points (a fault injected at one call) tested so far.
     pub done: usize,
-    /// The number of points that have failed.
+    /// The number of tested fault points that have failed.
     pub failed: usize,
-    /// The number of points to run.
+    /// The total number of fault points to test.
     pub total: usize,
 }
 
-/// The description of a sweep. `docs/quotafs/sweep.md` has the details.
+/// Configures a sweep, which runs a workload many times and injects a fault at a different filesystem call each time.
+/// See `docs/quotafs/sweep.md` for details.
 #[derive(Clone)]
 #[must_use]
 pub struct Sweep {
@@ -138,13 +140,13 @@ pub struct Sweep {
     save_to: Option<PathBuf>,
     stop: Arc<AtomicBool>,
     progress: Option<Arc<dyn Fn(Progress) + Send + Sync>>,
-    /// The name of `quotafs` in replay commands.
+    /// The program name to use for `quotafs` when printing the command that replays a failure.
     pub(crate) program: String,
 }
 
 impl Sweep {
-    /// A sweep with every kind of fault but [`Fault::Close`]. `check` runs after each run of `workload`, and
-    /// fails if the disk is not as the workload promised.
+    /// Creates a sweep that injects every kind of fault except [`Fault::Close`]. `check` runs after each run of
+    /// `workload`, and should fail if the data on the disk violates the workload's guarantees.
     pub fn new(workload: Step, check: Step) -> Self {
         Self {
             setup: None,
@@ -183,7 +185,7 @@ impl Sweep {
         Self { faults: faults.into_iter().collect(), ..self }
     }
 
-    /// The durability model.
+    /// Sets the durability model, which determines the changes that a power loss can discard.
     pub fn model(self, model: Model) -> Self {
         Self { model, ..self }
     }
@@ -215,7 +217,7 @@ impl Sweep {
         Self { seed, ..self }
     }
 
-    /// The most crash states that are checked for one power loss; by default, 200.
+    /// Sets the maximum number of possible disk states to check for each power loss. The default is 200.
     pub fn states(self, states: usize) -> Self {
         Self { states, ..self }
     }

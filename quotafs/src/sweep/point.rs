@@ -81,7 +81,7 @@ impl fmt::Display for Fault {
     }
 }
 
-/// A call of the workload.
+/// A recorded filesystem call that the workload made.
 #[derive(Debug, Clone)]
 pub(super) struct Observed {
     pub(super) traced: Traced,
@@ -94,8 +94,9 @@ pub(super) struct Observed {
 }
 
 impl Observed {
-    /// The part of a write that fits if the disk fills during it: about half of its new blocks, and at least
-    /// one.
+    /// Returns how many bytes of this write succeed if the disk fills up partway through: enough to fill about half
+    /// of the blocks that it would allocate. Returns `None` unless the call is a write that needs at least two new
+    /// blocks.
     pub(super) fn short_length(&self) -> Option<u64> {
         let Traced { operation: Operation::Write, offset, length, .. } = self.traced else { return None };
         let first_new = self.file_bytes.div_ceil(BLOCK_BYTES).max(offset / BLOCK_BYTES);
@@ -103,8 +104,8 @@ impl Observed {
         (new_blocks > 1).then(|| (first_new + new_blocks / 2) * BLOCK_BYTES - offset)
     }
 
-    /// The part of a write that reaches the disk when it is torn. A sector is overwritten as a whole, but
-    /// POSIX lets an append stop at any byte.
+    /// Returns how many bytes of this write reach the disk if a power loss tears it. An overwrite is cut at a sector
+    /// boundary, but under the POSIX model an append can be cut at any byte.
     pub(super) fn torn_length(&self, model: Model) -> Option<u64> {
         let Traced { operation: Operation::Write, offset, length, .. } = self.traced else { return None };
         let middle = offset + length / 2;
@@ -116,7 +117,8 @@ impl Observed {
     }
 }
 
-/// A fault at a call, written `12:eio` or `end:power-loss`.
+/// A fault point: a kind of fault, and the workload's call at which to inject it. Written as `12:eio` (`EIO` at the
+/// 12th call) or `end:power-loss`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Point {
     pub(super) call: u64,
@@ -127,7 +129,8 @@ impl Point {
     /// The power loss after the workload has exited.
     pub(super) const END: Self = Self { call: u64::MAX, fault: Fault::PowerLoss };
 
-    /// The number of the call, from 1; `None` after the workload's exit.
+    /// The 1-based number of the call that gets the fault, or `None` if the fault is injected after the workload
+    /// exits.
     pub fn call(self) -> Option<u64> {
         (self != Self::END).then_some(self.call)
     }
@@ -147,8 +150,8 @@ impl Point {
         points.chain(faults.contains(&Fault::PowerLoss).then_some(Self::END)).collect()
     }
 
-    /// Samples `count` points by the seed, and returns them in order. The power loss after the exit is always
-    /// kept, because it exposes a missing sync.
+    /// Picks `count` fault points at random using `seed`, and returns them in order. The power loss after the
+    /// workload's exit is always kept, because it exposes a missing sync.
     pub(super) fn sample(mut points: Vec<Self>, count: usize, seed: u64) -> Vec<Self> {
         let rank = |point: &Self| random::draw(random::draw(seed, point.fault as u64), point.call);
         points.sort_by_cached_key(|point| (*point != Self::END, rank(point)));
@@ -173,7 +176,7 @@ impl Serialize for Point {
     }
 }
 
-/// Text that is not a [`Point`].
+/// The error returned when a string cannot be parsed as a [`Point`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a point such as 12:eio or end:power-loss")]
 pub struct PointError(String);

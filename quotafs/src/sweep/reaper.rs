@@ -97,7 +97,7 @@ impl Reaper {
                 if start.elapsed() > KILL_TIMEOUT {
                     return Err(io::Error::other(format!("process {child} does not exit after SIGKILL")));
                 }
-                // The child may already have exited.
+                // Ignore errors, because the child may already have exited.
                 let _ = Pid::from_raw(child.cast_signed()).map(|id| kill_process(id, Signal::KILL));
             }
         }
@@ -122,13 +122,13 @@ impl Reaper {
 
 impl Drop for Reaper {
     fn drop(&mut self) {
-        // These fail only if the subreaper has already exited.
+        // Ignore errors: `kill` and `wait` fail only if the subreaper has already exited.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
-/// This process's variables with the command's changes, as `NAME=value`.
+/// Returns this process's environment with `command`'s overrides applied, as `NAME=value` strings.
 fn environment(command: &Command) -> Vec<OsString> {
     let mut variables: BTreeMap<_, _> = std::env::vars_os().collect();
     for (name, value) in command.get_envs() {

@@ -1,5 +1,5 @@
-//! The subreaper's side of [`super::reaper`]. It is forked from a process with threads and never calls `exec`,
-//! so it neither allocates nor takes a lock.
+//! The code that runs inside the subreaper process started by [`super::reaper`]. That process is forked from a
+//! multithreaded parent and never calls `exec`, so this code must not allocate or take locks.
 
 use std::ffi::CStr;
 use std::io::{self, IoSliceMut, Read as _, Write as _};
@@ -22,8 +22,8 @@ pub(super) const NO_DESCENDANTS: i32 = -1;
 /// stdin, stdout and stderr attached, followed by C strings: the working directory, arguments and environment. The
 /// header holds the strings' total length and the argument count.
 ///
-/// It replies with the command's PID, its wait status and [`NO_DESCENDANTS`], or with a negated `errno` if the
-/// spawn fails.
+/// For each request, the subreaper sends three replies in turn: the command's PID, its wait status and
+/// [`NO_DESCENDANTS`]. If the spawn fails, it sends a negated `errno` instead.
 pub(super) struct ReaperProcess {
     socket: UnixStream,
     strings: Vec<u8>,
@@ -38,13 +38,14 @@ impl ReaperProcess {
         Self { socket, strings: Vec::with_capacity(REQUEST_BYTES_MAX), pointers }
     }
 
-    /// Serves requests until the socket closes, and exits. It returns only if it cannot start.
+    /// Serves requests until the socket closes, and then exits the process. Returns only if the initial setup fails.
     pub(super) fn run(&mut self) -> io::Result<()> {
         system::set_child_subreaper(Some(system::getpid()))?;
-        // This also closes the pipe on which `Command::spawn` waits for an `exec`.
+        // Close the close-on-exec descriptors. They include the pipe on which the parent's `Command::spawn` waits for
+        // an `exec`, so this lets `spawn` return.
         close_as_exec_would(self.socket.as_raw_fd())?;
         while self.serve().is_ok() {}
-        // SAFETY: it ends the process without running any code of its parent's.
+        // SAFETY: `_exit` ends this forked child without running any of the parent's exit handlers.
         unsafe { libc::_exit(0) }
     }
 
@@ -67,7 +68,8 @@ impl ReaperProcess {
         self.report(NO_DESCENDANTS)
     }
 
-    /// Reads a request, adopts its standard streams, and returns its number of arguments.
+    /// Reads a request, installs the attached descriptors as this process's stdin, stdout and stderr, and returns the
+    /// command's argument count.
     fn receive(&mut self) -> io::Result<usize> {
         let mut header = [[0; size_of::<usize>()]; 2];
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
@@ -105,7 +107,7 @@ impl ReaperProcess {
 
         let mut command = 0;
         let mut attributes = MaybeUninit::uninit();
-        // SAFETY: it initializes the attributes, which own no memory.
+        // SAFETY: the pointer is valid for writes. The initialized attributes own no memory, so they need no cleanup.
         unsafe { libc::posix_spawnattr_init(attributes.as_mut_ptr()) };
         // SAFETY: the attributes are initialized.
         unsafe { libc::posix_spawnattr_setflags(attributes.as_mut_ptr(), libc::POSIX_SPAWN_SETPGROUP as _) };
@@ -129,7 +131,8 @@ impl ReaperProcess {
     }
 }
 
-/// Closes the descriptors with `FD_CLOEXEC`, except `kept`. Commands inherit the others.
+/// Closes every descriptor that has `FD_CLOEXEC` set, except `kept`. Descriptors without the flag stay open, so that
+/// spawned commands inherit them.
 fn close_as_exec_would(kept: RawFd) -> io::Result<()> {
     let directory = rustix::fs::open(c"/proc/self/fd", OFlags::DIRECTORY, Mode::empty())?;
     let mut buffer = [MaybeUninit::uninit(); 4096];
@@ -137,9 +140,9 @@ fn close_as_exec_would(kept: RawFd) -> io::Result<()> {
     while let Some(entry) = entries.next() {
         let descriptor = entry?.file_name().to_str().ok().and_then(|name| name.parse::<RawFd>().ok());
         let Some(descriptor) = descriptor.filter(|descriptor| *descriptor != kept) else { continue };
-        // SAFETY: it only reads the descriptor's flags.
+        // SAFETY: `F_GETFD` only reads the descriptor's flags.
         if unsafe { libc::fcntl(descriptor, libc::F_GETFD) } & libc::FD_CLOEXEC != 0 {
-            // SAFETY: this process never uses or drops the descriptor's owner.
+            // SAFETY: this forked child never uses or drops the Rust value that owns the descriptor.
             unsafe { libc::close(descriptor) };
         }
     }

@@ -1,4 +1,4 @@
-//! The workload's calls without a fault, and their comparison with other runs.
+//! Stores the filesystem calls of the workload's fault-free run, and detects where other runs diverge from them.
 
 use std::collections::{HashMap, HashSet};
 
@@ -22,12 +22,12 @@ impl Recording {
         Self { shapes: shapes(&calls).collect(), paths: paths.cloned().collect(), calls }
     }
 
-    /// The index of the first of these calls that differs from the recording.
+    /// Returns the index of the first entry in `calls` that differs from the recorded fault-free run.
     pub(super) fn first_difference(&self, calls: &[Observed]) -> Option<usize> {
         shapes(calls).enumerate().position(|(index, shape)| self.shapes.get(index) != Some(&shape))
     }
 
-    /// Names the call at `index` in the recording and in another run.
+    /// Describes how the call at `index` differs between the recorded fault-free run and `calls`.
     pub(super) fn describe_difference(&self, index: usize, calls: &[Observed]) -> String {
         let [recorded, other] = [&self.calls, calls]
             .map(|calls| calls.get(index).map_or_else(|| "missing".to_owned(), |call| call.traced.call()));

@@ -27,15 +27,15 @@ pub struct Report {
     pub total_points: usize,
     /// The number of check runs after a fault. A power loss needs one for each distinct crash state.
     pub runs: usize,
-    /// The crash states that were checked, including those that were identical to an earlier one.
+    /// The number of post-crash disk states that were checked, including duplicates of an earlier state.
     pub crash_states: u64,
-    /// The number of possible crash states at the power losses that were run, saturating at `u64::MAX`.
+    /// The number of disk states that the injected power losses could have left, saturating at `u64::MAX`.
     pub total_crash_states: u64,
     /// The time that the sweep took.
     pub seconds: f64,
     /// Whether the sweep was stopped before all selected fault points were run.
     pub interrupted: bool,
-    /// The points that were run, in order.
+    /// The result for each injected fault, in call order.
     pub points: Vec<PointResult>,
     /// The failures, grouped by cause.
     pub failures: Vec<Failure>,
@@ -45,11 +45,11 @@ pub struct Report {
     pub notes: Vec<String>,
 }
 
-/// The result of one point.
+/// The result of running the workload with one fault injected at one call.
 #[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
 pub struct PointResult {
-    /// The point.
+    /// The kind of fault, and the number of the call at which it was to be injected.
     pub point: Point,
     /// The call that got the fault, such as `write /log 0+100`.
     pub call: Option<String>,
@@ -57,7 +57,7 @@ pub struct PointResult {
     pub outcome: Outcome,
 }
 
-/// The verdict on a point.
+/// Whether a run with an injected fault passed the check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -74,9 +74,9 @@ pub enum Outcome {
 #[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
 pub struct Failure {
-    /// The file and the missing step, such as `/conf: renamed before its data was synced`.
+    /// The affected file and what the workload did wrong, such as `/conf: renamed before its data was synced`.
     pub cause: String,
-    /// The points, in order.
+    /// The injected faults that led to this failure, in call order.
     pub points: Vec<Point>,
     /// The fault, and the way in which the workload and the check ended.
     pub detail: String,

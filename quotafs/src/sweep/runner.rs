@@ -38,7 +38,7 @@ struct Runner<'a> {
 struct Results {
     points: Vec<PointResult>,
     failed: usize,
-    /// Keyed by the cause's path pattern and text.
+    /// The failures, grouped by the path pattern and the description of their cause.
     failures: BTreeMap<(String, String), Failure>,
     counts: Counts,
     /// The number of runs that diverged from the fault-free run before their fault was injected.
@@ -258,7 +258,8 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Groups a failure with others of the same cause. Only the earliest point's files are kept.
+    /// Groups a failure with others of the same cause. Each group keeps the artifacts of only one run, the one whose
+    /// fault was injected earliest.
     fn add_failure(
         &self,
         results: &mut Results,

@@ -1,16 +1,18 @@
-//! Chooses the crash states of a power loss. A state says for each unsynced change whether it is lost.
+//! Chooses which crash states to test for a power loss. A crash state has one flag per unsynced change, which is true
+//! if that change is lost.
 
 use std::ops::Range;
 
 use crate::durability::ChangeGroup;
 use crate::fault::random;
 
-/// Up to this number of changes, every state is tried.
+/// With at most this many unsynced changes, every combination of lost changes is tried.
 const EXHAUSTIVE_MAX: usize = 4;
-/// The number of random states that follow the systematic ones.
+/// The number of random crash states to try in addition to the systematically chosen ones.
 const SAMPLES: u64 = 3;
 
-/// Chooses at most `limit` crash states, starting with the mildest. Some may produce identical disks.
+/// Chooses at most `limit` combinations of lost changes, starting with the one in which nothing is lost. Different
+/// combinations may produce identical disks.
 pub(super) fn choose(groups: &[ChangeGroup], seed: u64, limit: usize) -> Vec<Vec<bool>> {
     let count = groups.last().map_or(0, |group| group.changes.end);
     let names = groups.iter().filter(|group| group.is_names).count();

@@ -13,7 +13,8 @@ use crate::script_path;
 /// The result of a [function step](Step::function).
 pub type StepResult = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 
-/// A command or a function that runs on the disk.
+/// The setup, workload or check of a sweep: an external command or a Rust function that runs against the mounted test
+/// disk.
 #[derive(Clone)]
 pub struct Step(pub(super) Action);
 
@@ -87,12 +88,13 @@ impl Context<'_> {
         printed.write_all(format!("{line}\n").as_bytes())
     }
 
-    /// In a check: the lines that the workload printed before it exited or lost its power.
+    /// Returns the lines that the workload printed before it exited or was stopped by a power loss. For use in the
+    /// check step.
     pub fn output(&self) -> io::Result<String> {
         Ok(String::from_utf8_lossy(&std::fs::read(self.workload_output)?).into_owned())
     }
 
-    /// In a check: the fault that the workload got, if any.
+    /// Returns the fault that was injected into the workload, if any. For use in the check step.
     pub fn point(&self) -> Option<Point> {
         self.point
     }

@@ -56,7 +56,7 @@ fn inode(path: &Path) -> io::Result<OwnedFd> {
     Ok(open(path, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?)
 }
 
-/// Remove everything in a directory, also from directories that are read-only.
+/// Removes everything in a directory, including the contents of read-only subdirectories.
 pub(super) fn empty(directory: &Path) -> io::Result<()> {
     fs::set_permissions(directory, Permissions::from_mode(0o755))?;
     for entry in fs::read_dir(directory)? {

@@ -17,14 +17,14 @@ pub(super) struct Account {
     lifecycle: Mutex<Lifecycle>,
 }
 
-/// Which quota is charged, and for what.
+/// The blocks that an inode has allocated, and the quota that they count against.
 #[derive(Debug)]
 pub(super) struct Charge {
     pub(super) quota: QuotaId,
     pub(super) extents: Extents,
 }
 
-/// An inode is freed once it has no links and no open handles.
+/// Tracks whether an inode still has links or open handles. Its space is freed once it has neither.
 #[derive(Debug, Default)]
 struct Lifecycle {
     unlinked: bool,
@@ -54,7 +54,7 @@ impl Account {
     }
 }
 
-/// The accounts of a mount.
+/// The quota usage of every inode in a mount.
 ///
 /// FUSE reports a close twice: a flush during `close(2)`, and a release later. A deleted file's space must be
 /// free when `close(2)` returns, so a request for space [waits](Accounts::wait_for_releases) for pending
@@ -68,8 +68,8 @@ pub(super) struct Accounts {
     freed: Condvar,
 }
 
-/// How long to wait for a FUSE release after a flush. Closing a duplicated descriptor sends no release, so the
-/// wait then times out once.
+/// How long to wait for a FUSE release after a flush. The wait needs a limit, because closing a duplicated descriptor
+/// sends a flush but no release.
 const RELEASE_WAIT: Duration = Duration::from_millis(500);
 
 impl Accounts {
@@ -173,7 +173,8 @@ impl Accounts {
         self.is_settling.load(Ordering::Acquire)
     }
 
-    /// Wait for deleted files that are being closed. True if that may have freed something.
+    /// Waits for the pending FUSE releases of deleted files, which free those files' space. Returns true if space may
+    /// have been freed.
     pub(super) fn wait_for_releases(&self) -> bool {
         if !self.is_settling() {
             return false;

@@ -21,7 +21,7 @@ pub struct Attributes {
     pub id: InodeId,
     /// The attributes from the backing filesystem.
     pub stat: Stat,
-    /// The allocated bytes. A regular file is charged for them.
+    /// The allocated bytes. For a regular file, they count against the quota.
     pub allocated_bytes: u64,
 }
 
@@ -161,7 +161,7 @@ fn timespec(time: Option<Time>) -> Timespec {
     }
 }
 
-/// Converts the fields of a `timespec`.
+/// Converts the seconds and nanoseconds of a `timespec` to a `SystemTime`.
 pub(crate) fn system_time(seconds: i64, nanoseconds: i64) -> SystemTime {
     let whole = Duration::from_secs(seconds.unsigned_abs());
     let second = if seconds < 0 { UNIX_EPOCH - whole } else { UNIX_EPOCH + whole };

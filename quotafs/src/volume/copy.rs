@@ -1,5 +1,4 @@
-//! Copies files on the backing filesystem with their holes and preallocated space, and the quotas of
-//! directories.
+//! Helpers for copying on the backing filesystem that preserve holes, preallocated space and directory quotas.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -11,7 +10,8 @@ use rustix::io::Errno;
 use super::{LIMITS_ATTRIBUTE, measure};
 use crate::quota::BLOCK_BYTES;
 
-/// Copy a file into an empty one, which then takes the same space.
+/// Copies a file into an empty one, preserving holes and preallocated blocks so that the copy uses the same amount of
+/// space.
 pub(crate) fn copy_sparse(mut from: &File, mut to: &File) -> io::Result<()> {
     let size = from.metadata()?.len();
     to.set_len(size)?;
@@ -32,7 +32,7 @@ pub(crate) fn copy_sparse(mut from: &File, mut to: &File) -> io::Result<()> {
     Ok(())
 }
 
-/// A directory's own quota as it is stored, if it has one.
+/// Reads the raw extended attribute that stores a directory's quota, if it has one.
 pub(crate) fn read_limits(directory: &Path) -> Option<Vec<u8>> {
     let mut limits = [0; 1024];
     let length = getxattr(directory, LIMITS_ATTRIBUTE, &mut limits[..]).ok()?;

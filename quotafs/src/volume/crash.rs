@@ -1,4 +1,4 @@
-//! Power loss.
+//! Simulates a power loss on a volume by discarding unsynced changes.
 
 use std::ffi::OsStr;
 

@@ -29,7 +29,8 @@ pub struct Owner {
     pub umask: u32,
 }
 
-/// The kind of inode to create, other than a file that is opened at once.
+/// The kind of inode for [`Volume::make`] to create. To create and open a regular file in one call, use
+/// [`Volume::create`].
 #[derive(Debug, Clone)]
 pub enum New {
     /// A directory with these permissions.
@@ -170,7 +171,8 @@ impl Volume {
         make().inspect_err(|_| self.tree.release_inode(quota))
     }
 
-    /// Give an inode that root created to the calling user.
+    /// Changes the owner of a new inode to the calling user. This is needed when quotafs runs as root, because the
+    /// backing filesystem then creates the inode as owned by root.
     fn set_owner(&self, owner: Owner, directory: &OwnedFd, made: &OwnedFd) -> Result<Stat> {
         let stat = fstat(made)?;
         if !self.is_root || (stat.st_uid, stat.st_gid) == (owner.uid, owner.gid) {

@@ -1,7 +1,7 @@
 //! Opening, reading and writing files.
 //!
-//! Every call that can allocate charges the blocks first, then writes, then gives back what was not
-//! allocated after all: the quota is never exceeded, not even for a moment.
+//! Every call that can allocate space first charges the blocks to the quota, then writes, and finally releases any
+//! blocks that it did not use. This order ensures that the quota is never exceeded, even briefly.
 
 use std::ops::Range;
 use std::os::fd::{AsFd, OwnedFd};
@@ -20,7 +20,7 @@ use super::inode::by_descriptor;
 use super::{HandleId, InodeId, Result, Volume};
 use crate::quota::{BLOCK_BYTES, Extents, Grant, QuotaId, Tree, blocks_of, blocks_within};
 
-/// Bytes that one step of a copy reads.
+/// The chunk size in which `copy_file_range` reads and writes data.
 const COPY_BYTES: usize = 1 << 20;
 
 /// The flags with which the backing file is opened.
@@ -108,7 +108,7 @@ impl Volume {
         }
     }
 
-    /// Read up to `length` bytes at `offset`; fewer only where the file ends.
+    /// Reads up to `length` bytes at `offset`. Returns fewer only at the end of the file.
     pub fn read(&self, handle: HandleId, offset: u64, length: usize) -> Result<Vec<u8>> {
         read_at(&self.handles.get(handle)?.file, offset, length)
     }
@@ -207,7 +207,7 @@ impl Volume {
         if data.is_empty() { Ok(0) } else { self.write(to.0, to.1, &data, privileged) }
     }
 
-    /// Make a file as long as `size`. What was allocated beyond its end is freed unless the file grows.
+    /// Truncates or extends a file to `size`. Unless the file grows, blocks allocated beyond the new end are freed.
     pub fn set_size(&self, id: InodeId, handle: Option<HandleId>, size: u64) -> Result<()> {
         let inode = self.inode(id)?;
         let handle = handle.map(|handle| self.handles.get(handle)).transpose()?;
@@ -226,7 +226,7 @@ impl Volume {
         Ok(())
     }
 
-    /// Allocate, zero or punch a range.
+    /// Implements `fallocate(2)`: preallocates a range, zeroes it, or punches a hole in it.
     pub fn allocate(
         &self,
         handle: HandleId,
@@ -281,8 +281,9 @@ impl Volume {
         }
     }
 
-    /// Free the whole blocks of a range and zero the rest, as tmpfs does. Filesystems differ in what they
-    /// do with a part of a block, so they are never asked to punch one.
+    /// Punches a hole as tmpfs does: frees the blocks that the range covers completely, and writes zeros over the
+    /// rest of the range. Partial blocks are never punched on the backing filesystem, because filesystems differ in
+    /// how they handle them.
     fn punch(&self, file: &OwnedFd, charge: &mut Charge, offset: u64, length: u64) -> Result<()> {
         let size = fstat(file)?.st_size.unsigned_abs();
         let end = offset.saturating_add(length).min(size);
@@ -334,7 +335,7 @@ impl Volume {
         }
     }
 
-    /// The next data or hole after `offset`.
+    /// Implements `SEEK_DATA` and `SEEK_HOLE`: returns the position of the next data or hole at or after `offset`.
     pub fn seek(&self, handle: HandleId, offset: i64, whence: i32) -> Result<u64> {
         let handle = self.handles.get(handle)?;
         let offset = u64::try_from(offset).map_err(|_| Errno::NXIO)?;
@@ -364,7 +365,7 @@ impl Volume {
     }
 }
 
-/// Read up to `length` bytes, as far as the file has data.
+/// Reads up to `length` bytes at `offset`, stopping early at the end of the file.
 fn read_at(file: &OwnedFd, offset: u64, length: usize) -> Result<Vec<u8>> {
     let mut data = Vec::with_capacity(length);
     while data.len() < length {
@@ -373,7 +374,7 @@ fn read_at(file: &OwnedFd, offset: u64, length: usize) -> Result<Vec<u8>> {
             break;
         }
     }
-    // The buffer's capacity may exceed `length`.
+    // Drop any extra bytes: `pread` fills the buffer's capacity, which may exceed `length`.
     data.truncate(length);
     Ok(data)
 }

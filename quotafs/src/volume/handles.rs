@@ -14,7 +14,7 @@ use super::{Inode, Result};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct HandleId(pub u64);
 
-/// The durability of a write when it returns.
+/// What a write must make durable before it returns, as determined by the file's open flags.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Synchronous {
     Nothing,
@@ -45,7 +45,8 @@ impl Handles {
         id
     }
 
-    /// Fails with `EIO` for an unknown handle, which can only be one that a crash has invalidated.
+    /// Looks up an open handle. Fails with `EIO` if it is unknown, which happens only after a simulated crash has
+    /// invalidated it.
     pub(super) fn get(&self, id: HandleId) -> Result<Arc<Handle>> {
         self.open.read().get(&id).cloned().ok_or(Errno::IO)
     }

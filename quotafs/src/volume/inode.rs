@@ -28,7 +28,7 @@ impl InodeId {
     pub const ROOT: Self = Self(1);
 }
 
-/// An inode that the kernel knows.
+/// An inode that the kernel has looked up and not yet forgotten.
 #[derive(Debug)]
 pub struct Inode {
     /// The inode number.
@@ -69,12 +69,13 @@ impl Location {
         }
     }
 
-    /// The inode is now called `name` in `parent`.
+    /// Records that the inode can now be opened as `name` in `parent`.
     pub(super) fn named(&mut self, parent: &Arc<Inode>, name: &OsStr) {
         self.name = Some((parent.clone(), name.to_owned()));
     }
 
-    /// Drops the stored name if it is this one, leaving only the descriptor.
+    /// Forgets the inode's stored name if it is `name` in `parent`. The inode is then reachable only through its
+    /// descriptor.
     pub(super) fn unnamed(&mut self, parent: &Inode, name: &OsStr) {
         if self.name.as_ref().is_some_and(|(at, called)| at.id == parent.id && called == name) {
             self.name = None;
@@ -86,7 +87,8 @@ pub(super) fn open_path(directory: &OwnedFd, name: &OsStr) -> Result<OwnedFd, Er
     openat(directory, name, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())
 }
 
-/// The path by which a descriptor's file can be opened again, or reached by calls that refuse `O_PATH`.
+/// Returns the `/proc/self/fd` path of a descriptor. Use it to reopen the file, or for system calls that do not
+/// accept `O_PATH` descriptors.
 pub(crate) fn by_descriptor(descriptor: &OwnedFd) -> PathBuf {
     format!("/proc/self/fd/{}", descriptor.as_raw_fd()).into()
 }
@@ -120,8 +122,8 @@ impl Inode {
 pub(super) struct Backing {
     root: (u64, u64),
     mounted_below: Mutex<Vec<u64>>,
-    /// The crash count, which is mixed into inode numbers. The kernel still sends forgets for inodes from
-    /// before a crash, so their numbers must not be reused.
+    /// The number of simulated crashes, which is mixed into inode numbers. The kernel still sends FUSE forget
+    /// requests for inodes from before a crash, so their numbers must not be reused.
     crashes: AtomicU64,
     descriptors: AtomicUsize,
 }

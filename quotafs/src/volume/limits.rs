@@ -41,13 +41,13 @@ pub enum LimitError {
     /// A file in the directory has a hard link outside it, so its quota would be ambiguous.
     #[error("{path} has hard links outside of the directory: remove them, or set the quota on a directory above", path = path.display())]
     Shared {
-        /// One name of the file.
+        /// The path of one of the file's hard links.
         path: PathBuf,
     },
     /// The backing filesystem failed.
     #[error("cannot keep the limits of {path}: {errno}", path = path.display())]
     Backing {
-        /// Where it failed.
+        /// The path at which the error occurred.
         path: PathBuf,
         /// The underlying error.
         errno: Errno,
@@ -122,7 +122,7 @@ impl Volume {
         Ok(())
     }
 
-    /// Lower the mount's quota to the space in use, which may be none.
+    /// Makes the disk full by lowering the mount's quota to the current usage, even if that is zero.
     pub(crate) fn leave_no_space(&self) {
         let bytes = Some(self.tree.space(Tree::ROOT).used_bytes);
         self.tree.set_limits(Tree::ROOT, Limits { bytes, reserved_bytes: 0, ..self.limits() });

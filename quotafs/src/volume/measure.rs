@@ -60,7 +60,7 @@ fn mapped(file: impl AsFd) -> Result<Extents, Errno> {
             reserved: 0,
             extents: [FiemapExtent::default(); EXTENTS_PER_CALL],
         };
-        // SAFETY: the request reads and writes a `struct fiemap` with room for `extent_count` extents.
+        // SAFETY: the ioctl reads and writes a `struct fiemap`, and `map` has room for `extent_count` extents.
         if unsafe { libc::ioctl(file.as_fd().as_raw_fd(), FS_IOC_FIEMAP, &raw mut map) } != 0 {
             return Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO));
         }
@@ -78,8 +78,9 @@ fn mapped(file: impl AsFd) -> Result<Extents, Errno> {
     }
 }
 
-/// The fallback without FIEMAP: finds data with `SEEK_DATA`. Any further blocks in `st_blocks` are
-/// preallocated, and are attributed to the first holes.
+/// Finds a file's extents with `SEEK_DATA`, for filesystems without FIEMAP. If `st_blocks` counts more blocks than
+/// were found, the extra ones are preallocated. Their position is unknown, so they are assumed to fill the first
+/// holes.
 fn written(file: impl AsFd, stat: &Stat) -> Result<Extents, Errno> {
     let mut found = Extents::default();
     let mut offset = 0;

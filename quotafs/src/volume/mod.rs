@@ -1,5 +1,5 @@
-//! The filesystem itself, without FUSE: names, data and attributes of a backing directory, and the space
-//! that they are charged for.
+//! The filesystem logic, independent of FUSE. It performs operations on a backing directory, and charges the space
+//! that they use to quotas.
 //!
 //! The kernel serializes changes to a directory or to a file's size, checks permissions
 //! (`default_permissions`) and handles file locks. Everything else is checked here.
@@ -81,7 +81,8 @@ pub struct Volume {
     paths: paths::Paths,
     /// Each operation holds a read lock. Taking the write lock quiesces the volume.
     running: RwLock<()>,
-    /// The durability record, if tracking is enabled.
+    /// Tracks unsynced changes, so that a simulated power loss can discard them. `None` if durability tracking is
+    /// off.
     record: Option<Record>,
     past: past::StaleData,
     operations: AtomicU64,
@@ -100,7 +101,8 @@ pub struct Entry {
 }
 
 impl Volume {
-    /// Scan a directory and serve it. `progress` receives the number of inodes found.
+    /// Opens `root` as a backing directory, scanning it to compute the current usage. `progress` is called with the
+    /// number of inodes found so far.
     pub fn open(
         root: &Path,
         limits: Limits,
@@ -159,13 +161,14 @@ impl Volume {
         Self { record: Some(Record::new(model)), ..self }
     }
 
-    /// Refuse an overwrite unless as many blocks are free as it changes, as Btrfs and ZFS do.
+    /// Simulates a copy-on-write filesystem such as Btrfs or ZFS: an overwrite fails unless there is a free block for
+    /// every block that it changes.
     #[must_use]
     pub fn with_copy_on_write(self) -> Self {
         Self { copies_on_write: true, ..self }
     }
 
-    /// Do not wait for the backing filesystem in syncs, because its content is thrown away.
+    /// Marks the volume's contents as temporary, so that sync requests skip syncing the backing filesystem.
     #[must_use]
     pub(crate) fn disposable(self) -> Self {
         Self { is_disposable: true, ..self }
@@ -188,7 +191,7 @@ impl Volume {
         self.inodes.get(id)
     }
 
-    /// The numbers of all inodes that the kernel knows.
+    /// The numbers of all inodes that the kernel has looked up and not yet forgotten.
     pub fn known_inodes(&self) -> Vec<InodeId> {
         self.inodes.ids()
     }
@@ -215,7 +218,7 @@ impl Volume {
         Ok(inside.strip_suffix(" (deleted)").unwrap_or(&inside).into())
     }
 
-    /// Look a name up.
+    /// Looks up `name` in the directory `parent`, and increments the FUSE lookup count of the inode found.
     pub fn lookup(&self, parent: InodeId, name: &OsStr) -> Result<Entry> {
         let parent = self.inode(parent)?;
         let directory = parent.descriptor(&self.backing)?;
@@ -286,12 +289,13 @@ fn descriptors_max() -> usize {
     current.map_or(usize::MAX, |current| usize::try_from(current / 2).unwrap_or(usize::MAX))
 }
 
-/// Grows the descriptor table up front. Each time the kernel doubles a multithreaded process's table, it
-/// waits for an RCU grace period (`synchronize_rcu` in `expand_fdtable`), which stalls one request for as
-/// long as hundreds normally take.
+/// Grows the descriptor table up front, to avoid latency spikes later. Each time the kernel doubles a multithreaded
+/// process's table, it waits for an RCU grace period (`synchronize_rcu` in `expand_fdtable`). That wait takes
+/// hundreds of times longer than a normal request.
 fn grow_descriptor_table(descriptors: usize, any: &OwnedFd) {
-    /// A table of this size takes 512 KiB of kernel memory.
+    /// The largest descriptor table to preallocate. It takes 512 KiB of kernel memory.
     const TABLE_SIZE_MAX: u16 = u16::MAX;
-    // If this fails, the table grows on demand.
+    // Duplicate a descriptor to a high number to force the table to grow. Ignore errors, because the table then
+    // simply grows on demand.
     let _ = rustix::io::fcntl_dupfd_cloexec(any, u16::try_from(descriptors).unwrap_or(TABLE_SIZE_MAX).into());
 }

@@ -16,7 +16,8 @@ struct Named {
     stat: Stat,
     id: InodeId,
     inode: Option<Arc<Inode>>,
-    /// Prevents reuse of the inode number until the inode's charge is released.
+    /// An open descriptor that keeps the inode number from being reused until the inode's space has been returned to
+    /// its quota.
     held: Arc<OwnedFd>,
 }
 
@@ -77,7 +78,8 @@ impl Volume {
             replaced => Some(replaced?),
         };
         if replaced.as_ref().is_some_and(|replaced| replaced.id == moved.id) {
-            // Both names are links to one inode, so rename(2) does nothing and no charge changes.
+            // Both names are hard links to the same inode, so rename(2) does nothing and the quota usage needs no
+            // update.
             return renameat_with(&*source_directory, from.1, &*target_directory, to.1, flags);
         }
 
@@ -142,7 +144,8 @@ impl Volume {
     fn after_unlink(&self, named: &Named) {
         let is_directory = FileType::from_raw_mode(named.stat.st_mode) == FileType::Directory;
         if !is_directory && named.stat.st_nlink > 1 {
-            // The inode has other hard links, but its cached path may be the one just removed.
+            // The inode has other hard links, so it stays allocated. Only drop its cached path, which may be the link
+            // that was just removed.
             self.paths.forget(named.id);
             return;
         }

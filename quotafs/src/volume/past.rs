@@ -28,7 +28,7 @@ impl Volume {
         }
     }
 
-    /// A file's content at `offset` when tracking began, with zeros for holes.
+    /// Reads a range of a file as it was when [`keep_past`](Self::keep_past) was turned on. Holes read as zeros.
     pub fn past(&self, id: InodeId, offset: u64, length: usize) -> Result<Vec<u8>> {
         let mut data = self.peek(id, offset, length)?;
         if let Some(files) = self.past.files() {

@@ -14,7 +14,7 @@ use super::inode::Backing;
 use super::{InodeId, limits, measure, xfs};
 use crate::quota::{Extents, QuotaId, Tree};
 
-/// An inode under one of its names.
+/// A directory entry found while walking the backing directory.
 pub(super) struct Found<'a> {
     pub(super) id: InodeId,
     pub(super) stat: &'a Stat,
@@ -46,7 +46,7 @@ impl Found<'_> {
     }
 }
 
-/// Where a walk failed.
+/// An error from walking a directory tree, with the path at which it occurred.
 #[derive(Debug)]
 pub(super) struct WalkError {
     pub(super) path: PathBuf,

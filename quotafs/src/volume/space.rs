@@ -60,7 +60,7 @@ pub struct Status {
     pub unlinked_files: u64,
     /// Files and directories that are open.
     pub open_handles: u64,
-    /// Inodes that the kernel knows.
+    /// The number of inodes that the kernel has looked up and not yet forgotten.
     pub known_inodes: u64,
     /// Requests that were served.
     pub operations: u64,
@@ -69,8 +69,8 @@ pub struct Status {
 }
 
 impl Volume {
-    /// Whether an allocation may block until a deleted file's pending FUSE release arrives. If so, it must not
-    /// block the thread that would read that release.
+    /// Whether an allocation may block until a deleted file's pending FUSE release arrives. If so, the caller must
+    /// leave a thread free to read that release from the FUSE device.
     pub fn is_settling(&self) -> bool {
         self.accounts.is_settling()
     }

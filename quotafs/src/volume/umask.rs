@@ -1,4 +1,4 @@
-//! Creating with the caller's umask.
+//! Applies the calling program's umask when files are created.
 //!
 //! The backing filesystem must apply the umask, because only it knows whether a default ACL overrides it. The
 //! umask is shared by all threads, so a thread that creates files first unshares it.
@@ -10,7 +10,7 @@ use rustix::io::Errno;
 use rustix::thread::{UnshareFlags, unshare_unsafe};
 
 thread_local! {
-    /// The umask of this thread, once it has one of its own.
+    /// This thread's umask, or `None` while the thread still shares the process-wide umask.
     static OWN: Cell<Option<u32>> = const { Cell::new(None) };
 }
 

@@ -1,8 +1,8 @@
 //! Turns off XFS's speculative preallocation.
 //!
-//! XFS allocates far beyond the end of a growing file, and keeps those blocks if the file is then extended
-//! without being written, so the accounting would not match the disk. With an inherited extent size hint of
-//! one block, it allocates only what is written.
+//! XFS allocates far beyond the end of a growing file, and keeps those blocks if the file is then extended without
+//! being written. The quota accounting would then not match the disk. We therefore set an inheritable extent size
+//! hint of one block, which makes XFS allocate only what is written.
 
 use std::os::fd::{AsFd, AsRawFd};
 
@@ -38,7 +38,7 @@ pub(super) fn is_xfs(directory: impl AsFd) -> Result<bool, Errno> {
 pub(super) fn allocate_exactly(directory: impl AsFd) -> Result<(), Errno> {
     let descriptor = directory.as_fd().as_raw_fd();
     let mut hints = Hints::default();
-    // SAFETY: the request writes a `struct fsxattr`.
+    // SAFETY: the ioctl writes a `struct fsxattr`, and `Hints` has the same layout.
     check_ioctl(unsafe { libc::ioctl(descriptor, FS_IOC_FSGETXATTR, &raw mut hints) })?;
     if hints.flags & FS_XFLAG_EXTSZINHERIT != 0 {
         // Keep an existing hint.
@@ -46,7 +46,7 @@ pub(super) fn allocate_exactly(directory: impl AsFd) -> Result<(), Errno> {
     }
     hints.flags |= FS_XFLAG_EXTSZINHERIT;
     hints.extent_size = BLOCK_BYTES as u32;
-    // SAFETY: the request reads a `struct fsxattr`.
+    // SAFETY: the ioctl reads a `struct fsxattr`, and `Hints` has the same layout.
     check_ioctl(unsafe { libc::ioctl(descriptor, FS_IOC_FSSETXATTR, &raw const hints) })
 }
 

@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use super::daemon::{Fixture, quotafs};
 
-/// Runs a command that has to be refused for a reason that contains `reason`.
+/// Runs `quotafs`, and asserts that it exits with code 2 and an error message that contains `reason`.
 #[track_caller]
 fn refused(arguments: &[&str], reason: &str) {
     let output = quotafs(arguments);

@@ -73,7 +73,7 @@ fn a_mount_on_which_a_call_hangs_is_in_use_and_keeps_its_faults() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("is in use"));
     assert_eq!(fixture.json("fault", &["list"])[0]["hits"], 1);
     fixture.run("unmount", &["--force"]);
-    // The hung call resumes, or fails because the mount is gone.
+    // Ignore the hung call's result: it may either resume or fail because the mount is gone.
     let _ = hanging.join().unwrap();
     assert!(!fixture.is_mounted());
 }

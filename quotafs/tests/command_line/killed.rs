@@ -1,4 +1,4 @@
-//! The process behind a mount is killed.
+//! Tests what happens when the process that serves a mount is killed.
 
 use std::os::unix::fs::FileExt;
 use std::time::{Duration, Instant};

@@ -7,7 +7,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::daemon::Fixture;
 
 const FILES: usize = 1_000_000;
-/// The memory limit with a million inodes cached by the kernel.
+/// The maximum resident memory that quotafs may use while the kernel caches a million inodes.
 const RESIDENT_KIB_MAX: u64 = 512 << 10;
 
 fn resident_kib(process: u32) -> u64 {

@@ -1,4 +1,4 @@
-//! A program that has lost its power cannot change the disk again.
+//! Tests that a program can no longer modify the disk after a simulated power loss.
 
 use std::process::Command;
 

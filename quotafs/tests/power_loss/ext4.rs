@@ -1,4 +1,4 @@
-//! The rules of the ext4 model.
+//! Tests which changes survive a power loss under the ext4 durability model.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;

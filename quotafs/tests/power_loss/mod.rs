@@ -23,7 +23,7 @@ fn sync(directory: &Path) {
     File::open(directory).unwrap().sync_all().unwrap();
 }
 
-/// Every file below a directory with its content; directories have none.
+/// Maps every path below `directory` to the file's contents, or to `None` for a directory.
 fn tree(directory: &Path) -> BTreeMap<String, Option<Vec<u8>>> {
     let mut found = BTreeMap::new();
     for entry in std::fs::read_dir(directory).unwrap().map(Result::unwrap) {

@@ -41,7 +41,8 @@ struct Content {
     durable: Vec<u8>,
 }
 
-/// The current and durable directories map names to indices in `files`.
+/// A reference model of one directory. `now` holds its current entries and `durable` its synced entries, each mapping
+/// a file name to an index in `files`.
 #[derive(Debug, Default)]
 struct Model {
     files: Vec<Content>,

@@ -1,4 +1,5 @@
-//! A dry run predicts exactly what a crash changes, for every model and every choice of survivors.
+//! Tests that a dry run predicts exactly what a crash changes, for every durability model and every setting of which
+//! unsynced changes survive.
 
 use std::collections::BTreeMap;
 use std::fs::{File, Permissions};
@@ -68,7 +69,7 @@ fn apply(disk: &QuotaDir, name: &str, step: &Step) -> std::io::Result<()> {
     }
 }
 
-/// By path: the backing inode's number, the mode, and the content.
+/// Maps each path to its backing inode number, mode and contents.
 type State = BTreeMap<PathBuf, (u64, u32, Vec<u8>)>;
 
 /// Collects the state of every file below `directory`. The files are kept in `open` to prevent inode number reuse.

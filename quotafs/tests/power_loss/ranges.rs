@@ -14,8 +14,8 @@ use rustix::mm::{MapFlags, MsyncFlags, ProtFlags, mmap, msync, munmap};
 
 const BLOCK: usize = 4096;
 
-/// Makes a durable file of three blocks of 1, fills them with 2 without a sync, runs `then` and loses the
-/// power. Returns the last byte of each block.
+/// Creates and syncs a three-block file filled with the byte 1, overwrites it with the byte 2 without syncing, runs
+/// `then`, and simulates a power loss. Returns the last byte of each block.
 fn survivors(model: Model, then: impl FnOnce(&Path)) -> Vec<u8> {
     let disk = QuotaDir::builder().model(model).build().unwrap();
     let path = disk.path().join("file");

@@ -1,4 +1,4 @@
-//! A power loss restores the space that files took.
+//! Tests that a power loss restores each file's allocated space to its durable state.
 
 use std::fs::{self, File};
 use std::os::unix::fs::{FileExt, MetadataExt};

@@ -1,4 +1,4 @@
-//! Bugs that only some combinations of lost changes show.
+//! Tests that a sweep finds bugs that appear only when a particular subset of the unsynced changes is lost.
 
 use quotafs::durability::Model;
 use quotafs::sweep::{Fault, Sweep};

@@ -1,4 +1,5 @@
-//! A sweep catches programs with classic bugs, names the cause, and passes their fixed twins.
+//! Tests that a sweep detects classic durability bugs and reports their cause, and that the corrected version of each
+//! program passes.
 
 mod crash_states;
 mod planted;

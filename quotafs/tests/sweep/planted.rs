@@ -138,8 +138,8 @@ fn a_commit_marker_without_a_barrier_is_caught() {
 
 #[test]
 fn an_ignored_short_write_is_caught() {
-    // If `setup` writes a header, the log's first block has room left, so a full disk causes a partial write. With
-    // an empty log, only the `short-write` fault does.
+    // If `setup` writes a header, the log's first block has room left, so the `full` fault causes a partial write.
+    // With an empty log, only the `short-write` fault causes one.
     let append = |is_fixed: bool, setup: &str| {
         let workload = Step::function(move |disk| {
             let mut log = File::options().append(true).open(disk.path().join("log"))?;

@@ -1,4 +1,4 @@
-//! SQLite keeps what its `synchronous` setting promises.
+//! Uses a sweep to test that SQLite provides the durability that its `synchronous` setting promises.
 
 use quotafs::durability::Model;
 use quotafs::sweep::{Context, Step, Sweep};

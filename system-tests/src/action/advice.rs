@@ -15,7 +15,7 @@ use crate::wait::{self, Probe};
 
 const LISTING_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The values of `risk`, from harmless to destructive.
+/// The risk levels that `log-dirs --advise` assigns to its suggestions, from harmless to destructive.
 pub(crate) const RISKS: [&str; 7] = [
     "lossless",
     "superseded_records",

@@ -13,7 +13,7 @@ use crate::wait;
 const SQUEEZES: u64 = 10;
 const SQUEEZE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The smallest quota.
+/// The smallest size to which a disk can be shrunk, which is the minimum quota that quotafs accepts.
 const SIZE_MIN: u64 = 4 << 10;
 
 pub(super) const FILLED: &str = "filled";
@@ -64,7 +64,7 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// Notes that files were deleted under the node's current process.
+    /// Records that files were deleted from the node's disks, and which broker process may still have them open.
     pub(super) fn mark_files_lost(&mut self, id: i32) -> anyhow::Result<()> {
         let process = self.cluster.find(id)?.process_id();
         let state = self.state(id);

@@ -16,7 +16,8 @@ const LOG_TAIL_LINES: usize = 12;
 
 pub(crate) struct Injector<'a> {
     pub(crate) cluster: &'a mut Cluster,
-    /// The timeout of an action that needs the cluster's cooperation.
+    /// How long to wait or retry when an action depends on the cluster, such as an admin request or a leader
+    /// election.
     pub(crate) timeout: Duration,
     /// The definitions from which topics are recreated.
     pub(super) topics: Vec<NewTopic>,
@@ -39,18 +40,20 @@ pub(crate) struct Injector<'a> {
 pub(super) struct NodeState {
     /// Why the node is down, such as `killed`.
     pub(super) down: Option<&'static str>,
-    /// A disk has failed under this process, which therefore may exit.
+    /// Whether a disk has failed while the current process was running. If so, the process may exit without failing
+    /// the test.
     pub(super) may_exit: bool,
     /// A disk has failed in a way that only a restart recovers from.
     pub(super) needs_restart: bool,
     /// Files were deleted and not restored.
     pub(super) lost_files: bool,
-    /// The process that still has the deleted files open.
+    /// The PID of the broker that was running when its files were deleted. The files can be restored only while that
+    /// process keeps them open.
     pub(super) lost_files_open_in: Option<u32>,
     pub(super) clock_ahead_s: i64,
     /// The latest copy of each disk, by name.
     pub(super) copies: BTreeMap<String, Disk>,
-    /// Disk names with conditions such as `filled`.
+    /// The faults applied to the node's disks, as pairs of a disk name and a label such as `filled`.
     pub(super) marks: BTreeSet<(String, &'static str)>,
 }
 
@@ -106,7 +109,8 @@ impl<'a> Injector<'a> {
         result
     }
 
-    /// The ids of the selected nodes, all of which exist.
+    /// Resolves a node selector, such as the leader of a partition, to node IDs. Fails if a selected node does not
+    /// exist.
     pub(crate) fn resolve(&mut self, nodes: &Nodes) -> anyhow::Result<Vec<i32>> {
         let operator = self.cluster.operator();
         // Wait for a leader that is running: the metadata still names a dead leader until its session expires.
@@ -195,7 +199,7 @@ impl<'a> Injector<'a> {
         Ok(self.state(id).down == Some("exited"))
     }
 
-    /// A word for the state of a node's process.
+    /// The state of a node's process for display, such as `running`, `paused` or `killed`.
     pub(crate) fn process_state(&self, node: &Node) -> &'static str {
         match self.states.get(&node.id).and_then(|state| state.down) {
             _ if node.is_paused() => "paused",

@@ -23,10 +23,10 @@ pub(crate) use injector::Injector;
 /// Kafka properties.
 pub(crate) type Settings = BTreeMap<String, String>;
 
-/// The throughput of a slow disk, unless a step names another.
+/// The default throughput limit for a scenario step that slows down a disk.
 pub(crate) const SLOW_BYTES_PER_SECOND: u64 = 500_000;
 
-/// Selects nodes when a step runs.
+/// The nodes that a scenario step targets. The selector is resolved to node IDs when the step runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Nodes {
     Ids(Vec<i32>),
@@ -35,7 +35,7 @@ pub(crate) enum Nodes {
     Controller,
     /// The leader of a topic's partition.
     Leader(String, i32),
-    /// The nodes of the last step that selected any.
+    /// The same nodes as in the most recent step that targeted nodes.
     Previous,
 }
 
@@ -146,7 +146,7 @@ pub(crate) enum TopicAction {
     Reassign(Vec<i32>),
     /// Moves the topic's replicas off these nodes.
     Evacuate(Nodes),
-    /// Moves the topic's replicas on these nodes into the log directory of this index.
+    /// Moves the topic's replicas on each selected node into that node's log directory with the given index.
     MoveReplicas(Nodes, usize),
     /// Acts on one closed segment on each selected node. With `offloaded`, the segment must also be in remote
     /// storage.

@@ -154,7 +154,8 @@ impl Injector<'_> {
         state.marks.retain(|(_, mark)| *mark != FILES_DELETED);
     }
 
-    /// Does everything of [`NodeAction::Heal`] except restoring the files that a running process has open.
+    /// Removes all faults from a node and makes sure that it is running. This is [`NodeAction::Heal`] without the
+    /// step that restores deleted files from the broker's open descriptors.
     fn remove_faults(&mut self, id: i32) -> anyhow::Result<()> {
         let node = self.cluster.find(id)?;
         node.disks().try_for_each(|disk| self.reset(id, disk))?;

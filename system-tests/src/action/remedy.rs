@@ -1,6 +1,7 @@
 //! Parses the shell commands that `plimsoll log-dirs --advise` suggests.
 //!
-//! The runner sends the command's requests itself, so that the checker knows which records may be deleted.
+//! Instead of executing a suggested command, the test runner sends the equivalent admin requests itself, so that the
+//! data loss checks know which records may be deleted.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -24,7 +25,7 @@ pub(super) struct Assignment {
     pub(super) topic: String,
     pub(super) partition: i32,
     pub(super) replicas: Vec<i32>,
-    /// A broker, and the directory of its replica.
+    /// The ID of the destination broker, and the log directory in which it should place the replica.
     pub(super) directory: (i32, PathBuf),
 }
 
@@ -73,7 +74,8 @@ impl Remedy {
     }
 }
 
-/// Parses both halves of an argument.
+/// Parses the two parts of a command-line argument that has been split at a separator. Fails if `halves` is `None` or
+/// either part is invalid.
 fn split<A: FromStr, B: FromStr>(halves: Option<(&str, &str)>) -> anyhow::Result<(A, B)> {
     halves.and_then(|(a, b)| a.parse().ok().zip(b.parse().ok())).context("an argument is malformed")
 }

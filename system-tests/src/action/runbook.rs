@@ -1,4 +1,5 @@
-//! The commands of the runbooks for damaged and deleted files, each with a check of its effect.
+//! Runs the commands that the operator runbooks prescribe for damaged and deleted files, and checks that they take
+//! effect.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -9,7 +10,7 @@ use serde::Deserialize;
 use super::Injector;
 use crate::wait::{self, Probe};
 
-/// The time in which a broker is expected to list a problem, if it has one.
+/// How long to wait for a problem to appear in a broker's `log-dirs` report before concluding that there is none.
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The output of `plimsoll log-dirs --json`.
@@ -31,7 +32,7 @@ struct Replica {
     state: String,
 }
 
-/// Selects the partitions of a report that a command is for.
+/// Picks from a `log-dirs` report the partitions on which to run a repair command.
 type Selector = fn(Report) -> BTreeSet<String>;
 
 impl Injector<'_> {
@@ -79,7 +80,8 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// Repeats a query until it finds something, or [`NOTICE_TIMEOUT`] is over. The query itself must succeed.
+    /// Polls `query` until it returns `Some`. Returns `None` if it still finds nothing after [`NOTICE_TIMEOUT`]. A
+    /// query that fails is retried until the overall timeout.
     pub(super) fn poll_until_found<T>(
         &self,
         query: impl Fn() -> anyhow::Result<Option<T>>,

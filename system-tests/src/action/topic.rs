@@ -7,11 +7,12 @@ use super::{Injector, Settings, TopicAction};
 use crate::operator::{NewTopic, Operator, OperatorError, PartitionView};
 use crate::wait::{self, Probe};
 
-/// The offset that stands for the high watermark.
+/// The special `DeleteRecords` offset that deletes all records below the high watermark.
 const ALL_COMMITTED: i64 = -1;
 
 impl Injector<'_> {
-    /// Repeats a request until the cluster accepts it: brokers that are full or restarting refuse for a while.
+    /// Retries an admin request until the cluster accepts it, because brokers that are restarting or have a full disk
+    /// reject requests temporarily.
     pub(super) fn retry<T>(
         &self,
         request: impl Fn(&Operator) -> Result<T, OperatorError>,
@@ -39,7 +40,7 @@ impl Injector<'_> {
 
     pub(crate) fn create_topic(&self, topic: &NewTopic) -> anyhow::Result<()> {
         self.retry(|operator| match operator.create_topic(topic) {
-            // An earlier attempt timed out, but took effect.
+            // Treat an existing topic as success: an earlier attempt may have timed out but still created it.
             Err(error) if error.code() == Some(ResponseError::TopicAlreadyExists) => Ok(()),
             result => result,
         })

@@ -1,4 +1,4 @@
-//! What an application must do with its input.
+//! The delivery guarantees that the application under test must provide between its input and output topics.
 
 use std::fmt;
 
@@ -13,7 +13,8 @@ pub(crate) struct Expectation {
     pub(crate) delivery: Delivery,
     pub(crate) input_id: Selector,
     pub(crate) output_id: Selector,
-    /// Whether inputs with the same key must first appear in the output in their order.
+    /// Whether per-key order must be preserved from input to output. Only the first output of each input record
+    /// counts.
     pub(crate) ordered: bool,
     /// Whether the output may have records that match no input.
     pub(crate) allow_unmatched: bool,

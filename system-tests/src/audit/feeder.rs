@@ -41,7 +41,7 @@ impl Feeder {
             .set("queue.buffering.max.kbytes", "65536")
             .set("reconnect.backoff.max.ms", "500")
             .set("topic.metadata.refresh.interval.ms", "2000")
-            // Kafka Streams expects keys in the partitions that the Java client chooses.
+            // Use the Java client's partitioning, because Kafka Streams relies on it to locate keys.
             .set("partitioner", "murmur2_random")
             .create_with_context(Deliveries(shared.clone()))
             .context("creating a producer")?;

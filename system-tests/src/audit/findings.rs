@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use super::ledger::{InputEntry, Label, Ledger, OutputEntry};
 use super::{Delivery, Offsets};
 
-/// The number of records that a finding lists.
+/// The maximum number of example records listed for each kind of violation.
 const EXAMPLES: usize = 3;
 
 type Match<'a> = (&'a Label, &'a InputEntry, &'a OutputEntry);
@@ -127,7 +127,7 @@ impl Ledger {
     }
 }
 
-/// The heading and the first examples, or `None` if there is no example.
+/// Formats `heading` followed by a list of the first few examples. Returns `None` if there are no examples.
 fn paragraph(heading: String, examples: impl Iterator<Item = String>) -> Option<String> {
     let examples: Vec<_> = examples.take(EXAMPLES).collect();
     (!examples.is_empty()).then(|| format!("{heading}, such as\n- {}", examples.join("\n- ")))

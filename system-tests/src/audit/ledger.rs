@@ -9,7 +9,7 @@ use super::{Expectation, Offsets, Record};
 
 /// The maximum number of records tracked per topic. Each takes up to 300 bytes of memory.
 const RECORDS_MAX: u64 = 2_000_000;
-/// The most bytes of an id or a key that are kept for messages.
+/// The maximum number of bytes of a record ID or key that are stored for use in error messages.
 const LABEL_BYTES: usize = 40;
 
 /// A record ID or key, stored as a prefix and a hash of the rest to bound memory use.
@@ -78,7 +78,8 @@ pub(super) struct Ledger {
     pub(super) expectation: Expectation,
     pub(super) inputs: HashMap<Label, InputEntry>,
     pub(super) outputs: HashMap<Label, OutputEntry>,
-    /// The offset after the last input record of each partition, which a group commits once it is done.
+    /// The offset after the last input record of each partition. The application's consumer group reaches this offset
+    /// once it has processed all input.
     pub(super) input_ends: Offsets,
     pub(super) counts: Counts,
     /// The first reason why the topics cannot be compared.

@@ -11,7 +11,8 @@ pub(crate) enum Selector {
     Key,
     Value,
     Header(String),
-    /// Field names and array indexes with dots between them, or a JSON pointer.
+    /// Takes the ID from a field of the record's JSON value. The field is given as a dot-separated path of names and
+    /// array indexes, or as a JSON pointer.
     Json(String),
 }
 
@@ -29,7 +30,8 @@ impl Selector {
         }
     }
 
-    /// The id of a record, or the reason why it has none. The JSON values `7` and `"7"` equal the key `7`.
+    /// Extracts a record's ID, or returns the reason why it has none. IDs are compared as text, so the JSON number
+    /// `7`, the JSON string `"7"` and the record key `7` are the same ID.
     pub(crate) fn id(&self, record: &Record) -> Result<Vec<u8>, String> {
         let value = || record.value.as_deref().ok_or("it has no value");
         match self {

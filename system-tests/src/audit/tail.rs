@@ -1,6 +1,7 @@
 //! Follows the committed records of a topic, as a `read_committed` consumer does.
 //!
-//! It sends its own Fetch requests, because a verdict needs to know exactly how far each partition was read.
+//! This module sends Fetch requests directly instead of using a consumer library, because the checks need to know
+//! exactly how far each partition has been read.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -29,8 +30,8 @@ impl Tail {
         Self { topic: topic.into(), operator: cluster.operator(), brokers, positions }
     }
 
-    /// Passes each new record to `consume` once, up to the last stable offsets. A leader that fails does not
-    /// keep the others from being read.
+    /// Passes each new record to `consume` once, up to the last stable offsets. If a fetch from one leader fails, the
+    /// partitions on other leaders are still read.
     pub(crate) fn read(&mut self, mut consume: impl FnMut(Record)) -> anyhow::Result<()> {
         let mut partitions = self
             .operator
@@ -83,7 +84,8 @@ impl Tail {
         partition: i32,
         consume: &mut impl FnMut(Record),
     ) -> anyhow::Result<()> {
-        // The end is fixed by the first response, so that a fast producer cannot keep this loop running.
+        // Read only up to the end offset in the first Fetch response, so that a fast producer cannot keep this loop
+        // running forever.
         let mut end = None;
         loop {
             let from = self.position(partition);

@@ -14,8 +14,8 @@ use quotafs::volume::Volume;
 
 /// A quotafs mount with a control socket, unmounted on drop. Its files are removed with the test run's directory.
 ///
-/// The runner must make no system call on it: a process that is killed during a call on its own mount cannot
-/// exit.
+/// The test runner serves this mount, so it must never access the mount itself. A process that is killed during a
+/// system call on its own FUSE mount cannot exit.
 #[derive(Debug)]
 pub(super) struct ControlledMount {
     pub(super) mount: Mount,
@@ -43,7 +43,8 @@ impl ControlledMount {
             Server::start(&socket_of(&mountpoint), &mount, stop).context("opening the control socket")?;
         std::thread::spawn(move || {
             for stop in stops {
-                // The client may have gone.
+                // Reject the unmount request. Ignore a send error, because the requesting client may have
+                // disconnected.
                 let _ =
                     stop.done.send(Err("system-tests owns this disk, and unmounts it when it exits".into()));
             }
@@ -56,7 +57,7 @@ impl Drop for ControlledMount {
     fn drop(&mut self) {
         *self.server.get_mut() = None;
         if let Err(error) = self.mount.unmount(true) {
-            // The unmount is retried when the run's directory is removed.
+            // Only log the failure, because the unmount is retried when the test run's directory is removed.
             tracing::warn!(mount = %self.mount.path().display(), %error, "cannot unmount");
         }
     }

@@ -1,5 +1,5 @@
-//! Nodes on this machine whose disks are real filesystems instead of quotafs, and that may run as another
-//! user.
+//! A backend for local nodes that uses real filesystems instead of quotafs for their disks. It can also run the nodes
+//! as a different user.
 
 mod volume;
 

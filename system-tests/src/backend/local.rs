@@ -16,7 +16,7 @@ use super::process::LocalProcess;
 use super::volume::{PlainDirectory, QuotaVolume};
 use super::{Host, Link, Medium, Process, Skip, Volume};
 
-/// The network that makes a local address reachable.
+/// The network to which a host on this machine is attached, such as loopback or a network namespace.
 pub(super) trait Network: fmt::Debug + Send + Sync {
     /// The namespace that servers run in, if it is not the runner's own.
     fn namespace(&self) -> Option<BorrowedFd<'_>> {

@@ -39,7 +39,7 @@ struct Claim {
 }
 
 impl Claim {
-    /// Claims a free network.
+    /// Reserves a random loopback subnet that no other test cluster is using.
     fn new() -> io::Result<Self> {
         let mut last = None;
         for _ in 0..100 {

@@ -44,7 +44,7 @@ pub trait Backend: fmt::Debug + Send + Sync {
     /// When there are too few hosts, or one is unreachable.
     fn hosts(&self, folder: &Path, nodes: &[u8]) -> anyhow::Result<Vec<Arc<dyn Host>>>;
 
-    /// Whether [`Host::link`] works here.
+    /// Whether this backend can inject network faults through [`Host::link`].
     fn has_links(&self) -> bool {
         false
     }
@@ -104,7 +104,7 @@ pub trait Host: fmt::Debug + Send + Sync {
         bail!("the network of {} cannot be changed", self.address())
     }
 
-    /// Gives the host a second address, in place of the `old` one if it had one.
+    /// Assigns the host a secondary IP address, replacing the previous secondary address if one is given.
     ///
     /// # Errors
     /// When the backend cannot change addresses.
@@ -113,7 +113,7 @@ pub trait Host: fmt::Debug + Send + Sync {
     }
 }
 
-/// The backing of a disk.
+/// The kind of storage behind a node's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Medium {
     /// A plain directory: native speed, but no quota or faults.
@@ -179,7 +179,7 @@ pub trait Volume: fmt::Debug + Send + Sync {
 pub struct Usage {
     /// The bytes in use.
     pub used_bytes: u64,
-    /// The size now.
+    /// The disk's current capacity.
     pub size_bytes: u64,
     /// The number of files and directories.
     pub files: u64,

@@ -48,8 +48,8 @@ fn address(node: u8) -> IpAddr {
     Ipv4Addr::new(10, 92, 93, node).into()
 }
 
-/// The network namespace with the bridge. The runner's thread, and the threads it starts, use it until this is
-/// dropped.
+/// The network namespace that contains the bridge between the nodes. The test runner's thread, and any threads that
+/// it starts, stay in this namespace until the `Hub` is dropped.
 #[derive(Debug)]
 struct Hub {
     outside: File,

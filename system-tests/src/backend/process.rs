@@ -1,4 +1,4 @@
-//! A server process of this machine that cannot outlive the runner.
+//! Runs a local server process that is killed when the test runner exits.
 
 use std::fs::File;
 use std::io;

@@ -1,4 +1,4 @@
-//! Disks of this machine.
+//! Disks for nodes that run on the local machine: quotafs mounts and plain directories.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -61,7 +61,8 @@ impl Volume for QuotaVolume {
     }
 
     fn usage(&self) -> anyhow::Result<Usage> {
-        // Bypasses the mount, where a fault rule could block or falsify statfs.
+        // Read the usage from quotafs directly. A `statfs` call on the mount could be blocked or falsified by a fault
+        // rule.
         let status = self.volume().status()?.mount;
         let size_bytes = self.volume().limits().bytes.unwrap_or(status.used_bytes + status.free_bytes);
         Ok(Usage { used_bytes: status.used_bytes.min(size_bytes), size_bytes, files: status.used_inodes })

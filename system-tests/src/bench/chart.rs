@@ -1,4 +1,4 @@
-//! An SVG chart of how many times better the first target is than the second, on a logarithmic axis.
+//! Draws an SVG chart of the performance ratio between the first two benchmarked brokers, on a logarithmic axis.
 
 use maud::{Markup, html};
 
@@ -24,7 +24,7 @@ fn is_more_better(name: &str) -> Option<bool> {
     }
 }
 
-/// The exponents of the powers of two at the ends of the axis.
+/// A logarithmic axis that runs from `2^first` to `2^last`.
 struct Axis {
     first: i32,
     last: i32,

@@ -1,4 +1,4 @@
-//! Clients that do nothing but move records as fast as they can.
+//! librdkafka producers and consumers for the throughput benchmarks.
 
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};

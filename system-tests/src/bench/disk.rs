@@ -70,8 +70,8 @@ pub(super) fn cold_reads(subject: &mut Subject, round: &Round<'_>) -> anyhow::Re
     ])
 }
 
-/// Overwrites a set of keys many times, turns compaction on, and waits until the closed segments of every
-/// replica have about one record for each key.
+/// Measures log compaction: overwrites a set of keys many times, turns compaction on, and waits until the closed
+/// segments of every replica have about one record per key.
 pub(super) fn compaction(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
     const BATCH: Shape = Shape::new(500, 100);
     let topic = &round.topic;

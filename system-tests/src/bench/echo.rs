@@ -46,7 +46,8 @@ fn echo(mut stream: TcpStream, response: &[u8]) -> io::Result<()> {
 pub(super) fn response() -> anyhow::Result<Vec<u8>> {
     let topic =
         TopicProduceResponse::default().with_partition_responses(vec![PartitionProduceResponse::default()]);
-    // A zero correlation ID, which the client ignores, and no tagged fields.
+    // Start with the response header, which is five zero bytes: a correlation ID that the client ignores, and an
+    // empty list of tagged fields.
     let mut body = BytesMut::zeroed(5);
     ProduceResponse::default().with_responses(vec![topic]).encode(&mut body, PRODUCE_VERSION)?;
     let length = u32::try_from(body.len())?.to_be_bytes();

@@ -7,7 +7,8 @@ use crate::workload::{Clock, Load, Outcome, Producers};
 
 const LARGE_DISK_BYTES: u64 = 512 * MIB;
 const RECORDS_PER_SECOND: u32 = 500;
-/// librdkafka's defaults for the settings that scenarios shorten.
+/// librdkafka's default values for the settings that test scenarios normally lower. The benchmark restores them to
+/// measure what a default client would see.
 const CLIENT_DEFAULTS: [(&str, &str); 5] = [
     ("retry.backoff.ms", "100"),
     ("retry.backoff.max.ms", "1000"),
@@ -80,7 +81,7 @@ fn longest_wait_s(
     Ok(written.longest_wait().as_secs_f64())
 }
 
-/// Waits for a second's worth of further records.
+/// Waits until the producers have received acknowledgements for another second's worth of records.
 fn wait_for_progress(producers: &Producers) -> anyhow::Result<()> {
     let goal = producers.acknowledged() + u64::from(RECORDS_PER_SECOND);
     let is_reached = || Ok(Probe::holds(producers.acknowledged() >= goal, || "the producer stalls".into()));

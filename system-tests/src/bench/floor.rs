@@ -56,8 +56,8 @@ pub(super) fn measure(round: &Round<'_>) -> anyhow::Result<Measured> {
     Ok(RAW_PRODUCED.into_iter().zip([mib / took.as_secs_f64(), cpu_s * 1024.0 / mib]).collect())
 }
 
-/// Handles frames until the peer leaves, and returns the thread's CPU seconds. A follower's `response` is
-/// empty.
+/// Handles frames until the peer disconnects, and returns the CPU seconds that this thread used. `response` is sent
+/// after each frame. Followers do not reply, so they pass an empty one.
 fn serve(stream: TcpStream, path: &Path, mut followers: Vec<TcpStream>, response: &[u8]) -> io::Result<f64> {
     stream.set_nodelay(true)?;
     let mut reader = BufReader::new(&stream);

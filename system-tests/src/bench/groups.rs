@@ -35,7 +35,7 @@ const COMMIT_VERSION: i16 = 9;
 pub struct GroupPlan {
     /// The number of groups.
     pub groups: usize,
-    /// Offsets that all members together commit in a second.
+    /// The total number of offset commits per second, across all members.
     pub commits_per_second: u32,
     /// The duration of the commit phase.
     pub time: Duration,

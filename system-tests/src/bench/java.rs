@@ -1,5 +1,5 @@
-//! Kafka's own `ProducerPerformance` and `ConsumerPerformance`, as a check that is independent of this
-//! runner's clients.
+//! Benchmarks with Kafka's own `ProducerPerformance` and `ConsumerPerformance` tools, to cross-check the results of
+//! this test runner's clients.
 
 use std::process::Command;
 

@@ -11,7 +11,8 @@ use super::subject::Subject;
 use super::{Measured, PARTITIONS, Plan, in_parallel};
 use crate::wait::TIMEOUT;
 
-/// 500 records a second, which Apache Kafka sustains on three nodes that share two CPUs.
+/// The interval between records. It gives 500 records a second, a rate that Apache Kafka can sustain on three nodes
+/// that share two CPUs.
 const INTERVAL: Duration = Duration::from_millis(2);
 const SINGLE_RECORDS_INTERVAL: Duration = Duration::from_micros(500);
 

@@ -46,7 +46,7 @@ const PARTITIONS: i32 = 6;
 /// The records per batch of the raw client: about 64 KiB with 1,000-byte records.
 const BATCH_RECORDS: usize = 64;
 
-/// The figures of one measurement, by name.
+/// The results of one measurement, as pairs of a metric name and its value.
 type Measured = Vec<(&'static str, f64)>;
 
 /// The parameters of a benchmark.
@@ -83,14 +83,14 @@ pub fn run(
     run_rows(directory, specs, plan, &Selection::of(&DEFAULT_ROWS), report)
 }
 
-/// A benchmark that runs on one target at a time.
+/// A benchmark that measures each broker implementation separately, instead of interleaving their rounds.
 #[derive(Clone, Copy, Debug)]
 pub enum Solo {
-    /// Consumer groups that commit.
+    /// Measures many consumer groups that commit offsets concurrently.
     Groups(GroupPlan),
-    /// The producers' wait for a new leader.
+    /// Measures how long a producer stalls when its partition's leader fails.
     Failover,
-    /// Creation, idle cost and restart with this many partitions.
+    /// Measures topic creation time, idle resource usage and restart time with this many partitions.
     Partitions(u32),
 }
 

@@ -10,7 +10,7 @@ use crate::report::document;
 const WIDTH: f64 = 1000.0;
 const BAR_HEIGHT: f64 = 18.0;
 
-/// The whole page.
+/// Renders the benchmark results as a complete HTML page.
 #[must_use]
 pub fn page(figures: &[Figure]) -> String {
     let body = html! {

@@ -1,4 +1,5 @@
-//! Measures creation, idle cost and restart for many partitions on three nodes that replicate all of them.
+//! Measures topic creation time, idle resource usage and restart time for a three-node cluster with many partitions
+//! and a replication factor of 3.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The benchmark's workloads, and the loop that interleaves them on the targets.
+//! Defines the benchmark workloads, and runs them in rounds that alternate between the brokers being compared.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -26,12 +26,12 @@ pub(crate) struct Row {
     pub(crate) name: &'static str,
     pub(crate) description: &'static str,
     measure: fn(&mut Subject, &Round<'_>) -> anyhow::Result<Measured>,
-    /// Measures the same load without a broker.
+    /// Runs the same load against a stub server instead of a broker, as a baseline for comparison.
     baseline: Option<Baseline>,
     is_on_disk: bool,
     /// Whether to run an unmeasured round first, to warm up the JVM's JIT compiler.
     warms_up: bool,
-    /// Whether all rounds use one topic, because creating it takes long.
+    /// Whether to reuse one topic for all rounds, for workloads whose topic is slow to create.
     keeps_topic: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Compares consuming from a saturated log directory with consuming the same records from a healthy one.
+//! Compares consuming from a saturated log directory (one that rejects writes because its disk is full) with
+//! consuming the same records from a healthy one.
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,7 +14,8 @@ use crate::wait::{self, Probe, TIMEOUT};
 use crate::workload::{Clock, Load};
 
 const TOPIC: &str = "stored";
-/// The topic whose failed write saturates the directory.
+/// The topic that the benchmark writes to once the disk is full, so that the write fails and the broker marks the log
+/// directory as saturated.
 const TRIGGER: &str = "trigger";
 /// The names of the healthy rate, the saturated rate and their ratio, for librdkafka and for the raw client.
 const FIGURES: [[&str; 3]; 2] = [

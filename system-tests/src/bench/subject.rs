@@ -24,7 +24,7 @@ pub(super) struct Subject {
     pub(super) tls: Option<Endpoint>,
 }
 
-/// The speed and the cost of some work.
+/// The amount of work done in a measurement, with the elapsed time and the CPU time that the brokers used.
 pub(super) struct Rate {
     units: f64,
     seconds: f64,
@@ -32,13 +32,15 @@ pub(super) struct Rate {
 }
 
 impl Rate {
-    /// For work that is counted in bytes: MiB/s, and the brokers' CPU seconds per GiB.
+    /// Reports work that is counted in bytes as two metrics: `speed` names the MiB/s, and `cost` names the brokers'
+    /// CPU seconds per GiB.
     pub(super) fn in_bytes(&self, [speed, cost]: [&'static str; 2]) -> Measured {
         let mib = self.units / MIB as f64;
         vec![(speed, mib / self.seconds), (cost, self.cpu_s * 1024.0 / mib)]
     }
 
-    /// For work that is counted in operations: their number per second, and the brokers' CPU µs for each.
+    /// Reports work that is counted in operations as two metrics: `speed` names the operations per second, and `cost`
+    /// names the brokers' CPU microseconds per operation.
     pub(super) fn in_operations(&self, [speed, cost]: [&'static str; 2]) -> Measured {
         vec![(speed, self.units / self.seconds), (cost, self.cpu_s * 1e6 / self.units)]
     }
@@ -112,7 +114,7 @@ impl Subject {
         until_all(&self.cluster, &topic.name, PartitionView::is_whole)
     }
 
-    /// Deletes a topic and waits until its files are gone, so that the next round finds the same disk.
+    /// Deletes a topic and waits until its files are gone, so that every round starts with the same free disk space.
     pub(super) fn delete_topic(&self, topic: &str) -> anyhow::Result<()> {
         self.cluster.operator().delete_topic(topic)?;
         Ok(wait::until(TIMEOUT, || {
@@ -121,7 +123,8 @@ impl Subject {
         })?)
     }
 
-    /// Measures `work`, which returns the bytes or operations that it did.
+    /// Measures the duration and broker CPU time of `work`, which must return the number of bytes or operations that
+    /// it processed.
     pub(super) fn rate(&self, work: impl FnOnce() -> anyhow::Result<u64>) -> anyhow::Result<Rate> {
         self.timed_rate(|| {
             let started = Instant::now();

@@ -8,16 +8,16 @@ use serde::{Deserialize, Serialize};
 use super::Figure;
 use super::figure::distinct;
 
-/// A figure in the JSON output.
+/// One benchmark result, as saved in the JSON output.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct Stored {
     pub(super) target: String,
     pub(super) name: String,
-    /// Absent if nothing was measured.
+    /// The median over all rounds, or `None` if nothing was measured.
     median: Option<f64>,
     lowest: Option<f64>,
     highest: Option<f64>,
-    /// The size of the cluster, for the benchmarks that let it be chosen.
+    /// The number of nodes in the cluster. `None` for benchmarks with a fixed cluster size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     nodes: Option<u8>,
 }
@@ -29,12 +29,12 @@ impl Stored {
     }
 }
 
-/// The figures by name, cluster size and target.
+/// Looks up benchmark results by metric name, cluster size and broker implementation.
 pub(super) struct Comparison<'a> {
     figures: &'a [Stored],
     pub(super) names: Vec<&'a str>,
     pub(super) sizes: BTreeSet<Option<u8>>,
-    /// The target that is compared with the others.
+    /// The broker implementation that is compared with each of `others`.
     pub(super) first: &'a str,
     pub(super) others: Vec<&'a str>,
 }

@@ -13,7 +13,7 @@ use crate::operator::NewTopic;
 use crate::wait::{self, Probe, TIMEOUT};
 
 pub(super) const RAW_PRODUCED: [&str; 2] = ["raw: produced, MiB/s", "raw: broker CPU s per GiB produced"];
-/// 64,000 bytes of 100-byte records.
+/// A batch of 640 records of 100 bytes each.
 const SMALL_RECORDS: Shape = Shape::new(640, 100);
 /// The pause between producing and consuming. Plimsoll skips verification when it serves batches younger than
 /// this, which would inflate the consume rate.

@@ -1,4 +1,4 @@
-//! A TLS listener beside a node's plaintext one.
+//! Adds a TLS listener to a node, alongside its plaintext listener.
 
 use std::net::SocketAddr;
 use std::path::Path;

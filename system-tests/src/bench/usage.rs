@@ -11,7 +11,8 @@ const TICKS_PER_SECOND: f64 = 100.0;
 pub(super) fn cpu_s(process: u32) -> anyhow::Result<f64> {
     let path = format!("/proc/{process}/stat");
     let stat = fs::read_to_string(&path).with_context(|| format!("reading {path}"))?;
-    // The name, in parentheses, may hold blanks; user and system time are the 12th and 13th field after it.
+    // Skip past the process name, which is in parentheses and may contain spaces. User and system time are the 12th
+    // and 13th fields after it.
     let fields = stat.rsplit_once(')').map(|(_, fields)| fields.split_whitespace().skip(11).take(2));
     let ticks = fields.into_iter().flatten().map(str::parse::<f64>).sum::<Result<f64, _>>();
     Ok(ticks.with_context(|| format!("cannot parse {path}"))? / TICKS_PER_SECOND)

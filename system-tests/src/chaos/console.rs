@@ -31,7 +31,7 @@ pub(super) const KEYS: [&str; 6] = [
 #[derive(Clone, Debug)]
 pub(super) struct NodeView {
     pub(super) id: i32,
-    /// A word such as `running` or `killed`.
+    /// The state of the node's process, such as `running` or `killed`.
     pub(super) state: &'static str,
     pub(super) directories: usize,
 }
@@ -47,7 +47,7 @@ pub(super) struct Row<'a> {
     pub(super) state: &'a str,
 }
 
-/// A step that has ended, or a node's exit.
+/// An entry in the console's event log: a step has finished, or a node has exited.
 #[derive(Debug)]
 pub(super) struct Event {
     pub(super) at: Duration,
@@ -72,7 +72,7 @@ pub(super) enum Command {
 #[derive(Debug, Default)]
 pub(super) struct Console {
     pub(super) bootstrap: String,
-    /// Shown until the first event.
+    /// A tip for the user, shown in place of the event log while that is empty.
     pub(super) hint: String,
     pub(super) nodes: Vec<NodeView>,
     pub(super) faults: Vec<String>,
@@ -80,7 +80,7 @@ pub(super) struct Console {
     pub(super) selected: usize,
     /// The event log, oldest first.
     pub(super) events: Vec<Event>,
-    /// The step in progress, and its start.
+    /// The name and start time of the step in progress.
     pub(super) running: Option<(String, Instant)>,
     pub(super) queued: usize,
     /// Whether the last key was ignored because the queue was full.
@@ -100,7 +100,7 @@ impl Console {
         self.queued = self.queued.saturating_sub(1);
     }
 
-    /// Each node's log directories, and then its metadata disk.
+    /// The rows of the disk table: for each node, its log directories followed by its metadata disk.
     pub(super) fn rows(&self) -> impl Iterator<Item = Row<'_>> {
         self.nodes.iter().flat_map(move |node| {
             let logs = (0..node.directories).map(|index| (Disks::Index(index), format!("data-{index}")));
@@ -115,7 +115,7 @@ impl Console {
 
     /// Handles a key press and returns its command, if any. Keys that move the selection return `None`.
     pub(super) fn press(&mut self, key: KeyEvent) -> Option<Command> {
-        // In raw mode, the terminal sends Ctrl-C as a key and not as a signal.
+        // Handle Ctrl-C here, because a terminal in raw mode delivers it as a key press instead of a signal.
         if key.modifiers.contains(KeyModifiers::CONTROL) && matches!(key.code, KeyCode::Char('c' | 'C' | 'd'))
         {
             self.drops_queued_steps = true;

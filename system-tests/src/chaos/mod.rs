@@ -1,4 +1,4 @@
-//! A console to break a running cluster by hand. The session is saved as a scenario file.
+//! An interactive console for injecting faults into a running cluster. The session is saved as a scenario file.
 //!
 //! The steps run on the calling thread, which owns the nodes' processes. The terminal has a thread of its own,
 //! so it responds while a step waits.
@@ -30,9 +30,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of queued steps.
 const QUEUE_LENGTH: usize = 16;
 
-/// Starts the workloads and runs the console, then heals the cluster and checks the records. The steps are
-/// saved in `file`, and with their timing in a TOML file beside it. A number is added to a file name that
-/// exists.
+/// Starts the workloads and runs the console, then removes all faults and checks the records. The steps are saved as
+/// JSON in `file`, and with their timing in a TOML file next to it. If a file already exists, a numeric suffix is
+/// added to the new file's name.
 ///
 /// # Errors
 /// When the topics cannot be made, there is no terminal, a file cannot be written or the checks fail.
@@ -152,7 +152,7 @@ impl Worker<'_, '_> {
     }
 }
 
-/// Ends the terminal's thread when the worker ends, also by a panic.
+/// A guard that tells the terminal thread to exit when the worker returns or panics.
 struct Closer<'a>(&'a Mutex<Console>);
 
 impl Drop for Closer<'_> {

@@ -30,7 +30,7 @@ impl Recording {
         Ok(Self { plan, file, path, written_bytes: 0, json })
     }
 
-    /// The scenario file, once the console has opened.
+    /// The path of the scenario file, or `None` if nothing has been written to it yet.
     pub(crate) fn saved(&self) -> Option<&Path> {
         (self.written_bytes > 0).then_some(&self.path)
     }

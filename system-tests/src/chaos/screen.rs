@@ -59,7 +59,8 @@ fn summary(console: &Console) -> String {
     )
 }
 
-/// Fills lines with whole items, and splits only an item that is longer than a line.
+/// Wraps `items` into lines of at most `width` columns. Lines break between items, unless a single item is longer
+/// than a line.
 fn wrap<'a>(
     prefix: &str,
     items: impl Iterator<Item = &'a str>,
@@ -92,7 +93,7 @@ fn shorten(mut lines: Vec<String>, limit: usize) -> Vec<String> {
     lines
 }
 
-/// The newest events and the running step. An event that is too long for the space shows its beginning.
+/// Renders the most recent events and the running step. An event that does not fit is cut off at the end.
 fn events(console: &Console, width: usize, height: usize) -> Vec<Line<'static>> {
     if console.events.is_empty() && console.running.is_none() {
         return split(&console.hint, width).into_iter().map(Line::from).collect();
@@ -120,7 +121,8 @@ fn table(console: &Console) -> Table<'static> {
         let is_running = row.node.state == "running";
         let leads =
             console.latest.leaders.iter().filter(|leader| is_running && **leader == row.node.id).count();
-        // The table may be scrolled, so the selected row always names its node.
+        // Show the node's details in its first row, and also in the selected row, because the first row may be
+        // scrolled out of view.
         let [id, state, leads] = match row.disk == Disks::Index(0) || index == console.selected {
             true => [row.node.id.to_string(), row.node.state.into(), leads.to_string()],
             false => Default::default(),

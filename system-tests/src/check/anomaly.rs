@@ -1,4 +1,4 @@
-//! The anomalies that a history can have.
+//! The consistency violations that can be detected in a history of produced and consumed records.
 
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ pub enum Anomaly {
         /// When it was read.
         read_at: Duration,
     },
-    /// Two readers, or one at two times, found different records at one offset.
+    /// Two reads of the same offset returned different records.
     #[error("{partition}:{offset} was {} for one reader and {} for another", records[0], records[1])]
     Disagreement {
         /// The partition.
@@ -78,7 +78,7 @@ pub enum Anomaly {
     Duplicated {
         /// The record.
         record: RecordId,
-        /// Partitions and offsets.
+        /// The partition and offset of each copy.
         places: Vec<(i32, i64)>,
     },
     /// An idempotent producer's records are out of order.
@@ -88,9 +88,9 @@ pub enum Anomaly {
         partition: i32,
         /// The producer.
         producer: u32,
-        /// The records' sequences, by offset.
+        /// The sequence numbers of the two records, in offset order.
         sequences: [u64; 2],
-        /// Their offsets.
+        /// The offsets of the two records.
         offsets: [i64; 2],
     },
     /// A consumer's offset went backwards or repeated within one assignment.

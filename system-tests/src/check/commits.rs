@@ -1,4 +1,4 @@
-//! A group's committed offsets never go back.
+//! Checks that a consumer group's committed offsets never move backwards.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -7,8 +7,8 @@ use std::time::Duration;
 use super::Finding;
 use crate::workload::{Commit, Read, Resumption};
 
-/// Checks acknowledged commits against the offsets at which members resumed, and against the coordinator's
-/// final offsets, if `fetched`.
+/// Finds acknowledged offset commits that were lost. Compares them with the offsets at which members resumed, and
+/// with the coordinator's final offsets if those are given in `fetched`.
 pub(crate) fn rewound(
     group: &str,
     commits: &[Commit],

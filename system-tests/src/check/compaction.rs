@@ -1,4 +1,4 @@
-//! Compaction keeps the last record of each key, and a deleted key never returns.
+//! Checks that compaction keeps the last record of each key, and that a deleted key never reappears.
 
 use std::collections::HashMap;
 
@@ -14,7 +14,7 @@ struct Latest {
     expired: Option<u64>,
 }
 
-/// The keys of a topic by partition. Empty unless the topic is compacted.
+/// The final state of each key in each partition of a topic. Empty unless the topic is compacted.
 #[derive(Default)]
 pub(super) struct Compaction(HashMap<(i32, Key), Latest>);
 

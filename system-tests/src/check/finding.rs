@@ -1,4 +1,4 @@
-//! Everything that the checks can find.
+//! The kinds of violation that the consistency checks report.
 
 use super::Anomaly;
 use crate::workload::{Key, RecordId};

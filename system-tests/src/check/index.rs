@@ -11,9 +11,9 @@ pub(super) type Place = (i32, i64);
 pub(super) struct Index<'a> {
     /// Where each record was read.
     pub(super) places: Vec<(RecordId, Place)>,
-    /// Which record was first read at each place.
+    /// The ID of the record that was first read at each partition and offset.
     pub(super) records: Vec<(Place, RecordId)>,
-    /// The records that were read at the end.
+    /// The records returned by the final full read of the topic.
     pub(super) present: Vec<(RecordId, Place)>,
     sent: Vec<&'a Sent>,
 }
@@ -45,7 +45,7 @@ impl<'a> Index<'a> {
         self.places.iter().skip(first).take_while(move |(id, _)| *id == record).map(|(_, place)| *place)
     }
 
-    /// The first record that was read at `place` or after it.
+    /// Returns the record with the lowest partition and offset at or after `place`, among those that were read.
     pub(super) fn record_from(&self, place: Place) -> Option<(Place, RecordId)> {
         self.records.get(self.records.partition_point(|(found, _)| *found < place)).copied()
     }

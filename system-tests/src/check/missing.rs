@@ -1,4 +1,5 @@
-//! The acknowledged records that are missing at the end, and whether the scenario explains that.
+//! Finds acknowledged records that are missing at the end of a test, and decides whether retention, `DeleteRecords`
+//! or compaction accounts for them.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +43,7 @@ impl<'a> Explanations<'a> {
         self.rules.removals.permit(record, self.rules.now)
     }
 
-    /// Whether a record that is still there could be removed at any moment.
+    /// Whether a record that is still in the log is eligible for removal by retention, `DeleteRecords` or compaction.
     pub(super) fn is_removable(&self, sent: &Sent, place: Place) -> bool {
         self.may_be_deleted(sent, place) || self.compaction.may_remove(sent, self.rules)
     }
@@ -63,8 +64,8 @@ impl<'a> Explanations<'a> {
                 continue;
             }
 
-            // Without an acknowledged offset, use a lower bound: an idempotent producer's records are in
-            // order.
+            // If the acknowledgement carried no offset, use a lower bound: an idempotent producer's record must come
+            // after the previous record that it wrote to the partition.
             let earlier =
                 last.get(&writer).filter(|(sequence, _)| history.idempotent && *sequence < id.sequence);
             let offset = sent.offset().or(earlier.map(|(_, offset)| offset.saturating_add(1))).unwrap_or(0);

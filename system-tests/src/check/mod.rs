@@ -36,16 +36,18 @@ pub(crate) struct Rules {
     pub(crate) removals: Removals,
     pub(crate) keys: Keys,
     pub(crate) record_bytes: u64,
-    /// The consumer that did the final full read. With `None`, a record that any consumer read is present.
+    /// The consumer that read the whole topic at the end of the test. With `None`, a record counts as present if any
+    /// consumer read it.
     pub(crate) final_reader: Option<u32>,
     /// The current time, for computing the age of records.
     pub(crate) now: Duration,
 }
 
-/// Everything that is wrong in `history`, the worst first.
+/// Returns all anomalies in `history`, most severe first.
 ///
-/// This trusts [`History::starts`], and counts a record that any consumer read as present.
-/// [`TestContext::verify`](crate::scenario::TestContext::verify) assumes neither.
+/// This function assumes that records below the log start offsets in [`History::starts`] were deleted legitimately,
+/// and counts a record as present if any consumer read it.
+/// [`TestContext::verify`](crate::scenario::TestContext::verify) is stricter and makes neither assumption.
 #[must_use]
 pub fn check(history: &History) -> Vec<Anomaly> {
     let rules = Rules { removals: Removals::below(history.starts.clone()), ..Rules::default() };
@@ -56,7 +58,7 @@ pub fn check(history: &History) -> Vec<Anomaly> {
     anomalies.collect()
 }
 
-/// Everything that is wrong in `history` under `rules`, the worst first.
+/// Checks `history` against `rules` and returns all violations, most severe first.
 pub(crate) fn findings(history: &History, rules: &Rules) -> Vec<Finding> {
     let after_loss = rules.removals.lost_until.map(|until| after_loss(history, until, rules));
     let history = after_loss.as_ref().unwrap_or(history);
@@ -92,8 +94,8 @@ pub(crate) fn deliverable(history: &History, rules: &Rules) -> Vec<(RecordId, (i
     index.present.iter().copied().filter(stays).collect()
 }
 
-/// Restricts a history to the records sent after `until`, up to which the scenario allows data loss. Offsets may
-/// have been reused after the loss, so only the final read is kept.
+/// Restricts a history to the records sent after `until`, for scenarios that allow data loss up to that time. Offsets
+/// may have been reused after the loss, so only the final read is kept.
 fn after_loss(history: &History, until: Duration, rules: &Rules) -> History {
     let index = Index::of(history, rules);
     let is_later = |sent: &Sent| sent.sent_at > until;

@@ -25,7 +25,7 @@ struct Limit {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Candidate {
     pub(super) partition: i32,
-    /// Its offset, or a lower bound.
+    /// The record's offset, or a lower bound if the exact offset is unknown.
     pub(super) offset: i64,
     pub(super) sent_at: Duration,
     /// An upper bound for the size of the log from this record on.
@@ -41,7 +41,7 @@ pub(crate) struct Removals {
     emptied_at: BTreeMap<i32, Duration>,
     retention_ms: Vec<Limit>,
     retention_bytes: Vec<Limit>,
-    /// The shortest `delete.retention.ms`.
+    /// The lowest `delete.retention.ms` that the topic has had.
     tombstone_ms: Option<u64>,
     clock_skew: Duration,
     /// Whether the topic has ever been compacted.
@@ -114,8 +114,8 @@ impl Removals {
     /// Whether retention or DeleteRecords may have removed a record by `now`.
     pub(super) fn permit(&self, record: Candidate, now: Duration) -> bool {
         let Candidate { partition, offset, sent_at, bytes_from } = record;
-        // Apply replaced retention limits to the record's current age and size too, because a broker cut off from
-        // the controller may still use them.
+        // Check the record's current age and size against earlier retention limits as well as the current ones,
+        // because a broker that is cut off from the controller may still enforce an old limit.
         let exceeds = |limits: &[Limit], value: u64| {
             limits.iter().any(|limit| sent_at <= limit.until && value >= limit.value)
         };

@@ -1,4 +1,4 @@
-//! Every replica of a partition holds the same committed records.
+//! Checks that every replica of a partition holds the same committed records.
 
 use std::collections::HashMap;
 use std::time::Duration;

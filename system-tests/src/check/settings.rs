@@ -106,7 +106,8 @@ fn in_force(values: &[String]) -> Vec<Period> {
     values.iter().map(|value| Period { value: value.clone(), until: None }).collect()
 }
 
-/// Starts a period with `value`. A confirmed change also ends the earlier periods, at `replaced_at`.
+/// Records that a config changed to `value`. If the change was acknowledged, `replaced_at` is set and marks when the
+/// earlier values stopped applying. Otherwise they may still apply.
 fn change(periods: &mut Vec<Period>, value: &str, replaced_at: Option<Instant>) {
     for period in periods.iter_mut() {
         period.until = period.until.or(replaced_at);

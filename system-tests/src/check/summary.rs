@@ -1,4 +1,4 @@
-//! Findings as a few lines of text.
+//! Summarizes the violations found by the checks in a few lines of text.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,6 +1,7 @@
 //! `system-tests example-application`: writes an invoice for each order, optionally with a planted bug.
 //!
-//! The scenarios in `examples/applications/` run it. It is part of the runner so that they need no other client.
+//! The scenarios in `examples/applications/` use this as their application under test. It is built into the test
+//! runner so that they work without installing a separate Kafka client.
 
 use std::time::Duration;
 

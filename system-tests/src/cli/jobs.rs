@@ -1,4 +1,4 @@
-//! The default of `--jobs`.
+//! Computes the default for `--jobs`, the number of scenarios that run in parallel.
 
 use std::fs;
 use std::num::NonZeroUsize;

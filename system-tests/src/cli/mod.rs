@@ -28,7 +28,8 @@ use crate::cluster::RunFolder;
 use crate::sabotage::{self, Bug};
 use crate::{report, scenario, wait};
 
-/// The deadline for exiting after a signal. A running scenario's watchdog fires earlier and writes the report.
+/// How long after a termination signal the process is forced to exit. A running scenario's watchdog has a shorter
+/// timeout, so it can write the report first.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Signals within this window count as one, because timeout(1) signals both its child and the process group.
 const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_millis(100);
@@ -156,14 +157,15 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Runs the agent. Creating its directory also cleans up after agents that were killed.
+/// Runs the agent that serves the test runner's requests on a remote host. Creating its working directory also
+/// removes the leftovers of earlier agents that were killed.
 fn agent() -> anyhow::Result<()> {
     let folder = RunFolder::create().context("creating the run's directory")?;
     backend::serve(folder.path(), io::stdin().lock(), io::stdout())
 }
 
-/// The first Ctrl-C shuts the run down cleanly. The second exits at once, and leaves the clean-up to the next
-/// run.
+/// Installs the signal handlers. The first Ctrl-C shuts the run down cleanly. The second exits at once, and leaves
+/// the clean-up to the next run.
 fn handle_signals() -> anyhow::Result<()> {
     let mut signals = Signals::new(TERM_SIGNALS)?;
     std::thread::spawn(move || {

@@ -218,8 +218,8 @@ impl Chosen {
     }
 }
 
-/// Completes the report, and prints its path. A run that has neither `--report` nor a failure replaces the
-/// report of the previous such run, so that reports do not pile up.
+/// Completes the report and prints its path. Passing runs without `--report` all write to the same location, so that
+/// their reports do not pile up.
 fn write_report(suite: &Suite) -> anyhow::Result<()> {
     let directory = match suite.report_directory() {
         Some(directory) => {

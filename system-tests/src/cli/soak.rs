@@ -160,7 +160,8 @@ impl Arguments {
         Ok(all_passed)
     }
 
-    /// Shrinks a failing sequence and saves it. Shrinking takes at most the soak's own duration.
+    /// Minimizes a failing sequence of events and saves it. No new attempt starts once twice the soak's configured
+    /// duration has elapsed since `started`.
     fn shrink(&self, suite: &mut Suite, name: &str, draw: &Draw, started: Instant) -> anyhow::Result<()> {
         let mut attempts = 0;
         let fewer = soak::shrink(draw.events.clone(), |events| {
@@ -192,7 +193,8 @@ impl Arguments {
     }
 }
 
-/// The first seed from `first` on that `selection` accepts, with the cluster and events that it generates.
+/// Searches upwards from `first` for a seed that `selection` accepts. Returns the seed, with the cluster and events
+/// that it generates.
 fn next_draw(selection: &Selection, first: u64, events: usize) -> anyhow::Result<(u64, Draw)> {
     let mut seeds = (0..SKIPPED_SEEDS_MAX).map(|skipped| first.wrapping_add(skipped));
     seeds.find_map(|seed| Some((seed, selection.draw(seed, events)?))).with_context(|| {

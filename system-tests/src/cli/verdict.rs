@@ -1,10 +1,10 @@
-//! The table at the end of a run.
+//! Formats the table of scenario results that is printed at the end of a run.
 
 use std::fmt::Write as _;
 
 use crate::report::{RunRecord, ScenarioRecord, TestOutcome, terminal_text};
 
-/// The first line of a table with these targets.
+/// Formats the result table's header line, with a column for each broker implementation in `targets`.
 pub(super) fn heading<'a>(targets: impl IntoIterator<Item = &'a str>) -> String {
     let mut text = format!("{:26}", "scenario");
     for target in targets {
@@ -13,12 +13,12 @@ pub(super) fn heading<'a>(targets: impl IntoIterator<Item = &'a str>) -> String 
     text
 }
 
-/// A scenario's row in a table with one target.
+/// Formats a scenario's row of the result table, for a run that tests only one broker implementation.
 pub(super) fn row(label: &str, scenario: &ScenarioRecord) -> String {
     format!("{label:25} {}", cell(scenario))
 }
 
-/// A row for each scenario, with a column for each target.
+/// Formats the result table, with a row for each scenario and a column for each broker implementation.
 pub(super) fn table(run: &RunRecord) -> String {
     let mut text = heading(run.targets());
     for name in run.names() {

@@ -1,18 +1,18 @@
-//! A client fault as data.
+//! Describes the faults that a proxy can inject between clients and brokers.
 
 use std::fmt;
 use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 
-/// An effect, and the requests that it applies to.
+/// A fault injected between clients and brokers: its effect, and filters that select the affected requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClientFault {
     pub(crate) effect: Effect,
-    /// Names such as `Produce`. An empty list matches every API.
+    /// The names of the APIs to match, such as `Produce`. An empty list matches every API.
     pub(crate) apis: Vec<&'static str>,
     pub(crate) topic: Option<String>,
-    /// A pattern in which `*` stands for any text.
+    /// The client IDs to match, as a pattern in which `*` matches any text.
     pub(crate) client_id: Option<String>,
     /// Only every nth matching request is affected.
     pub(crate) every: u32,

@@ -1,6 +1,7 @@
 //! Decodes a message of any version into a tree that borrows from its frame.
 //!
-//! The `kafka-protocol` crate lacks the newest versions, and allocates whatever length a client claims.
+//! The `kafka-protocol` crate is not used here, because it lacks the newest message versions and allocates memory
+//! according to lengths that the client supplies.
 
 use crate::conformance::protocol::schema::{Field, Kind};
 
@@ -12,7 +13,7 @@ pub(super) enum Value<'a> {
     /// The bytes of a number, UUID, string or byte array, without a length. Null is empty.
     Scalar(&'a [u8]),
     List(Vec<Self>),
-    /// Tagged fields are left out.
+    /// The fields of a struct by name, excluding tagged fields.
     Struct(Vec<(&'static str, Self)>),
 }
 

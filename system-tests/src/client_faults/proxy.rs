@@ -22,7 +22,8 @@ const FRAME_BYTES_MAX: u32 = 256 << 20;
 /// The per-connection limit on in-flight requests, and on delayed responses.
 const QUEUE_LENGTH: usize = 64;
 
-/// Proxies the client listener of a node. `on_end` is called when a fault has reached its `count`.
+/// Proxies the client listener of a node. `on_end` is called whenever a fault expires because it has affected its
+/// configured number of requests.
 pub(crate) async fn serve(
     listener: TcpListener,
     node: i32,
@@ -56,7 +57,7 @@ struct InFlight {
 /// A response, and the time at which the client gets it.
 type Scheduled = (Instant, Vec<u8>);
 
-/// A fault has ended the connection.
+/// Signals that an injected fault requires the client's connection to be reset.
 struct Reset;
 
 impl Proxy {
@@ -78,7 +79,7 @@ impl Proxy {
             end = respond => end?,
         };
 
-        // With a linger time of zero, close(2) sends RST.
+        // Set the linger time to zero, so that closing the socket sends a TCP RST.
         Ok(rustix::net::sockopt::set_socket_linger(&client, Some(Duration::ZERO))?)
     }
 

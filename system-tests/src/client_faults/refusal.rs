@@ -149,7 +149,8 @@ impl Encoder {
     }
 }
 
-/// The value of a field by which the client matches an item of the response to its request.
+/// Returns the request's value for a response field that must echo it, such as a topic name or partition index.
+/// Returns `None` for other fields.
 fn echoed<'a>(field: &Field, request: &Value<'a>) -> Option<&'a [u8]> {
     match field.name {
         "Name" | "Topic" | "TopicId" | "Index" | "GroupId" => request.scalar(field.name),

@@ -24,7 +24,7 @@ pub(crate) fn api_name(text: &str) -> Option<&'static str> {
     APIS.values().map(|api| api.name).find(|name| is_spelling_of(text, name))
 }
 
-/// Whether requests of this API can be selected by topic.
+/// Whether this API's requests contain a list of topics, so that a fault can filter them by topic.
 pub(crate) fn names_topics(api: &str) -> bool {
     fn contains_topics(field: &Field) -> bool {
         (field.is_array && is_topic_list(field.name)) || field.fields.iter().any(contains_topics)

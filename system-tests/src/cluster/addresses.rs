@@ -33,7 +33,8 @@ impl Cluster {
             self.nodes.iter_mut().for_each(|node| readdress(&mut node.settings, old, new));
         }
 
-        // The old proxies must release their ports first.
+        // Restart the inter-node proxies on the new addresses. Drop the old proxies first, so that they release their
+        // ports.
         if self.link_proxies.take().is_some() {
             self.nodes.extend(self.controller.take());
             let proxies = LinkProxies::start(&mut self.nodes);
@@ -46,7 +47,8 @@ impl Cluster {
     }
 }
 
-/// Replaces an address everywhere but in the listener for clients.
+/// Replaces the IP address `old` with `new` in the inter-broker and controller listeners and in the voter list. The
+/// client listener is left unchanged.
 fn readdress(settings: &mut Properties, old: IpAddr, new: IpAddr) {
     for key in ["listeners", "advertised.listeners", "controller.quorum.voters"] {
         let Some(list) = settings.get_mut(key) else { continue };

@@ -1,4 +1,4 @@
-//! Puts a proxy for [client faults](crate::client_faults) before each broker's client listener.
+//! Puts a proxy in front of each broker's client listener to inject [client faults](crate::client_faults).
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -14,7 +14,7 @@ use super::{Cluster, Disk, Node, metrics, properties};
 use crate::backend::{Backend as _, Host, Loopback, Medium, Process, Skip};
 use crate::operator::Operator;
 
-/// A second process with a node's id, at another address. It is killed when this is dropped.
+/// A clone of a node: a second process with the same node ID at a different address. The process is killed on drop.
 pub(crate) struct CopiedNode {
     // Declared first, so that the process exits before its disks are dropped.
     pub(crate) process: Box<dyn Process>,

@@ -43,7 +43,7 @@ impl DelayProxy {
 
 impl Drop for DelayProxy {
     fn drop(&mut self) {
-        // This makes the blocked accept(2) fail.
+        // Shut down the listener, so that the proxy thread's blocked accept(2) fails and the thread exits.
         let _ = rustix::net::shutdown(&self.0, rustix::net::Shutdown::Both);
     }
 }

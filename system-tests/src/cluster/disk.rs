@@ -17,17 +17,18 @@ use crate::backend::{Host, Medium, Usage, Volume};
 /// The filler file, which simulates another program that uses up the disk.
 pub(super) const FILLER_FILE: &str = "not-the-brokers.bin";
 const FILLED: &str = "filled";
-/// Fills the disk with ever smaller writes so that the last block is used too, and checks why the writes
-/// failed.
+/// A script that fills the disk, using progressively smaller writes so that even the last block is used. It fails
+/// unless the final write ran out of space or quota.
 const FILL: &str = r#"
 fill() { LC_ALL=C dd if=/dev/zero bs="$1" status=none 2>&1 >>"$2"; }
 fill 1M "$1"; fill 64K "$1"; error=$(fill 4K "$1" 2>&1)
 echo "$error" | grep -E 'No space left|quota exceeded' || { echo "$error" >&2; exit 1; }"#;
 
-/// A filesystem of a chosen size, unmounted and removed when dropped; or a plain directory, to measure speed.
+/// One of a node's disks. It is normally a size-limited filesystem, which is unmounted and removed on drop.
+/// Benchmarks use a plain directory instead.
 #[derive(Debug)]
 pub struct Disk {
-    /// `data-0` and so on, or `metadata`.
+    /// The disk's name: `data-0`, `data-1` and so on for log directories, or `metadata`.
     pub name: String,
     /// The volume's mount point, or a directory in it if the volume is shared.
     path: PathBuf,
@@ -141,7 +142,7 @@ impl Disk {
     /// Changes the size of the disk, even to less than the used space.
     ///
     /// # Errors
-    /// When the filesystem refuses.
+    /// When the disk is a plain directory, or the size is rejected.
     pub fn resize(&self, bytes: u64) -> anyhow::Result<()> {
         self.volume.resize(bytes).with_context(|| format!("resizing {}", self.name))
     }
@@ -149,7 +150,7 @@ impl Disk {
     /// Replaces all fault rules with these.
     ///
     /// # Errors
-    /// When the filesystem refuses.
+    /// When the disk does not support fault injection, or a rule is invalid.
     pub fn set_faults(&self, rules: impl Into<Vec<Rule>>) -> anyhow::Result<()> {
         let rules = rules.into();
         self.replace_rules(rules.clone())?;
@@ -159,8 +160,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Like [`Self::set_faults`], but for suspending rules temporarily: a removed rule is still reported if it
-    /// never fires.
+    /// Installs `rules` without changing the list of rules that the test expects to fire, unlike
+    /// [`Self::set_faults`]. This allows rules to be suspended temporarily, and still be reported if they never fire.
     fn replace_rules(&self, rules: Vec<Rule>) -> anyhow::Result<()> {
         if let Some(log) = self.rule_log.get() {
             // Removing a rule discards its hit count, so read the counts first.
@@ -199,7 +200,7 @@ impl Disk {
     /// Makes every write fail with EIO until [`Self::repair`].
     ///
     /// # Errors
-    /// When the filesystem refuses.
+    /// When the fault rules cannot be set on this disk.
     pub fn break_writes(&self) -> anyhow::Result<()> {
         let writes = [Operation::Write, Operation::Fsync, Operation::Fdatasync, Operation::Fallocate];
         let broken = Effect::Errno(ErrorNumber(Errno::IO));
@@ -209,7 +210,7 @@ impl Disk {
     /// Blocks all reads and changes until [`Self::repair`].
     ///
     /// # Errors
-    /// When the filesystem refuses.
+    /// When the fault rules cannot be set on this disk.
     pub fn hang(&self) -> anyhow::Result<()> {
         use Operation::{Create, Fallocate, Fdatasync, Fsync, Read, Rename, Truncate, Unlink, Write};
         let all = [Create, Fallocate, Fdatasync, Fsync, Read, Rename, Truncate, Unlink, Write];
@@ -219,7 +220,7 @@ impl Disk {
     /// Limits the combined throughput of reads and writes until [`Self::repair`].
     ///
     /// # Errors
-    /// When the filesystem refuses.
+    /// When the fault rules cannot be set on this disk.
     pub fn slow_down(&self, bytes_per_second: u64) -> anyhow::Result<()> {
         self.set_faults([Rule::new("slow", Effect::BytesPerSecond(bytes_per_second))])
     }
@@ -227,7 +228,7 @@ impl Disk {
     /// Removes all faults. Blocked calls resume.
     ///
     /// # Errors
-    /// When the filesystem refuses.
+    /// When the fault rules cannot be set on this disk.
     pub fn repair(&self) -> anyhow::Result<()> {
         self.set_faults([])
     }
@@ -248,7 +249,7 @@ impl Disk {
     /// Allows only `more` additional files. `None` removes the limit.
     ///
     /// # Errors
-    /// When the filesystem refuses.
+    /// When the inode limit cannot be set on this disk.
     pub fn limit_files(&self, more: Option<u64>) -> anyhow::Result<()> {
         let files = more.map(|more| Ok::<_, anyhow::Error>(self.usage()?.files + more)).transpose()?;
         self.volume.limit_files(files).with_context(|| format!("limiting the files of {}", self.name))?;
@@ -256,7 +257,8 @@ impl Disk {
         Ok(())
     }
 
-    /// The top-level files of exactly this size that are not sparse, such as the broker's ballast.
+    /// Lists the non-sparse files of exactly this size in the disk's root directory. Used to find the broker's
+    /// ballast, a file that reserves space for when the disk fills up.
     ///
     /// # Errors
     /// When the disk cannot be listed.
@@ -314,7 +316,7 @@ impl Disk {
         Ok(self.run_checked(shell)?.trim().to_owned())
     }
 
-    /// Uses up all free space with a file that is not the broker's.
+    /// Fills all free space with one large file, as if another program had used up the disk.
     ///
     /// # Errors
     /// When writing fails for another reason than the disk being full.

@@ -76,7 +76,8 @@ impl EventSource {
         });
     }
 
-    /// Ends the node's outage, and records the signals and the exit of its new process.
+    /// Records that the node is up again, and wraps its new process so that the signals sent to it and its exit are
+    /// recorded too.
     pub(super) fn watch(&self, process: Box<dyn Process>) -> Box<dyn Process> {
         self.update(|log, subject, now_s| log.end(subject, |event| event.kind.is_down(), now_s));
 

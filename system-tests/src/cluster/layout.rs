@@ -20,9 +20,9 @@ pub struct Layout {
     pub plain: bool,
     /// Whether nodes have small segments and short timeouts in place of their defaults.
     pub quick: bool,
-    /// Whether links between nodes will be cut or slowed.
+    /// Whether the test needs to partition or throttle the network between nodes.
     pub links: bool,
-    /// Whether the nodes' clocks will be set.
+    /// Whether the test needs to shift the nodes' clocks.
     pub clocks: bool,
     /// Whether the disks can simulate a power loss.
     pub power_loss: bool,

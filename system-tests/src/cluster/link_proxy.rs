@@ -1,7 +1,8 @@
 //! Network partitions on the loopback network, without root.
 //!
-//! A TCP proxy stands before each node's controller and replication listeners. It holds back the bytes of
-//! connections that cross the partition, so both ends see silence, as on a cut cable. Clients connect directly.
+//! A TCP proxy sits in front of each node's controller and replication listeners. It stops forwarding data on
+//! connections that cross the network partition but keeps them open, as if a cable had been cut. Clients connect to
+//! the brokers directly.
 
 mod peers;
 
@@ -105,7 +106,7 @@ impl Proxy {
     }
 }
 
-/// The path between the two ends of one connection.
+/// The two ends of a proxied connection, used to decide whether a network partition separates them.
 #[derive(Clone)]
 struct Link {
     node: i32,

@@ -27,7 +27,7 @@ pub(super) fn get(broker: IpAddr, path: &str) -> io::Result<String> {
     Ok(answer)
 }
 
-/// The state that each log directory is in, such as `saturated`.
+/// Extracts each log directory's state, such as `online` or `saturated` (disk full), from the metrics text.
 pub(super) fn directory_states(metrics: &str) -> Vec<(PathBuf, String)> {
     metrics.lines().filter_map(state).collect()
 }

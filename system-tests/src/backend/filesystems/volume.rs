@@ -74,7 +74,8 @@ struct Size {
 }
 
 impl RealVolume {
-    /// Makes a filesystem with its default options in `home`, of which `user` can fill `bytes`.
+    /// Creates a filesystem with default options, mounts it under `home`, and sizes it so that `user` has `bytes` of
+    /// free space.
     pub(super) fn mount(home: &Path, filesystem: Filesystem, bytes: u64, user: u32) -> anyhow::Result<Self> {
         let mount = home.join("mount");
         fs::create_dir(&mount).with_context(|| format!("creating {}", mount.display()))?;
@@ -200,8 +201,8 @@ impl Volume for RealVolume {
         if rules.is_empty() { Ok(()) } else { Err(Skip("fault rules need quotafs").into()) }
     }
 
-    /// On a real filesystem a power loss only kills the node: all written data survives, which is one valid
-    /// outcome.
+    /// Only syncs the filesystem, because a real filesystem cannot be made to discard unsynced data. All written data
+    /// survives, which is one valid outcome of a power loss.
     fn lose_power(&self) -> anyhow::Result<()> {
         self.sync()
     }
@@ -210,7 +211,7 @@ impl Volume for RealVolume {
 impl Drop for RealVolume {
     fn drop(&mut self) {
         if let Err(error) = unmount(&self.mount, UnmountFlags::DETACH) {
-            // The unmount is retried when the run's directory is removed.
+            // Only log the failure, because the unmount is retried when the test run's directory is removed.
             tracing::warn!(mount = %self.mount.display(), %error, "cannot unmount");
         }
     }

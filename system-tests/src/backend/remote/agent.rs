@@ -50,11 +50,11 @@ pub fn serve(home: &Path, requests: impl BufRead, output: impl Write + Send + 's
     });
 
     for line in requests.lines() {
-        // The connection is lost.
+        // A read error means that the connection to the test runner is lost, so shut down.
         let Ok(line) = line else { break };
         let RequestEnvelope { id, request } = serde_json::from_str(&line).context("reading a request")?;
-        // A server dies with the thread that started it, so start it on this one. Other requests get their
-        // own threads, because a disk may hang.
+        // Start servers on this long-lived thread, because a server is killed when the thread that spawned it exits.
+        // Handle every other request on its own thread, because it may block on a hung disk.
         if matches!(request, Request::Start { .. }) {
             agent.respond(id, agent.handle(request));
         } else {

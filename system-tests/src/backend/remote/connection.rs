@@ -16,7 +16,8 @@ use serde_json::Value;
 
 use super::{AgentMessage, Request, RequestEnvelope};
 
-/// The exit code of a process on a lost host, as ssh reports it.
+/// The wait status reported for a process whose host has become unreachable. It encodes exit code 255, which ssh uses
+/// for connection errors.
 const LOST: i32 = 255 << 8;
 
 /// A thread-safe client of the agent. Dropping it makes the agent exit.

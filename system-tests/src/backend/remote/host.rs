@@ -150,7 +150,8 @@ impl Process for RemoteProcess {
 
     fn signal(&self, signal: Signal) {
         let request = Request::Signal { process: self.process, signal: signal.as_raw() };
-        // This fails only if the host is lost, in which case the process is gone too.
+        // Ignore errors: the request fails only if the connection to the host is lost, and then the process is gone
+        // too.
         let _ = self.agent.call::<()>(request);
     }
 

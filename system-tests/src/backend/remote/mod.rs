@@ -1,4 +1,4 @@
-//! Machines that are reached over ssh.
+//! A backend that runs nodes on remote machines over ssh.
 //!
 //! The runner copies itself to each host and runs there as an agent, exchanging JSON lines over ssh's pipes.
 //! The agent serves requests with the local backend's code, and cleans up when the pipes close.
@@ -74,7 +74,7 @@ enum AgentMessage {
         id: u64,
         answer: Result<serde_json::Value, String>,
     },
-    /// Something that a server has printed.
+    /// A chunk of a server process's output.
     Printed {
         process: u64,
         text: String,

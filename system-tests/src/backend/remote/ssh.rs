@@ -21,7 +21,8 @@ pub struct Ssh {
 }
 
 impl Ssh {
-    /// Each destination is a host alias from the ssh configuration, or `user@host`.
+    /// Creates a backend for the given machines. Each destination is a host alias from the ssh configuration, or
+    /// `user@host`.
     #[must_use]
     pub fn new(destinations: Vec<String>) -> Self {
         Self { destinations: destinations.into_iter().map(Destination).collect() }
@@ -55,7 +56,8 @@ impl Destination {
         let digest = checksum_file(Crc32Iscsi, &program.to_string_lossy(), None)
             .with_context(|| format!("reading {}", program.display()))?;
 
-        // Older versions are deleted, so that the cache does not grow.
+        // Cache the program on the host under a name that includes its checksum. Uploading a new version deletes the
+        // older ones, so that the cache does not grow.
         let cache = ".cache/plimsoll";
         let file = format!("{name}-{digest:08x}");
         let found = self.run(&format!("cd && test -x {cache}/{file} && pwd"), Stdio::null())?;

@@ -22,7 +22,7 @@ const PRODUCER_ID_AT: usize = 43;
 const SEQUENCE_AT: usize = 53;
 const HEADER_BYTES: usize = 61;
 
-/// The codecs, by their ids.
+/// A compression codec. The discriminant is the codec's ID in the batch attributes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::bench) enum Codec {
     None = 0,
@@ -30,13 +30,13 @@ pub(in crate::bench) enum Codec {
     Zstd = 4,
 }
 
-/// The contents of a batch.
+/// Describes a record batch to generate: the number and size of its records, its compression and its keys.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::bench) struct Shape {
     pub(in crate::bench) records: usize,
     pub(in crate::bench) record_bytes: usize,
     pub(in crate::bench) codec: Codec,
-    /// The key of the first record; the others count up from it.
+    /// The numeric key of the first record, incremented for each following record. With `None`, records have no key.
     pub(in crate::bench) first_key: Option<u64>,
 }
 
@@ -105,7 +105,7 @@ fn compress(codec: Codec, body: &[u8]) -> anyhow::Result<Vec<u8>> {
     Ok(match codec {
         Codec::None => body.to_vec(),
         Codec::Lz4 => {
-            // Kafka's clients write blocks of 64 KiB.
+            // Use 64 KiB blocks to match Kafka's clients.
             let blocks = lz4_flex::frame::FrameInfo::new().block_size(lz4_flex::frame::BlockSize::Max64KB);
             let mut encoder = lz4_flex::frame::FrameEncoder::with_frame_info(blocks, Vec::new());
             encoder.write_all(body)?;
@@ -134,7 +134,8 @@ fn put(batch: &mut [u8], at: usize, field: &[u8]) {
     }
 }
 
-/// The offset after the last whole batch, and the size of the whole batches.
+/// Scans fetched data, ignoring a partial batch at the end. Returns the next offset to fetch and the total size of
+/// the complete batches.
 pub(super) fn whole_batches(mut batches: &[u8]) -> Option<(i64, u64)> {
     let mut found = None;
     let mut bytes = 0;

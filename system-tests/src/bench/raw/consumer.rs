@@ -15,7 +15,8 @@ const FETCH_VERSION: i16 = 12;
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
 const RESPONSE_BYTES_MAX: i32 = 50 << 20;
 
-/// One connection that reads a topic from its start, with one fetch of all partitions at a time.
+/// A minimal consumer that reads a topic from the beginning over one connection. It has one Fetch request in flight,
+/// covering all partitions.
 pub(in crate::bench) struct Consumer {
     connection: Connection,
     topic: String,

@@ -1,5 +1,5 @@
-//! A client that costs next to nothing, so that the broker is what is measured: it sends prepared batches
-//! over and over, and looks at no record that it reads.
+//! The raw client: a minimal Kafka client that uses almost no CPU, so that the broker is the bottleneck. It sends the
+//! same pre-encoded batches repeatedly, and does not decode the records that it fetches.
 
 mod batch;
 mod connection;
@@ -25,7 +25,7 @@ use super::{PARTITIONS, in_parallel};
 /// A Produce version that both Kafka and Plimsoll support, and that identifies topics by name.
 pub(super) const PRODUCE_VERSION: i16 = 12;
 
-/// Producers that divide a topic's partitions among them.
+/// The settings for a set of benchmark producers, each of which writes to its own share of a topic's partitions.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Load {
     pub(super) shape: Shape,
@@ -54,7 +54,7 @@ impl Load {
         (0..).take(self.connections).map(open).collect()
     }
 
-    /// Writes about `bytes` bytes of values, and returns how many exactly.
+    /// Produces about `bytes` bytes of record values, and returns the exact byte count.
     pub(super) fn write(&self, producers: Vec<Producer>, bytes: u64) -> anyhow::Result<u64> {
         let round_bytes = self.shape.value_bytes() * self.connections as u64;
         let requests = bytes.div_ceil(round_bytes.max(1));

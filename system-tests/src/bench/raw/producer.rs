@@ -1,4 +1,4 @@
-//! The raw producer, which sends prepared requests in turn.
+//! A minimal producer for benchmarks, which cycles through a set of pre-encoded Produce requests.
 
 use std::io::Write as _;
 use std::time::{Duration, Instant};
@@ -14,7 +14,8 @@ use super::{PRODUCE_VERSION, name};
 use crate::wait::{self, Probe};
 
 const TIMEOUT_MS: i32 = 30_000;
-/// The empty tagged fields of partition, topic and request, which follow the batch.
+/// The number of bytes that follow the batch in a Produce request: one empty tagged field list each for the
+/// partition, the topic and the request.
 const TRAILER_BYTES: usize = 3;
 
 /// One connection that writes to some partitions with `acks=all`, one batch in each request.
@@ -92,7 +93,7 @@ impl Producer {
         self.drain_to(0)
     }
 
-    /// Sends at a steady pace, whatever the broker does. Returns the time from each send to its
+    /// Sends one request per `interval` without waiting for responses. Returns the time from each send to its
     /// acknowledgement.
     pub(in crate::bench) fn paced(
         mut self,

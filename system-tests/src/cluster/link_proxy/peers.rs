@@ -1,8 +1,8 @@
 //! Finds the node that opened a connection. On loopback all nodes share one source address, so only the
 //! owner of the socket tells them apart.
 //!
-//! `/proc/net/tcp` lists every socket of the machine and is slow to read. One thread therefore serves a
-//! whole cluster, and answers all waiting lookups from one reading.
+//! `/proc/net/tcp` lists every socket on the machine and is slow to read. A single thread therefore handles the
+//! lookups for a whole cluster, and reads the file once for all pending lookups.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -128,7 +128,7 @@ fn as_in_table(address: SocketAddr) -> Option<String> {
     Some(format!("{:08X}:{:04X}", u32::from_ne_bytes(address.ip().octets()), address.port()))
 }
 
-/// The node that has each socket open, by inode.
+/// Maps the inode number of each socket that a node has open to that node's ID.
 fn socket_owners(processes: &Processes) -> HashMap<u64, i32> {
     let mut owners = HashMap::new();
     for (node, process) in processes {
