@@ -1,3 +1,4 @@
+import java.nio.file.*;
 import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.Callable;
@@ -43,9 +44,12 @@ public class TieredStorage {
                 "retention.ms=-1 local.retention.ms=-1", "remote.log.copy.disable=true")) {
             create("other-" + Math.abs(configs.hashCode()), "remote.storage.enable=true " + configs);
         }
+        Optional<Path> firstSegment = kafkasFirstRemoteSegment();
         admin.deleteRecords(Map.of(PARTITION, RecordsToDelete.beforeOffset(8))).all().get();
         printOffsets("after DeleteRecords");
         consume("read_committed", 3);
+        // Kafka counts a remote segment below the log start offset towards retention.bytes until it has deleted it.
+        await("Kafka deletes its first segment", () -> firstSegment.filter(Files::exists).isEmpty());
         alter("retention.bytes=4500000");
         await("retention deletes remote segments", () -> offset(OffsetSpec.earliest()) >= 16);
         printOffsets("after retention");
@@ -55,6 +59,15 @@ public class TieredStorage {
         await("the remote records are deleted", () -> offset(OffsetSpec.earliest()) == offset(OffsetSpec.earliestLocal()));
         printOffsets("disabled");
         admin.close();
+    }
+
+    /** Empty unless the broker is Kafka, whose store is the directory KAFKA_STORE. */
+    static Optional<Path> kafkasFirstRemoteSegment() throws Exception {
+        String store = System.getenv("KAFKA_STORE");
+        if (store == null) return Optional.empty();
+        try (var files = Files.walk(Path.of(store))) {
+            return Optional.of(files.filter(file -> file.getFileName().toString().matches("0{20}-.*\\.log")).findAny().orElseThrow());
+        }
     }
 
     /** Five transactions of eight records, of which the second and the fourth are aborted. */
