@@ -13,7 +13,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 struct ProgramFile {
     path: PathBuf,
-    /// The open descriptor keeps the content after the file is unlinked.
+    /// The file is kept open so that its content can still be read after it is deleted.
     file: File,
 }
 
@@ -62,7 +62,8 @@ impl ProgramFile {
         let directory = self.path.parent().unwrap_or(Path::new("/"));
         std::fs::create_dir_all(directory)?;
         let mut copy = tempfile::NamedTempFile::new_in(directory)?;
-        // Reopen the file through /proc, because the descriptor's offset is shared.
+        // Reopen the file through /proc to read it from the start. The existing descriptor's file offset is shared by
+        // all callers.
         let source = format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&self.file));
         io::copy(&mut File::open(source)?, &mut copy)?;
         copy.as_file().set_permissions(self.file.metadata()?.permissions())?;

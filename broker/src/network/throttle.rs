@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::RequestContext;
 use crate::quotas::{Account, Meter, Quota};
 
-/// The throttle of a request's connection, and the quotas in force for the request.
+/// The throttling state for one request: the time until which its connection is throttled, and the quotas that apply.
 #[derive(Clone, Debug, Default)]
 pub struct Throttle {
     until: Arc<Mutex<Option<Instant>>>,

@@ -1,5 +1,5 @@
-//! An accepted connection's bytes: directly on the socket, or through TLS. Only the plaintext variant gives
-//! access to the socket, so nothing can bypass TLS.
+//! Reads from and writes to an accepted connection, either in plaintext or through TLS. Only the plaintext variant
+//! gives access to the socket, so nothing can bypass TLS.
 
 use std::io;
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub(super) struct Transport {
 
 /// The reason why a TLS handshake failed.
 pub(super) enum HandshakeError {
-    /// The client left, as a TCP health check does.
+    /// The connection was lost during the handshake, for example because the peer was a TCP health check.
     Lost(io::Error),
     Failed(String),
 }
@@ -45,7 +45,7 @@ impl Transport {
         Self { reader: Box::new(reader), writer: Writer::Plaintext(writer), principal: None }
     }
 
-    /// Runs the TLS handshake. The certificate gives a principal only if `maps_principal`.
+    /// Runs the TLS handshake. If `maps_principal` is set, the principal is derived from the client's certificate.
     pub(super) async fn accept(
         stream: TcpStream,
         tls: &Tls,

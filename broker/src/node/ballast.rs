@@ -1,5 +1,5 @@
-//! Lets the controller release the log directories' ballast when its disk is full, even before the broker has
-//! opened those directories.
+//! Lets the controller release the log directories' ballast (reserved disk space) when its disk is full, even before
+//! the broker has opened those directories.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
@@ -25,7 +25,7 @@ impl SharedBallast {
         Self(Arc::new(Mutex::new(Directories::Closed(log_dirs))))
     }
 
-    /// Called before the broker locks its directories.
+    /// Stops releasing ballast until `opened` is called. Call this before the broker locks its log directories.
     pub(super) fn begin_opening(&self) {
         *self.0.lock() = Directories::Opening;
     }
@@ -42,8 +42,8 @@ impl SharedBallast {
     fn release(&self, path: &Path, cause: &str) -> bool {
         let logs = match &*self.0.lock() {
             Directories::Closed(log_dirs) => {
-                // Release the ballast of every directory on that filesystem, so that they all start
-                // saturated.
+                // Release the ballast of every log directory on the same filesystem as `path`, so that they all start
+                // in the saturated (disk full) state.
                 return log_dirs.iter().filter(|directory| release_closed(directory, path, cause)).count()
                     > 0;
             }

@@ -1,4 +1,4 @@
-//! The controller's part of a node.
+//! Starts and stops the controller of a node that has the controller role.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -60,7 +60,7 @@ pub enum InitialVotersError {
     Unformatted {
         /// The directory.
         directory: PathBuf,
-        /// The cluster of the node's other directories.
+        /// The cluster id found in the node's other directories.
         cluster_id: String,
     },
     /// The initial voters recorded by `format` cannot be read.
@@ -134,7 +134,8 @@ impl RunningController {
         }
 
         let is_alone = options.bootstrap_servers.is_empty() && voters.keys().all(|id| id.0 == config.node_id);
-        // Fail before creating the directory: an empty one would be in the way of moving the real one back.
+        // The quorum's directory is missing although this node has run before. Fail without creating it, because an
+        // empty directory would get in the way when the operator moves the original back.
         if let Some(evidence) = options.prior_state.as_ref().filter(|_| is_alone && !folder.exists()) {
             return Err(quorum::StartError::Lost(format!(
                 "{} holds no metadata although {evidence}",
@@ -172,11 +173,13 @@ impl RunningController {
         let stop = CancellationToken::new();
         let connections = TaskTracker::new();
 
-        // Restore `meta.properties` if it is deleted. Skip a log directory, where the broker already does that.
+        // Start a task that restores the metadata directory's `meta.properties` if it is deleted. The task is not
+        // needed if the directory is also a log directory, because the broker restores the file there.
         if let Some(found) = found.filter(|_| !(node.is_broker && log_dirs(config).contains(&directory))) {
             connections.spawn(stop.clone().run_until_cancelled_owned(keep_identity(directory, found)));
         }
-        // On a combined node, the broker reloads the security settings of all listeners.
+        // On a controller-only node, start a task that reloads the listeners' security settings. On a combined node,
+        // the broker does this for all listeners.
         if !node.is_broker {
             let controller = Arc::clone(&controller);
             let follow = Arc::clone(security).follow(move || controller.levels());

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use super::{RunningBroker, RunningController};
 use crate::metrics::{Health, Problems};
 
-/// Fails while a disk is stalled, the controller is out of its quorum, or the broker cannot serve clients.
+/// Returns the node's health check. The check fails while a disk is stalled, the controller is out of its quorum, or
+/// the broker cannot serve clients.
 pub(super) fn probe(controller: Option<&RunningController>, broker: Option<&RunningBroker>) -> Health {
     let controller = controller.map(|running| Arc::clone(&running.controller));
     let broker = broker.map(|broker| (broker.lifecycle.broker_status(), broker.logs.watch_directories()));
@@ -20,7 +21,7 @@ pub(super) fn probe(controller: Option<&RunningController>, broker: Option<&Runn
     })
 }
 
-/// Fails while the controller has no contact with a leader of its quorum.
+/// Returns a health check that fails while the controller has no contact with a quorum leader.
 pub(super) fn has_leader(running: &RunningController) -> Health {
     let controller = Arc::clone(&running.controller);
     Arc::new(move || match controller.member().has_leader() {

@@ -1,7 +1,8 @@
 //! Distinguishes a new log directory from one whose disk is not mounted or was replaced.
 //!
-//! Both look empty. Formatting an unmounted or replaced directory would restart its partitions at offset 0, and
-//! could write acknowledged records where a later mount hides them. So each directory lists the node's others.
+//! A new directory and one whose disk is unmounted or replaced both look empty. Formatting the latter would restart
+//! its partitions at offset 0, and could write acknowledged records where a later mount hides them. To tell them
+//! apart, each directory holds a file that lists the node's other directories.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,7 +19,7 @@ fn read(directory: &Path) -> String {
     fs::read_to_string(directory.join(FILE)).unwrap_or_default()
 }
 
-/// Refuses a log directory that was in use before and has lost its files.
+/// Returns an error if a log directory was in use before and has since lost its files.
 pub(super) fn check(log_dirs: &[PathBuf], all: &[PathBuf], cluster_id: &str) -> Result<(), ConfigError> {
     let is_blank =
         |path: &Path| matches!(MetaProperties::read(path), Ok(None)) && !path.join(".lock").exists();
@@ -33,7 +34,7 @@ pub(super) fn check(log_dirs: &[PathBuf], all: &[PathBuf], cluster_id: &str) -> 
     Err(ConfigError::new("log.dirs", &lost.to_string_lossy(), advice))
 }
 
-/// Writes the list of the other directories into each one. A failed write is only logged.
+/// Writes a file into each directory in `all` that lists the rest of them. A failed write is only logged.
 pub(super) fn record(all: &[PathBuf]) {
     for directory in all.iter().filter(|_| all.len() > 1) {
         let others = all.iter().filter(|other| *other != directory);

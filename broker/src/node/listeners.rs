@@ -1,4 +1,4 @@
-//! Serves the broker's listeners, and follows the dynamic configs of listeners and connection limits.
+//! Serves the broker's listeners, and applies dynamic config changes to listeners and connection limits.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

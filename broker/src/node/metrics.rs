@@ -79,7 +79,8 @@ impl ServedMetrics {
         requests
     }
 
-    /// Adds the metrics that need a broker which has caught up with the metadata.
+    /// Adds the metrics that depend on cluster metadata, such as ISR changes and consumer lag. Call this once the
+    /// broker has caught up with the metadata log.
     pub(super) fn follow_broker(&self, broker: &Arc<Broker>) {
         let changes = Arc::<IsrChanges>::default();
         let lag = Arc::<ConsumerLag>::default();
@@ -99,7 +100,7 @@ impl ServedMetrics {
         move || endpoints.upgrade().map(|endpoints| Vec::from_iter(endpoints.problems())).unwrap_or_default()
     }
 
-    /// Sets the start-up step that failing probes report.
+    /// Records the current start-up step. Health probes name it in their failure response until the node has started.
     pub(super) fn starting(&self, step: &'static str) {
         self.endpoints.starting(step);
     }

@@ -48,8 +48,8 @@ use controller::{RunningController, Shared};
 use listeners::Listeners;
 use metrics::ServedMetrics;
 
-/// The timeout of a controlled shutdown. With the default `controlled.shutdown.wait.ms` it leaves ten of the 30
-/// seconds that Kubernetes allows for closing the logs.
+/// The timeout of a controlled shutdown. Kubernetes gives a pod 30 seconds to stop. This timeout and the default
+/// `controlled.shutdown.wait.ms` take at most 20 of them, which leaves ten for closing the logs.
 const HANDOVER_MAX: Duration = Duration::from_secs(10);
 
 /// Why a node did not start.
@@ -61,7 +61,7 @@ pub enum StartError {
     /// An address cannot be listened on.
     #[error(transparent)]
     Listener(#[from] ListenerError),
-    /// A directory's identity cannot be read.
+    /// A directory's `meta.properties` cannot be read.
     #[error(
         "cannot identify a log directory. Check its disk and permissions; if meta.properties is damaged, restore \
          it from a backup, or rewrite it with version=1, this node.id and the cluster's existing cluster.id"
@@ -127,7 +127,8 @@ struct RunningBroker {
 }
 
 impl Node {
-    /// Starts what the node's roles need, and returns once it serves clients.
+    /// Starts the controller, the broker or both, according to the node's roles. Returns once the node serves
+    /// clients.
     ///
     /// # Errors
     /// See [`StartError`].
@@ -345,7 +346,8 @@ impl RunningBroker {
         metrics.starting("waiting for the controller to unfence the broker");
         let server =
             Arc::new(Server { metrics: metrics.add_broker(&broker, &admission), admission, service: broker });
-        // Accept clients only once the broker is unfenced. Earlier ones would get metadata without leaders.
+        // Wait until the broker is unfenced before accepting clients. A client that connected earlier would get
+        // metadata without partition leaders.
         let mut broker_status = running.lifecycle.broker_status();
         let _ = broker_status.wait_for(BrokerStatus::can_serve).await;
         server.service.await_acls().await;
@@ -369,8 +371,8 @@ impl RunningBroker {
         self.connections.close();
         self.connections.wait().await;
         self.replicas.stop().await;
-        // Deleted files survive only through this process's open descriptors, so restore them before it
-        // exits.
+        // If log files were deleted while the broker was running, they survive only through its open descriptors.
+        // Restore them before the process exits.
         if self.logs.directories().iter().any(|directory| directory.has_lost_files()) {
             self.logs.restore().await;
         }
@@ -380,7 +382,8 @@ impl RunningBroker {
 
 /// The `host:port` addresses at which a broker looks for controllers.
 ///
-/// `own_listeners` are those of the node's own controller, whose configured port may be 0.
+/// `own_listeners` holds the bound addresses of this node's own controller. They cannot be taken from the config,
+/// because the configured port may be 0.
 fn controller_addresses(
     config: &BrokerConfig,
     node: &NodeConfig,
@@ -453,7 +456,8 @@ fn cluster_id(config: &BrokerConfig) -> Result<Option<String>, MetaPropertiesErr
         match MetaProperties::read(&directory) {
             Ok(Some(identity)) => cluster_id = cluster_id.or(Some(identity.cluster_id)),
             Ok(None) => tracing::warn!(path = %directory.display(), "directory has no meta.properties"),
-            // If another directory is readable, the log manager decides how to handle this one.
+            // Remember the error and continue. It is returned only if no directory yields a cluster id; otherwise the
+            // log manager decides how to handle the unreadable directory.
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }

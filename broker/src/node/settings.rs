@@ -57,7 +57,8 @@ pub(super) fn ballast_bytes_per_log(properties: &Properties) -> u64 {
     if properties.contains_key("log.dir.ballast.bytes") { 0 } else { 10 * 1024 }
 }
 
-/// `num.io.threads`, if it is set at any level. Otherwise the pool is sized for the machine.
+/// Returns `num.io.threads` if it is set statically or dynamically. Otherwise returns `None`, and the thread pool is
+/// sized for the machine.
 pub(super) fn io_threads(config: &BrokerConfig, levels: &Levels) -> Option<usize> {
     let levels = [&levels.file, &levels.cluster, &levels.broker];
     let is_set = levels.iter().any(|level| level.contains_key("num.io.threads"));

@@ -9,7 +9,8 @@ use wire::ids::Offset;
 use crate::api::broker::Broker;
 use crate::config::is_cordoned;
 
-/// Settings are also applied at this interval, because `movements.held` can expire without a metadata change.
+/// The interval at which settings are reapplied even if the metadata has not changed. This is needed because
+/// `movements.held` can expire without a metadata change.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Applies the dynamic configs now, and whenever they change.

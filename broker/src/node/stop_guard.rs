@@ -10,8 +10,8 @@ const INTERVAL: Duration = Duration::from_millis(200);
 const NAMED: usize = 5;
 
 impl Node {
-    /// Waits, for at most `controlled.shutdown.wait.ms`, while stopping would take a partition below
-    /// `min.insync.replicas` and another of its replicas can still catch up.
+    /// Waits until this broker can stop without taking a partition below `min.insync.replicas`, for at most
+    /// `controlled.shutdown.wait.ms`. It waits only for partitions that have another replica that can still catch up.
     pub async fn until_safe_to_stop(&self) {
         let Some(broker) = &self.broker else { return };
         let since = Instant::now();

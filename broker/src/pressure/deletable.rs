@@ -11,7 +11,7 @@ use wire::ids::DirectoryId;
 use super::Pressure;
 use super::report::PressureReport;
 
-/// The longest time for which a slow disk delays a report.
+/// The timeout for measuring the logs' disk usage, so that a slow disk cannot hold up a disk pressure report.
 const MEASURE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Pressure {
@@ -37,12 +37,13 @@ impl Pressure {
 
 /// The number of bytes that must be freed before a saturated directory can come back online.
 pub(super) fn missing_bytes(logs: &LogManager, id: DirectoryId, status: &DirectoryStatus) -> u64 {
-    // Count the ballast as available, because a directory that is coming back online has already rewritten it.
+    // Count the ballast file (reserved disk space) as free space, because a directory that is coming back online has
+    // already used part of its free space to recreate that file.
     logs.return_bytes(id).saturating_sub(status.usable_bytes.saturating_add(status.ballast_bytes))
 }
 
-/// Whether deleting all users' logs may free `wanted_bytes`. Every directory counts, because they may share a
-/// filesystem.
+/// Returns whether deleting the logs of all non-internal topics could free `wanted_bytes`. Logs in every log
+/// directory are counted, because the directories may share a filesystem.
 async fn can_free(logs: &LogManager, wanted_bytes: u64) -> bool {
     let mut open = logs.partitions();
     open.retain(|log| !log.topic_partition().topic.is_internal());
@@ -143,7 +144,8 @@ mod tests {
     async fn a_log_that_has_no_room_to_open_counts() {
         let disk = QuotaDir::builder().quota(64 * MIB).build().unwrap();
         start(&disk).await.stop(None).await;
-        // Opening this log has to create a segment, for which there is no inode.
+        // Set up a log that cannot be opened: opening it has to create a segment file, and the disk has no free
+        // inode.
         std::fs::create_dir(disk.path().join("t-0")).unwrap();
         std::fs::write(disk.path().join("t-0/00000000000000000000.index"), "").unwrap();
         std::fs::write(disk.path().join("t-0/other"), vec![1; 2 * MIB as usize]).unwrap();

@@ -1,5 +1,5 @@
-//! Deletes the oldest segments of the topics that allow it, in a directory that is past its high disk
-//! watermark.
+//! Deletes segments ahead of retention when a log directory is past its high disk watermark. The oldest segments go
+//! first, and only topics that set `disk.pressure.retention.ms` are affected.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::Ordering;
@@ -53,7 +53,8 @@ impl Pressure {
         }
     }
 
-    /// Makes the directories in `short` delete local segments that have remote copies. Returns whether any exist.
+    /// Tells tiered storage that the directories in `short` are short of space, so that it deletes their local copies
+    /// of remote segments. Returns whether there is anything to offload.
     fn offload(&self, short: HashSet<DirectoryId>) -> bool {
         let Some(tiering) = &self.tiering else { return false };
         let can_offload = !short.is_empty() && tiering.can_offload(&self.replicas, &short);
@@ -99,7 +100,8 @@ impl Pressure {
         }
     }
 
-    /// Whether the topic's current setting allows deleting a segment whose latest record has this time.
+    /// Returns whether the topic's current `disk.pressure.retention.ms` allows deleting a segment whose largest
+    /// timestamp is `latest_ms`.
     fn may_delete(&self, log: &PartitionLog, latest_ms: i64) -> bool {
         let now_ms = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64);
         pressure_retention_ms(&self.image(), log)

@@ -1,4 +1,4 @@
-//! The forecast and the disk watermarks of a filesystem's inodes.
+//! Forecasts when a filesystem will run out of inodes, and applies the disk watermarks to its inode usage.
 
 use std::time::{Duration, Instant};
 
@@ -10,8 +10,8 @@ use super::trend::{TopicBytes, Trend, Usage};
 use super::watermarks::Watermarks;
 use crate::config::PressureConfig;
 
-/// For the disk watermarks' `max.free.bytes`, an inode counts as this many bytes, which is ext4's default
-/// ratio.
+/// The factor for converting the disk watermarks' `max.free.bytes` settings to a number of inodes. It is ext4's
+/// default ratio of bytes to inodes.
 const BYTES_PER_INODE: u64 = 16 << 10;
 
 /// The inodes of one directory's filesystem.

@@ -1,8 +1,8 @@
-//! Log directories that are filling: forecasts, disk watermarks, and the actions that an operator has
-//! enabled.
+//! Handles log directories that are filling up: forecasts when they will be full, tracks their disk watermarks, and
+//! takes the actions that an operator has enabled.
 //!
-//! The decisions are made without I/O, in `trend`, `watermarks`, `inodes`, `throttle`, `moves::{plan,
-//! reservations}` and `advice`. The other modules gather their inputs and carry them out.
+//! The modules `trend`, `watermarks`, `inodes`, `throttle`, `moves::{plan, reservations}` and `advice` make decisions
+//! and do no I/O. The remaining modules gather the inputs and carry out those decisions.
 
 pub(crate) mod advice;
 mod deletable;
@@ -33,7 +33,7 @@ use crate::tiering::Tiering;
 use report::{DirectoryPressure, PressureReport};
 use throttle::ProducerThrottle;
 
-/// Watches a broker's log directories.
+/// Monitors the disk usage of a broker's log directories, and acts when they fill up.
 #[derive(Debug)]
 pub(crate) struct Pressure {
     node_id: BrokerId,
@@ -51,7 +51,7 @@ pub(crate) struct Pressure {
     pub(crate) counters: Counters,
 }
 
-/// The actions taken since start-up.
+/// Counts the actions taken against disk pressure since start-up.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     pub(crate) throttled_requests: AtomicU64,
@@ -95,7 +95,7 @@ impl Pressure {
         *self.config.lock() = Some(Arc::new(config));
     }
 
-    /// The latest measurements.
+    /// Returns a report with the latest disk usage measurements of each log directory.
     pub(crate) fn report(&self) -> PressureReport {
         let directories = self.directories.borrow().clone();
         PressureReport {

@@ -94,8 +94,8 @@ impl History {
         // Exclude the blocks reserved for root, so that the used fraction matches what `df` shows.
         let privileged_bytes = logs.privileged_bytes(id);
         let watermarks = Watermarks::new(config, total_bytes.saturating_sub(privileged_bytes));
-        // Treat a saturated directory as having no free space: the space freed from its ballast is not for
-        // records.
+        // Treat a saturated (full) directory as having no free space. The space gained by deleting its ballast file
+        // is a reserve that must not be used for new records.
         let level = watermarks.level(self.level, if is_saturated { 0 } else { usable_bytes });
 
         // Exclude the ballast file, so that deleting and recreating it does not affect the growth forecast.

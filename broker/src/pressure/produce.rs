@@ -1,4 +1,5 @@
-//! Applies the producer throttle to Produce requests. Coordinators, markers and deletions are not throttled.
+//! Throttles Produce requests that write to a nearly full log directory. Coordinator writes, transaction markers and
+//! deletions are not throttled.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::Ordering;
@@ -23,7 +24,8 @@ const REFUSAL_DELAY: Duration = Duration::from_millis(500);
 #[derive(Debug, Default)]
 pub(crate) struct Throttled {
     delay: Duration,
-    /// The refused partitions, each with its topic's name and id as the request has them.
+    /// The rejected partitions as (topic name, topic id, partition index). The name and id are copied from the
+    /// request.
     refused: HashSet<(String, Uuid, i32)>,
     reason: String,
 }
@@ -138,7 +140,7 @@ fn locations(partition: &PartitionImage) -> impl Iterator<Item = Location> {
     partition.replicas.iter().copied().zip(partition.directories.iter().copied())
 }
 
-/// The brokers that lead a partition with a replica in each of the directories.
+/// Maps each of `directories` to the leaders of the partitions that have a replica in that directory.
 fn leaders_of(image: &MetadataImage, directories: Vec<Location>) -> HashMap<Location, HashSet<BrokerId>> {
     let mut leaders: HashMap<_, HashSet<_>> =
         directories.into_iter().map(|it| (it, HashSet::new())).collect();

@@ -15,7 +15,7 @@ use crate::lifecycle::ControllerError;
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;
-/// The time for which a committed change is awaited in this broker's metadata.
+/// How long to wait for a change that the controller has committed to appear in this broker's metadata.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The backoff after a failed config change. The failure may be permanent, if the controller runs a version that
 /// does not know the config key.

@@ -1,4 +1,5 @@
-//! The private API that reports disk pressure, to `plimsoll log-dirs` and to brokers that look for room.
+//! A Plimsoll-specific API that reports a broker's disk pressure. It is used by `plimsoll log-dirs`, and by brokers
+//! that are looking for a directory to move a replica to.
 
 use std::path::PathBuf;
 
@@ -57,10 +58,10 @@ pub(crate) struct DirectoryPressure {
     pub(crate) is_cordoned: bool,
     pub(crate) total_bytes: u64,
     pub(crate) usable_bytes: u64,
-    /// The space that files take, without the ballast.
+    /// The space used by all files on the filesystem, excluding the ballast file (reserved disk space).
     #[serde(default)]
     pub(crate) files_bytes: u64,
-    /// `None` if the filesystem has no fixed number of inodes.
+    /// The filesystem's inode usage, or `None` if it has no fixed number of inodes.
     #[serde(default)]
     pub(crate) inodes: Option<InodePressure>,
     /// The disk pressure level by bytes or by inodes, whichever is higher.
@@ -76,7 +77,7 @@ pub(crate) struct DirectoryPressure {
     #[serde(default)]
     pub(crate) is_full_without_logs: bool,
     pub(crate) forecast: Forecast,
-    /// Whether its time to full, in bytes or in inodes, is below `log.dir.fill.warning.ms`.
+    /// Whether the directory is forecast to run out of bytes or inodes within `log.dir.fill.warning.ms`.
     pub(crate) is_full_soon: bool,
     /// The replicas moving to this directory for which space is reserved, such as `orders-0`.
     pub(crate) incoming: Vec<String>,

@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use wire::ids::{BrokerId, DirectoryId};
 
-/// A directory of any broker.
+/// Identifies a log directory anywhere in the cluster.
 pub(super) type Location = (BrokerId, DirectoryId);
 
 /// The longest delay of a Produce request. Five pipelined requests must fit in a producer's 30-second timeout.
 pub(super) const DELAY_MAX: Duration = Duration::from_secs(2);
 
-/// The decision for the records of one partition.
+/// The throttle's decision on a write to one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Admission {
     /// The records are appended after this delay.

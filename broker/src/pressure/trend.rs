@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use wire::ids::TopicName;
 
-/// The number of topics that are reported, which bounds the cardinality of their metric.
+/// The maximum number of growing topics reported per directory. This bounds the cardinality of the topic growth
+/// metric.
 const TOPICS_MAX: usize = 5;
 /// The number of samples kept per window.
 const SAMPLES: u32 = 12;
@@ -18,7 +19,8 @@ pub(super) type TopicBytes = HashMap<TopicName, u64>;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Usage {
     pub(super) at: Instant,
-    /// Includes the files of other programs, which fill the directory just as well.
+    /// The used space on the filesystem. It includes other programs' files, because they also reduce the space left
+    /// for logs.
     pub(super) used_bytes: u64,
     pub(super) usable_bytes: u64,
 }
@@ -29,10 +31,10 @@ struct Sample {
     topic_bytes: TopicBytes,
 }
 
-/// The estimates for one directory.
+/// A forecast of how fast one log directory is filling up.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Forecast {
-    /// Negative while space is being freed; unknown just after start-up.
+    /// The rate at which disk usage grows. It is negative while space is being freed, and `None` just after start-up.
     pub(crate) fill_bytes_per_second: Option<i64>,
     /// The estimated time until the directory is full; `None` unless its usage is growing.
     pub(crate) seconds_to_full: Option<u64>,
@@ -50,15 +52,15 @@ pub(crate) struct TopicGrowth {
 /// The recent history of one directory.
 #[derive(Debug, Default)]
 pub(super) struct Trend {
-    /// The oldest first.
+    /// The disk usage samples, oldest first.
     samples: VecDeque<Sample>,
     /// The fastest-growing topics, as of the newest sample.
     growing_topics: Vec<TopicGrowth>,
 }
 
 impl Trend {
-    /// Compares `usage` with that of about `window` ago. `topic_bytes` has to visit every log, so it is called
-    /// only when a sample is due.
+    /// Returns a forecast, computed by comparing `usage` with the sample taken about `window` ago. `topic_bytes` has
+    /// to visit every log, so it is called only when a new sample is due.
     pub(super) fn observe(
         &mut self,
         usage: Usage,
@@ -111,7 +113,8 @@ mod tests {
 
     const WINDOW: Duration = Duration::from_secs(60);
 
-    /// Feeds one sample per second, in which topic number `n` of eight has `n` times `size(second)` bytes.
+    /// Feeds a `Trend` one sample per second for `seconds`. Each sample has eight topics, and topic `n` holds
+    /// `n * size(second)` bytes.
     fn after(seconds: u64, size: impl Fn(u64) -> u64) -> (Trend, Forecast) {
         let start = Instant::now();
         let mut trend = Trend::default();

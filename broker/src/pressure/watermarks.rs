@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::PressureConfig;
 
-/// The free space below which each watermark is passed.
+/// The disk watermarks, expressed in free bytes. A directory is past a watermark when it has less free space than
+/// that value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Watermarks {
     pub(crate) low_free_bytes: u64,

@@ -35,7 +35,7 @@ impl Bucket {
 }
 
 impl Rate {
-    /// The time until a bucket with these tokens is out of debt.
+    /// Returns the time that a bucket with a balance of `tokens` needs to refill to zero, capped at `THROTTLE_MAX`.
     pub(super) fn throttle_time(self, tokens: f64) -> Duration {
         let seconds = (-tokens / self.per_second).max(0.0);
         Duration::try_from_secs_f64(seconds).map_or(THROTTLE_MAX, |time| time.min(THROTTLE_MAX))

@@ -24,7 +24,7 @@ const BUCKETS_MAX: usize = 100_000;
 /// The longest throttle time under the request quota, and the longest delay of a new connection, as in Kafka.
 const WINDOW: Duration = Duration::from_secs(1);
 
-/// The quotas of one listener's service.
+/// The client quotas that a broker or controller enforces, and each client's usage of them.
 #[derive(Debug)]
 pub(crate) struct Quotas {
     /// The cached quota lookup table, with the metadata that it was built from.
@@ -34,14 +34,14 @@ pub(crate) struct Quotas {
 
 #[derive(Debug)]
 struct Usage {
-    /// Keyed by a hash, because a client id can be 32 KiB long.
+    /// The token buckets. They are keyed by a hash of the client's identity, because a client id can be 32 KiB long.
     buckets: Cache<u64, Arc<Mutex<Bucket>>>,
     hasher: RandomState,
     burst: Duration,
     mutation_burst: Duration,
 }
 
-/// The quotas in force at one time.
+/// A snapshot of the configured quotas, with access to the token buckets that track clients' usage.
 #[derive(Clone, Debug)]
 pub struct Meter {
     table: Arc<Table>,
@@ -108,7 +108,8 @@ impl Meter {
         })
     }
 
-    /// Counts a new connection. Returns its delay, or `None` if it is so far over the quota that it is refused.
+    /// Counts a new connection against the connection rate quota of `address`. Returns how long to delay the
+    /// connection, or `None` if the address is so far over its quota that the connection must be refused.
     pub(crate) fn connection_delay(&self, address: IpAddr) -> Option<Duration> {
         let Some(per_second) = self.table.of_address(address) else { return Some(Duration::ZERO) };
         let account = self.usage.account(address, Rate { per_second, burst: self.usage.burst }, WINDOW);
@@ -124,7 +125,8 @@ impl Usage {
     fn account(&self, key: impl Hash, rate: Rate, initial: Duration) -> Account {
         let new =
             || Arc::new(Mutex::new(Bucket::new(rate.per_second * initial.as_secs_f64(), Instant::now())));
-        // A changed quota gets a new bucket, so that debt under the old rate does not outlast it.
+        // Include the rate in the key, so that changing a quota starts a new bucket and discards the debt built up
+        // under the old rate.
         let key = self.hasher.hash_one((key, rate.per_second.to_bits()));
         let Ok(bucket) = self.buckets.get_or_insert_with(&key, || Ok::<_, std::convert::Infallible>(new()));
         Account { bucket, rate, throttle_max: Duration::MAX }

@@ -41,9 +41,9 @@ pub(super) struct Applicable<'a> {
 
 #[derive(Debug, Default)]
 pub(super) struct Table {
-    /// By user, then by client id.
+    /// The configured values of each quota, indexed by user and then by client id.
     clients: HashMap<Quota, ByName<ByName<Option<f64>>>>,
-    /// Connection rates. `None` is the default address.
+    /// The connection rate quota of each IP address. The key `None` holds the default quota.
     addresses: HashMap<Option<IpAddr>, f64>,
 }
 
@@ -68,7 +68,8 @@ impl Table {
         table
     }
 
-    /// The most specific quota for a client, in Kafka's order: the user decides before the client id.
+    /// Returns the most specific quota that applies to a client. As in Kafka, a match on the user takes precedence
+    /// over a match on the client id.
     pub(super) fn of_client<'a>(
         &self,
         quota: Quota,

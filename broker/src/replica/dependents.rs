@@ -9,8 +9,9 @@ use super::manager::ReplicaManager;
 use super::saturation::is_withdrawn;
 
 impl ReplicaManager {
-    /// The partitions that would fall below `min.insync.replicas` without this broker, and that have a
-    /// replica which can still join the ISR. Replicas that are fenced or withdrawn do not count.
+    /// Returns the partitions that would fall below `min.insync.replicas` without this broker, and that have another
+    /// replica that can still join the ISR. A replica cannot join if its broker is fenced or shutting down, or if it
+    /// has stopped serving because its log directory is full.
     #[must_use]
     pub fn dependents(&self) -> Vec<TopicPartition> {
         let me = self.node_id();

@@ -1,5 +1,5 @@
-//! Reports the log directory of each replica to the controller (KIP-858), which must know the replicas that a
-//! full or lost directory affects.
+//! Reports the log directory of each replica to the controller (KIP-858). The controller needs this to know which
+//! replicas are affected when a directory fills up or fails.
 
 use std::sync::Arc;
 

@@ -64,8 +64,8 @@ impl ReplicaError {
         matches!(self, Self::Directory(_) | Self::Log(PartitionError::Unavailable(_)))
     }
 
-    /// The message for a client. For a full disk it names the broker and the remedy, because the client's
-    /// user can free space.
+    /// Returns the error message for a client. If the disk is full, the message names the broker and says how to free
+    /// space, because the person running the client may be able to do so.
     #[must_use]
     pub fn explain(&self, me: BrokerId) -> String {
         match self {

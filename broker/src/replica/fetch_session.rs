@@ -10,7 +10,7 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 use wire::ids::TopicName;
 
-/// A partition, by its topic's id.
+/// Identifies a partition by topic id and partition index.
 pub(super) type Key = (Uuid, i32);
 
 /// The epoch of a request that begins a session.

@@ -28,7 +28,7 @@ type Position = (Offset, Offset, LeaderEpoch);
 pub(super) struct PartitionFetchState {
     pub(super) partition: Arc<Partition>,
     following: Following,
-    /// The position in the last fetch request.
+    /// The log position that was sent in the last fetch request.
     last_requested: Option<Position>,
     /// Whether the log ends below the leader's high watermark.
     lags: bool,
@@ -38,7 +38,8 @@ pub(super) struct PartitionFetchState {
 }
 
 impl PartitionFetchState {
-    /// Returns `None` if the replica does not follow `leader`.
+    /// Creates the fetch state for replicating `partition` from `leader`. Returns `None` if the replica does not
+    /// follow `leader`.
     pub(super) fn begin(partition: Arc<Partition>, leader: BrokerId, backoff: Backoff) -> Option<Self> {
         let following = partition.following().filter(|following| following.leader == leader)?;
         Some(Self { partition, following, last_requested: None, lags: true, remote_from: None, backoff })
@@ -67,7 +68,7 @@ impl PartitionFetchState {
     /// because that would delay producers.
     pub(super) fn throttled_until(&self, throttle: &Throttle, now: Instant) -> Option<Instant> {
         let is_throttled = self.lags && self.partition.throttled().as_follower();
-        // Check again soon, because the quota may change.
+        // Cap the delay at `RATE_CHECK`, so that a change of the quota takes effect soon.
         let until = throttle.closed_until(now).map(|until| until.min(now + RATE_CHECK));
         until.filter(|_| is_throttled)
     }
@@ -124,8 +125,9 @@ impl PartitionFetchState {
             Some(ResponseError::OffsetMovedToTieredStorage) => {
                 let end = partition.log().end_offset();
                 partition.restart_from_remote(*following, self.leader_offsets(leader));
-                // Reset the backoff if the log end offset has moved since the last such error. During a long
-                // backoff the leader could delete its next local segment, and the follower would never catch up.
+                // Reset the backoff if the log end offset has moved since the last `OFFSET_MOVED_TO_TIERED_STORAGE`
+                // error. During a long backoff the leader could delete its next local segment, and the follower would
+                // never catch up.
                 if self.remote_from.replace(end) != Some(end) {
                     self.backoff.reset();
                 }

@@ -42,7 +42,8 @@ pub struct FetcherConfig {
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The `max_wait_ms` while partitions are being added. It is short, so that a new partition soon joins a fetch.
 const BUSY_WAIT: Duration = Duration::from_millis(20);
-/// Partitions are added in bursts, so [`BUSY_WAIT`] applies for this long after each one.
+/// How long fetches use the short [`BUSY_WAIT`] after a partition is added. Partitions tend to be added in bursts, so
+/// more are likely to follow.
 const BUSY: Duration = Duration::from_secs(1);
 /// The interval at which partitions that no longer follow this leader are removed.
 const SWEEP: Duration = Duration::from_secs(1);
@@ -184,7 +185,7 @@ impl Fetcher {
         }
     }
 
-    /// Releases the partitions that have another leader now, or none.
+    /// Removes the partitions that no longer follow this fetcher's leader.
     fn sweep(&mut self) {
         let session = &mut self.session;
         self.fetch_states.retain(|key, fetch_state| {
@@ -241,8 +242,9 @@ impl Fetcher {
         let wait = if is_busy { BUSY_WAIT } else { self.config.wait_max };
         let wait = resume_at.map_or(wait, |until| wait.min(until.saturating_duration_since(now)));
         let request = self.request(wait);
-        // The leader may hold the fetch for all of `max_wait_ms`. A newly added partition cannot wait that
-        // long, because its producers wait for this replica. Abandon the connection, and send a new fetch.
+        // If a partition is added while this fetch is in flight, drop the connection and send a new fetch. The leader
+        // may hold the current fetch for all of `max_wait_ms`, and the new partition's producers would wait that long
+        // for this replica.
         let response = tokio::select! {
             biased;
             result = tokio::time::timeout(wait + RESPONSE_TIMEOUT, client.call(request)) => {
@@ -332,8 +334,8 @@ impl Fetcher {
             if data.records.as_ref().is_some_and(|records| !records.is_empty())
                 && let Some(unblocked) = self.blocked_directories.unblocked(log.directory())
             {
-                // The directory is blocked. Drop the records and refetch them later, so that they do not keep this
-                // response in memory.
+                // An earlier append to this log directory is still waiting for the disk. Drop these records and
+                // refetch them later, so that they do not keep this response in memory.
                 self.session.forget(key);
                 self.blocked.spawn(unblocked.map(|()| (fetch_state, true)));
                 return None;

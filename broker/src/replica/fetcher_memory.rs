@@ -1,8 +1,9 @@
 //! Bounds the memory of the responses that a broker's replica fetchers receive.
 //!
-//! A fetcher never waits for memory: it requests less. Produce requests keep their memory until they are replicated,
-//! so two brokers that follow each other would deadlock if fetchers waited for that. Nor does a fetcher wait for
-//! another one, whose leader may be idle or gone.
+//! When memory is scarce, a fetcher requests fewer bytes instead of waiting. Produce requests hold their memory until
+//! they are replicated, so two brokers that follow each other would deadlock if their fetchers waited for that
+//! memory. A fetcher also never waits for memory held by another fetcher, because that fetcher's leader may be idle
+//! or down.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,7 +12,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::watch;
 use wire::ids::DirectoryId;
 
-/// The lower bound of a fetcher's share. With smaller responses, round trips would dominate replication.
+/// The minimum response size that a fetcher is allowed, however many fetchers share the memory. With smaller
+/// responses, round trips would dominate replication time.
 const RESPONSE_BYTES_MIN: usize = 64 << 10;
 
 /// The memory for responses, divided evenly among the holders of a [`Share`].
@@ -49,8 +51,9 @@ impl Drop for Share {
     }
 }
 
-/// The log directories in which one fetcher's appends wait for the disk. An append's records keep their whole response
-/// in memory, so a directory gets no further records until those appends have ended.
+/// Tracks the log directories in which a fetcher's appends are blocked on the disk. A blocked append keeps its whole
+/// fetch response in memory, so the fetcher submits no more records to that directory until the blocked appends
+/// finish.
 ///
 /// Each blocked append holds a receiver of its directory's channel, so the channel closes when the last append
 /// ends. The channel's value accounts for the response's memory.

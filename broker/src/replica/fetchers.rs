@@ -48,8 +48,8 @@ impl Fetchers {
     }
 }
 
-/// Runs the fetchers of one leader. When their number changes, all stop before the new ones start, so that no
-/// partition is fetched by two.
+/// Runs the fetchers for one leader. When `num.replica.fetchers` changes, the old fetchers all stop before the new
+/// ones start, so that two fetchers never fetch the same partition.
 async fn distribute(
     context: FetcherContext,
     leader: BrokerId,

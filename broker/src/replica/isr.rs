@@ -46,7 +46,8 @@ impl Isr {
         }
     }
 
-    /// Forgets the proposal that was made in `partition_epoch`.
+    /// Discards the proposal made in `partition_epoch` after the controller rejected it, and blocks new proposals
+    /// until `retry_at`.
     pub(super) fn refuse(&mut self, partition_epoch: i32, retry_at: Instant) {
         if partition_epoch == self.partition_epoch {
             self.proposed = None;

@@ -41,8 +41,8 @@ pub(super) async fn run(
         match send(me, epoch, &controllers, &batch).await {
             Ok(mut responses) => {
                 backoff.reset();
-                // Iterate in reverse: only a partition's last response is kept, and it belongs to the newest
-                // proposal.
+                // The batch may hold several proposals for one partition, but `responses` keeps only the response to
+                // the newest. Iterate in reverse, so that the newest proposal receives it.
                 for proposal in batch.drain(..).rev() {
                     let id = proposal.partition.id();
                     apply_response(
@@ -51,8 +51,8 @@ pub(super) async fn run(
                     );
                 }
             }
-            // The controller may have committed the change anyway. The proposal stays in flight, so the high
-            // watermark keeps waiting for a replica that it adds.
+            // Retry the request, because the controller may have committed the change despite the error. The proposal
+            // stays in flight meanwhile, so the high watermark keeps waiting for any replica that the proposal adds.
             Err(error) => {
                 tracing::debug!(%error, partitions = batch.len(), "AlterPartition failed; retrying");
                 backoff.wait().await;

@@ -1,4 +1,5 @@
-//! Lets a follower query its leader's offsets, which a Fetch response with an error does not include.
+//! Lets a follower query its leader's offsets. This is needed after a failed Fetch, because an error response does
+//! not include them.
 
 use std::sync::Arc;
 use std::time::Duration;

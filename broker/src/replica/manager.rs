@@ -48,8 +48,8 @@ pub struct ReplicaConfig {
     pub log_defaults: LogConfig,
     /// The default `min.insync.replicas`.
     pub min_isr: usize,
-    /// Consumers are sent to a replica in their own rack: `replica.selector.class` names Kafka's
-    /// `RackAwareReplicaSelector` (KIP-392).
+    /// Whether consumers are directed to a replica in their own rack (KIP-392). This is set when
+    /// `replica.selector.class` names Kafka's `RackAwareReplicaSelector`.
     pub rack_aware: bool,
     /// `replica.lag.time.max.ms`.
     pub lag_max: Duration,
@@ -75,14 +75,15 @@ pub struct ReplicaManager {
     throttles: Arc<Throttles>,
     remote: SharedRemoteStorage,
     ready: watch::Sender<bool>,
-    /// Limits the logs that are repaired at the same time.
+    /// Limits how many logs are repaired concurrently.
     repairs: tokio::sync::Semaphore,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
 
 impl ReplicaManager {
-    /// Begins to follow the metadata. `ready` becomes true when every replica has its first role.
+    /// Starts the replica manager, which applies metadata changes in the background. `ready` becomes true once every
+    /// replica has been given its initial role.
     #[must_use]
     pub fn start(
         config: ReplicaConfig,
@@ -159,7 +160,7 @@ impl ReplicaManager {
         self.config.node_id
     }
 
-    /// Ends all replication. The logs stay open: their manager closes them.
+    /// Stops all replication. The logs stay open until the log manager closes them.
     pub async fn stop(&self) {
         self.stop.cancel();
         self.tasks.close();
@@ -200,7 +201,7 @@ impl ReplicaManager {
         self.remote.get().map(|storage| &*storage.tier)
     }
 
-    /// Lets the replicas use remote storage. Only the first call counts.
+    /// Sets the remote storage that replicas use. Calls after the first have no effect.
     pub(crate) fn use_remote_storage(&self, storage: Arc<RemoteStorage>) {
         self.remote.get_or_init(|| storage);
     }
@@ -222,7 +223,8 @@ impl ReplicaManager {
         let mut directories = self.logs.watch_directories();
         let has_caught_up =
             |metadata: &Metadata| metadata.offset.0 > 0 && metadata.offset >= metadata.committed;
-        // Wait for the metadata to catch up, or the logs of topics that it lacks would be treated as strays.
+        // Wait for the metadata to catch up. Otherwise the logs of topics that are not yet in the image would be
+        // treated as stray logs.
         if metadata.wait_for(has_caught_up).await.is_err() || reporter.report_start().await.is_none() {
             return;
         }
@@ -314,7 +316,8 @@ impl ReplicaManager {
         Some((leader, partition.leader_epoch))
     }
 
-    /// Waits while this broker is the leader of a partition that a healthy replica could lead.
+    /// Waits until this broker has handed over leadership of the partition, or no other healthy in-sync replica is
+    /// left to take it over.
     pub async fn handed_over(&self, topic: &str, topic_id: Uuid, partition: i32) {
         let is_over = |metadata: &Metadata| {
             described(&metadata.image, topic, topic_id, partition).is_none_or(|partition| {
@@ -334,7 +337,8 @@ impl ReplicaManager {
         Some((endpoint.host.clone(), endpoint.port))
     }
 
-    /// The preferred read replica: an in-sync replica in the consumer's rack, if the leader is in another.
+    /// Returns the preferred read replica for a consumer in `rack`: an in-sync replica in that rack, if the leader is
+    /// in a different rack.
     #[must_use]
     pub fn nearer_replica(&self, partition: &Partition, rack: &str) -> Option<BrokerId> {
         if !self.config.rack_aware || rack.is_empty() {

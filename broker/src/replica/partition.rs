@@ -45,7 +45,7 @@ pub struct Partition {
     configured: Mutex<Option<LogConfig>>,
     role: Mutex<Role>,
     purgatory: Arc<Purgatory>,
-    /// The followers that fetch from here.
+    /// The follower fetch sessions to notify when this partition changes.
     subscribers: Subscribers,
     throttled: Throttled,
     pub(crate) traffic: Arc<Traffic>,
@@ -95,7 +95,7 @@ impl Partition {
         &self.id
     }
 
-    /// The partition by name.
+    /// The partition's topic name and index.
     #[must_use]
     pub fn name(&self) -> &TopicPartition {
         &self.id.topic_partition
@@ -201,7 +201,7 @@ impl Partition {
             self.subscribers.mark_dirty(WakePolicy::Later);
         }
         if let Some(change) = outcome.propose {
-            // Sending fails only when the broker stops.
+            // Ignore the result: sending fails only when the broker is stopping.
             let _ = self.proposals.send(Proposal { partition: Arc::clone(self), change });
         }
         outcome.role_changed
@@ -216,7 +216,7 @@ impl Partition {
         }
     }
 
-    /// The followers that fetch from here.
+    /// The follower fetch sessions to notify when this partition changes.
     pub(crate) fn subscribers(&self) -> &Subscribers {
         &self.subscribers
     }
@@ -261,9 +261,9 @@ impl Partition {
             Err(refusal) if origin == Origin::Client && self.lacks_space() => refusal,
             queued => return queued,
         };
-        // Acknowledge a retry of a committed batch, which needs no space. Otherwise the producer could keep
-        // retrying until retention deletes the batch, and a new leader that never saw the batch would append a
-        // duplicate.
+        // If the rejected write is a retry of a batch that is already committed, acknowledge it anyway, since that
+        // needs no disk space. Otherwise the producer could keep retrying until retention deletes the batch, and a
+        // new leader that never saw the batch would append a duplicate.
         let duplicate = Box::pin(self.log.find_duplicate(batches)).await;
         let is_committed =
             |it: &Appended| self.leading(|leader| leader.high_watermark() > it.last_offset) == Some(true);
@@ -410,7 +410,7 @@ impl Partition {
         }
     }
 
-    /// Appends what the leader sent, if this replica still follows it.
+    /// Appends batches fetched from the leader, if this replica still follows that leader in the same epoch.
     pub(super) async fn copied(
         &self,
         from: Following,
@@ -426,8 +426,8 @@ impl Partition {
             (false, true) => self.log.append_follower_from_reserve(batches, from.epoch).await.map(drop),
             (false, false) => self.log.append_follower(batches, from.epoch).await.map(drop),
         };
-        // Apply the leader's high watermark and log start offset even if its records did not fit: advancing these
-        // offsets lets old segments be deleted.
+        // Apply the leader's high watermark and log start offset even if the append failed for lack of space, because
+        // advancing these offsets lets old segments be deleted.
         let end = self.log.end_offset();
         if committed.min(end) > self.log.high_watermark() {
             self.log.set_high_watermark(committed.min(end));
@@ -463,7 +463,8 @@ impl Partition {
         Ok(start)
     }
 
-    /// Truncates the log to where it diverges from the leader's, in which `epoch` ends at `end` (KIP-595).
+    /// Truncates the log at the point where it diverges from the leader's log (KIP-595). `epoch` and `end` are the
+    /// diverging epoch and its end offset, as reported by the leader.
     pub(super) async fn diverged(
         &self,
         from: Following,

@@ -20,8 +20,9 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Records a fetch. A follower counts as caught up as of its previous fetch if it has reached the
-    /// leader's log end offset of that time. Under steady load it never reaches the current one.
+    /// Records a fetch from offset `from`. Under steady load a follower never reaches the leader's current log end
+    /// offset. So, as in Kafka, if it has reached the log end offset that the leader had at its previous fetch, it
+    /// counts as caught up at the time of that fetch.
     pub(super) fn fetched(&mut self, from: Offset, leader_end: Offset, now: Instant) {
         if from >= leader_end {
             self.caught_up = now;

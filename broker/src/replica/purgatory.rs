@@ -8,8 +8,8 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use wire::ids::Offset;
 
-/// The maximum number of watchers per partition. Beyond it the oldest is woken early, and responds or waits
-/// again.
+/// The maximum number of waiting requests per partition. When another one arrives, the oldest is woken early, and
+/// either responds or waits again.
 const WATCHERS_MAX: usize = 4096;
 
 /// The condition that a request waits for.
@@ -46,20 +46,21 @@ impl Awaited {
 #[derive(Debug, Default)]
 pub(crate) struct Purgatory {
     waiting: Mutex<Waiting>,
-    /// The number of watchers. Most appends find none, and skip the lock.
+    /// The number of watchers. It is kept outside the mutex so that an append can skip the lock when nothing is
+    /// waiting, which is the common case.
     watcher_count: AtomicUsize,
 }
 
 #[derive(Debug, Default)]
 struct Waiting {
-    /// By watcher id, so that the oldest comes first.
+    /// The waiting requests, keyed by an increasing id so that the oldest comes first.
     watchers: BTreeMap<u64, (Awaited, Arc<Notify>)>,
     next_watcher: u64,
 }
 
 impl Purgatory {
-    /// Notifies `notify` once `awaited` is true. The caller must check the partition after this call, or it may
-    /// miss the change.
+    /// Registers a watcher that signals `notify` once `awaited` is true. The caller must check the condition again
+    /// after this call, because it may have become true before the watcher was registered.
     pub(crate) fn enter(self: &Arc<Self>, awaited: Awaited, notify: &Arc<Notify>) -> Watcher {
         let number = self.change(|waiting| {
             if waiting.watchers.len() >= WATCHERS_MAX
@@ -81,7 +82,7 @@ impl Purgatory {
         self.wake(|awaited| awaited.is_reached(reached));
     }
 
-    /// Wakes every watcher, as after a role change.
+    /// Wakes every watcher, for example after a role change.
     pub(crate) fn wake_all(&self) {
         self.wake(|_| true);
     }

@@ -1,4 +1,4 @@
-//! Reads of a replica whose oldest records may be only in remote storage.
+//! Serves reads from a replica whose oldest records may exist only in remote storage.
 
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
@@ -17,7 +17,7 @@ use super::partition::Partition;
 use super::throttle::Throttle;
 use crate::config::TieringConfig;
 
-/// The longest that a fetch waits before it checks the quota again.
+/// The maximum time that a throttled fetch waits before it checks the remote read quota again.
 const QUOTA_CHECK: Duration = Duration::from_millis(500);
 
 /// A broker's remote storage, and the limits on reads from it.
@@ -37,7 +37,7 @@ struct Waits {
 /// The broker's remote storage, shared by all replicas. Never set on a broker without tiered storage.
 pub(super) type SharedRemoteStorage = Arc<OnceLock<Arc<RemoteStorage>>>;
 
-/// A replica's use of remote storage.
+/// A replica's tiered storage state.
 #[derive(Debug)]
 pub(super) struct RemotePart {
     storage: SharedRemoteStorage,
@@ -101,7 +101,8 @@ impl Partition {
         self.used_remote_log()?.copied_end()
     }
 
-    /// Whether the record is only in remote storage. A local read of it may have failed or be incomplete.
+    /// Returns whether the record at `offset` exists only in remote storage. If so, the result of a local read at
+    /// that offset cannot be trusted, because the read may have failed or been incomplete.
     pub(super) fn is_offloaded(&self, offset: Offset) -> bool {
         offset < self.log().local_start_offset() && offset >= self.log().start_offset()
     }

@@ -1,6 +1,7 @@
 //! The sources from which a repair reads: the partition's other replicas, and remote storage.
 //!
-//! Replicas are read with the Fetch that Kafka provides for replica verification, which followers serve too.
+//! Other replicas are read with a Fetch that carries Kafka's debugging replica id, because followers serve such a
+//! fetch as well as leaders.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use wire::ids::{BrokerId, Offset, TopicIdPartition};
 
 use crate::network::Connector;
 
-/// Kafka's replica id for a fetch that any replica serves, up to its log end.
+/// Kafka's debugging replica id. Both leaders and followers serve a fetch with this id, up to their log end offset.
 pub(crate) const DEBUGGING_REPLICA: i32 = -2;
 /// The first Fetch version that identifies topics by id.
 const VERSION: i16 = 13;
@@ -33,7 +34,7 @@ pub(super) struct Copies {
 
 pub(super) struct OtherReplica {
     broker: BrokerId,
-    /// `None` for a broker that is not registered.
+    /// The broker's host and port, or `None` if it is not registered.
     address: Option<(String, u16)>,
     client: Option<Client>,
 }

@@ -12,11 +12,11 @@ use super::statistics::FollowerLag;
 
 /// The backoff after a rejected ISR change.
 const ISR_RETRY: Duration = Duration::from_millis(500);
-/// The broker epoch in AlterPartition for a replica that needs no check: the leader, or one that stays in the
-/// ISR.
+/// The broker epoch that tells the controller to skip its epoch check for a replica in an `AlterPartition` request.
+/// It is sent for the leader itself and for followers that have not fetched from this leader yet.
 const UNKNOWN_EPOCH: BrokerEpoch = BrokerEpoch(-1);
 
-/// A partition as the metadata image has it, seen from one broker.
+/// A partition's leader, ISR and replicas, taken from the metadata image.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Assignment {
     /// The elected leader, if there is one.
@@ -39,24 +39,25 @@ pub(crate) struct Assignment {
 ///
 /// | event                      | `Idle`, `Impaired` | `Follower`       | `Leader`                                       |
 /// |----------------------------|--------------------|------------------|------------------------------------------------|
-/// | `Assigned`, we lead        | → `Leader`         | → `Leader`       | same epoch: takes the ISR; newer: begins again |
-/// | `Assigned`, other leads    | → `Follower`       | takes the leader | → `Follower`                                   |
+/// | `Assigned`, we lead        | → `Leader`         | → `Leader`       | same epoch: updates ISR; newer: resets state   |
+/// | `Assigned`, other leads    | → `Follower`       | updates leader   | → `Follower`                                   |
 /// | `Assigned`, no leader      | → `Idle`           | → `Idle`         | → `Idle`                                       |
 /// | `Impaired`                 | → `Impaired`       | → `Impaired`     | → `Impaired`                                   |
 /// | `Deleted`                  | → `Idle`           | → `Idle`         | → `Idle`                                       |
 /// | `Appended`, `Fetched`      | –                  | –                | the high watermark moves, the ISR grows        |
 /// | `Ticked`                   | –                  | –                | the ISR shrinks                                |
-/// | `IsrChanged`, `IsrRefused` | see below          | –                | the proposal ends                              |
+/// | `IsrChanged`, `IsrRefused` | see below          | –                | the pending ISR change is applied or dropped   |
 ///
-/// A leader or follower ignores an assignment of an older epoch. A replica in an offline directory, or one
-/// that is withdrawn from a saturated directory, is assigned nothing. If it was the leader, it keeps its
-/// [`Suspended`] ISR up to date meanwhile.
+/// A leader or follower ignores an assignment with an older leader epoch. A replica receives no assignments while its
+/// directory is offline, or while it has stopped serving because its directory is full. If that replica was the
+/// leader, it keeps applying `IsrChanged` and `IsrRefused` to its [`Suspended`] ISR.
 #[derive(Debug, Default)]
 pub(crate) enum Role {
     /// There is no leader.
     #[default]
     Idle,
-    /// Its log directory is offline, or saturated while the partition does not need this replica.
+    /// The replica neither leads nor follows, because its log directory is offline, or is saturated (full) and the
+    /// partition can do without this replica.
     Impaired(DirectoryUnavailable, Option<Suspended>),
     /// Copies the leader's log.
     Follower(Following),
@@ -89,8 +90,9 @@ pub(crate) struct Leadership {
 
 /// The ISR that a leader remembers while its log directory is unavailable.
 ///
-/// The directory can come back before the metadata shows the leader's own ISR changes. Leading with the
-/// image's ISR would then commit records without a replica that the controller may elect.
+/// The directory can come back before the metadata image shows the ISR changes that this leader made. If the leader
+/// resumed with the image's stale ISR, it could commit records without waiting for a newly added replica that the
+/// controller may later elect.
 #[derive(Debug)]
 pub(crate) struct Suspended {
     epoch: LeaderEpoch,
@@ -326,7 +328,7 @@ impl Leadership {
         in_sync.all(|f| f.start >= start)
     }
 
-    /// Whether the broker has one of the partition's other replicas.
+    /// Whether broker `replica` is a follower of this partition.
     pub(crate) fn has_follower(&self, replica: BrokerId) -> bool {
         self.followers.iter().any(|follower| follower.replica == replica)
     }
@@ -351,11 +353,11 @@ impl Leadership {
         self.isr.committed().len() >= self.min_isr
     }
 
-    /// The number of in-sync replicas with space, if that is below `min.insync.replicas` and saturated
-    /// replicas are serving.
+    /// Returns the number of in-sync replicas that have disk space, if that is below `min.insync.replicas` and some
+    /// follower is replicating onto a saturated (full) disk. Otherwise returns `None`.
     ///
-    /// Producers must then be rejected whatever their `acks`. Their records would fill the saturated
-    /// replicas' reserve, and later transaction markers could not be committed.
+    /// When this returns `Some`, produce requests must be rejected regardless of `acks`. Their records would use up
+    /// the reserved space on the full disks, and later transaction markers could not be committed.
     pub(crate) fn too_few_with_space(&self) -> Option<usize> {
         let with_space = self.isr().iter().filter(|replica| !self.saturated.contains(replica)).count();
         (!self.saturated.is_empty() && with_space < self.min_isr).then_some(with_space)
@@ -369,7 +371,8 @@ impl Leadership {
     fn transition(&mut self, event: Event) -> Outcome {
         let propose = match event {
             Event::Appended { end, now } => {
-                // A follower that was caught up until now is not lagging, however old its last fetch is.
+                // Mark the followers that had every record before this append as caught up now, so that their lag is
+                // measured from this append instead of from their last fetch.
                 let had_all = self.followers.iter_mut().filter(|f| f.end == Some(self.end));
                 had_all.for_each(|follower| follower.caught_up = now);
                 self.end = self.end.max(end);

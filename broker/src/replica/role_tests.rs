@@ -34,7 +34,7 @@ fn saturated() -> Event {
     Event::Impaired(DirectoryUnavailable { path, state: storage::State::Saturated, reason })
 }
 
-/// A leader that proposed to add replica 1, and whose directory then filled.
+/// Returns a leader whose log directory filled up while its proposal to add replica 1 to the ISR was in flight.
 fn impaired_while_expanding(now: Instant) -> Role {
     let mut role = Role::default();
     role.transition(assigned(0, 2, 1, &[0], now));

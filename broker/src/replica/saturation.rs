@@ -1,9 +1,10 @@
-//! The rules for replicas in a saturated directory, without I/O.
+//! Decides which replicas in a saturated (full) log directory stay online. This module does no I/O.
 //!
-//! Such a replica is either *serving* or *withdrawn*. A serving one is assigned to its directory's reserve id,
-//! and leads or follows under the usual ISR rules. A withdrawn one is assigned to the directory's own id, which
-//! is offline, and has no role. Both are ordinary directory assignments, so no choice made here, however stale
-//! its metadata, can elect a replica that lacks committed records.
+//! A replica in a saturated directory is either *serving* or *withdrawn*. A serving replica is assigned to the
+//! directory's reserve id, a second id that the controller sees as online, and leads or follows under the usual ISR
+//! rules. A withdrawn replica is assigned to the directory's regular id, which the controller sees as offline, and
+//! neither leads nor follows. Both are ordinary KIP-858 directory assignments, so even a decision based on stale
+//! metadata cannot cause the election of a replica that lacks committed records.
 
 use metadata::{BrokerImage, MetadataImage, PartitionImage};
 use wire::ids::{BrokerId, DirectoryId};
@@ -82,7 +83,7 @@ impl ReplicaView<'_> {
         self.min_isr.min(self.partition.replicas.len())
     }
 
-    /// The other replicas that serve from a saturated directory.
+    /// The partition's other replicas that stay online although their log directory is saturated (full).
     pub(super) fn saturated_peers(&self) -> Vec<BrokerId> {
         let is_serving = |replica: &BrokerId| {
             *replica != self.me
@@ -93,7 +94,7 @@ impl ReplicaView<'_> {
     }
 }
 
-/// Whether a replica is in a saturated directory and does not serve.
+/// Whether a replica has been taken offline because its log directory is saturated (full).
 pub(super) fn is_withdrawn(image: &MetadataImage, partition: &PartitionImage, replica: BrokerId) -> bool {
     image.broker(replica).zip(partition.directory_of(replica)).is_some_and(|(broker, directory)| {
         broker.is_active() && !broker.has_directory(directory) && broker.has_directory(directory.reserve())
@@ -105,8 +106,8 @@ pub(crate) fn has_reserve(broker: &BrokerImage) -> bool {
     broker.directories.iter().any(|directory| directory.is_reserve())
 }
 
-/// An explicit replica assignment for a new internal topic, if too few brokers have space for the controller to
-/// place it. Consumer groups must keep working when the disks are full.
+/// Returns an explicit replica assignment for a new internal topic if too few brokers have disk space for the
+/// controller to place it. This lets the topic be created on full disks, so that consumer groups keep working.
 pub(crate) fn assign_internal(
     image: &MetadataImage,
     partitions: usize,

@@ -1,11 +1,11 @@
-//! The real controller decisions and the real replica state machine, with simulated logs and network.
+//! A randomized simulation of replication. It runs the production controller logic and replica state machine against
+//! simulated logs and a simulated network.
 //!
 //! Messages are late, lost and reordered. Brokers crash and are cut off. Disks fill, stall, lose unsynced
 //! records and are wiped. An operator reassigns the partition and changes configs. No acknowledged record may
 //! be lost, and a cluster whose disks are all full must serve every one.
 //!
-//! A failing seed is run alone, with a trace, by `SEED=n cargo nextest run -p broker --lib
-//! brokers_keep_what`.
+//! To rerun one failing seed with a trace, use `SEED=n cargo nextest run -p broker --lib brokers_keep_what`.
 
 mod broker;
 mod controller;

@@ -18,7 +18,7 @@ pub(crate) struct Throttles {
     follower_rates: Mutex<FollowerRates>,
 }
 
-/// The limits on the follower's rate, of which the lower one applies.
+/// The two limits on this broker's replication rate as a follower. The lower one applies.
 #[derive(Clone, Copy, Debug, Default)]
 struct FollowerRates {
     configured: Option<u64>,
@@ -33,14 +33,15 @@ pub(crate) struct Throttled {
     follower: AtomicBool,
 }
 
-/// A limit on the average byte rate. A burst is allowed, and delays what follows it.
+/// Limits the average byte rate. A single transfer may exceed the rate, and later transfers are then delayed to make
+/// up for it.
 #[derive(Debug, Default)]
 pub(crate) struct Throttle(Mutex<Flow>);
 
 #[derive(Debug, Default)]
 struct Flow {
     bytes_per_s: Option<u64>,
-    /// The time at which the bytes sent so far are within the quota.
+    /// The earliest time at which more bytes may be transferred without exceeding the quota.
     open_at: Option<Instant>,
 }
 

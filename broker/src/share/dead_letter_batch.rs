@@ -6,7 +6,8 @@ use coordinator::share::{DeadLetterCause, DeadLetters};
 use wire::batch::{Batch, BatchBuilder, Batches, Header, Record};
 use wire::ids::{Offset, TopicPartition};
 
-/// The limit of a source batch's decompressed size. The records of a larger one are not copied.
+/// The maximum decompressed size of a source batch. Dead letters for the records of a larger batch are written
+/// without key or value.
 const INFLATED_BYTES_MAX: usize = 64 << 20;
 
 /// An upper bound on the encoding overhead of one record: its length prefixes and numeric fields, headers
@@ -43,8 +44,8 @@ impl<'a> DeadLetterBatch<'a> {
         }
     }
 
-    /// Adds dead letters for the source batches in `stored`, which start at the first dead letter. Offsets
-    /// that compaction has removed get none.
+    /// Adds dead letters for the records in `stored`, which holds source batches read from the first offset of
+    /// `letters`. Offsets that compaction has removed are skipped.
     pub(super) fn add_stored(&mut self, stored: Bytes, copies_records: bool) {
         for batch in Batches::new(stored).map_while(Result::ok) {
             if self.next > self.letters.last || !self.add_batch(&batch, copies_records) {

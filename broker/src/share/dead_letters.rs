@@ -1,7 +1,7 @@
 //! Writes a share group's rejected and undeliverable records to its dead-letter queue (KIP-1191).
 //!
-//! A record is persisted as archiving before it is written, and as archived after. So it reaches the queue at
-//! least once, also if the leader changes.
+//! A record's state is persisted as archiving before the record is written to the dead-letter queue, and as archived
+//! afterwards. The record therefore reaches the queue at least once, even if the leader changes.
 
 use coordinator::share::DeadLetters;
 use kafka_protocol::ResponseError;
@@ -26,7 +26,7 @@ enum DeadLetterError {
     /// A permanent failure. The records are archived without a dead letter, as in Kafka.
     #[error("{0}")]
     Refused(String),
-    /// The write is retried, and the records stay in the archiving state.
+    /// A temporary failure. The write is retried, and the records stay in the archiving state.
     #[error("{0}")]
     Retriable(String),
 }
@@ -41,7 +41,7 @@ impl From<ResponseError> for DeadLetterError {
     }
 }
 
-/// The partition that takes a share partition's dead letters.
+/// The dead-letter topic partition that a share partition writes to.
 struct Queue {
     topic_id: TopicId,
     partition: i32,

@@ -16,7 +16,7 @@ pub(super) struct Found {
 }
 
 impl Found {
-    /// Parses a read, and skips control batches and those of `aborted` transactions.
+    /// Parses the bytes read from the log, skipping control batches and the batches of `aborted` transactions.
     pub(super) fn new(bytes: Bytes, aborted: &[AbortedTransaction]) -> Result<Self, BatchError> {
         let mut batches = Vec::new();
         let mut end = Offset(0);

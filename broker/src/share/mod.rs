@@ -104,8 +104,8 @@ impl Shares {
         ShareSettings::of(group_id, &self.metadata.borrow().image, &self.config, self.replicas.node_id())
     }
 
-    /// Opens the share partitions concurrently. Those already open are yielded first, in order. The others
-    /// continue to open even if the stream is dropped.
+    /// Opens the share partitions concurrently. Partitions that are already open are yielded first, in order. The
+    /// rest keep loading in the background even if the returned stream is dropped.
     pub(crate) fn open_all(
         self: &Arc<Self>,
         group_id: &StrBytes,
@@ -211,8 +211,8 @@ impl Shares {
         open.clone().filter(|found| !found.is_closed())
     }
 
-    /// Removes a slot that is not in use. Slots are cloned only under the lock, so no new user can appear
-    /// meanwhile.
+    /// Removes the cache entry for `key`, unless its share partition is open or another task holds the entry. Entries
+    /// are cloned only under the `slots` lock, so no task can start using this one between the check and the removal.
     fn forget(&self, key: &SharePartitionKey) {
         let mut slots = self.slots.lock();
         let is_used = slots.get_mut(key).is_some_and(|slot| match Arc::get_mut(slot) {

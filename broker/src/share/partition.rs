@@ -63,7 +63,7 @@ pub(crate) struct SharePartition {
     pub(super) replica: Arc<Partition>,
     epoch: LeaderEpoch,
     state_epoch: i32,
-    /// `None` once the share partition is closed.
+    /// The delivery state of the in-flight records, or `None` once the share partition is closed.
     deliveries: Mutex<Option<Deliveries>>,
     /// Held during a read, so that two members do not read the same records.
     reading: tokio::sync::Mutex<()>,
@@ -110,7 +110,7 @@ impl SharePartition {
         deliveries.as_mut().map(step).ok_or(ResponseError::NotLeaderOrFollower)
     }
 
-    /// Whether it is open, and was loaded in leader epoch `epoch`.
+    /// Whether the share partition is open and was loaded in leader epoch `epoch`.
     pub(super) fn is_current(&self, epoch: LeaderEpoch) -> bool {
         self.epoch == epoch && !self.is_closed()
     }
@@ -124,7 +124,8 @@ impl SharePartition {
     pub(crate) async fn check(&self, shares: &Shares) -> Result<(), ResponseError> {
         match shares.persister.read(&self.key, self.epoch).await {
             Ok(persisted) if persisted.state_epoch == self.state_epoch => {}
-            // INVALID_REQUEST means that the state was deleted.
+            // Close the share partition if its state epoch has changed, its state was deleted (`INVALID_REQUEST`), or
+            // this leader has been fenced.
             Ok(_) | Err(ResponseError::InvalidRequest | ResponseError::FencedLeaderEpoch) => self.close(),
             Err(error) => return Err(error),
         }
@@ -180,8 +181,9 @@ impl SharePartition {
                 return Ok(Some(AcquiredBatches { acquired, records }));
             }
 
-            // No progress means that the limit on in-flight records is reached. Otherwise the read had
-            // nothing deliverable, such as only markers, so read on.
+            // Stop if the next fetch offset has not moved, which means that the limit on in-flight records is
+            // reached. If it has moved, this read held nothing to deliver (only transaction markers, for example), so
+            // read again.
             if next == Some(from) {
                 return Ok(None);
             }
@@ -204,7 +206,7 @@ impl SharePartition {
         })
     }
 
-    /// Notifies `notify` when records may be available, new or released.
+    /// Registers watchers that signal `notify` when new records are committed or acquired records are released.
     pub(crate) fn wait(&self, notify: &Arc<Notify>) -> [Watcher; 2] {
         let awaited = Awaited::HighWatermark(self.replica.reached().high_watermark);
         [
@@ -260,8 +262,8 @@ impl SharePartition {
             if let Some((complete_count, change)) = change {
                 let epochs = (self.state_epoch, self.epoch);
                 let written = shares.persister.write(&self.key, epochs, change, complete_count).await;
-                // These errors are final: the share state was deleted or reset, or another broker is now the
-                // leader.
+                // Close the share partition after any of these errors. They mean that the share state was deleted or
+                // reset, or that another broker is now the leader.
                 let is_over = matches!(
                     written,
                     Err(ResponseError::FencedStateEpoch

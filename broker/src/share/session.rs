@@ -33,7 +33,7 @@ pub(crate) struct Member {
 pub(crate) enum SessionAction {
     /// The session continues.
     Read {
-        /// All its partitions, least recently served first.
+        /// All partitions in the session, least recently served first.
         partitions: Vec<Shared>,
         /// The partitions that this request added to the session.
         added: HashSet<Shared>,
@@ -44,7 +44,7 @@ pub(crate) enum SessionAction {
 
 #[derive(Debug)]
 struct Session {
-    /// The connection that opened the session. The session ends when it closes.
+    /// The client address of the connection that opened the session. The session ends when that connection closes.
     peer: SocketAddr,
     next_epoch: i32,
     used: Instant,

@@ -18,7 +18,7 @@ pub(super) enum OffsetReset {
     Latest,
     /// Start at the log start offset.
     Earliest,
-    /// Start at the first record within this age.
+    /// Start at the first record that is no older than this duration.
     Since(Duration),
 }
 
@@ -31,7 +31,8 @@ pub(super) struct ShareSettings {
     pub(super) committed_only: bool,
     /// `share.renew.acknowledge.enable`
     pub(super) may_renew: bool,
-    /// Whether the group names a dead-letter queue, and the cluster has enabled those.
+    /// Whether the group has a dead-letter queue configured and the cluster's `share.version` supports dead-letter
+    /// queues.
     pub(super) has_dead_letter_queue: bool,
 }
 

@@ -59,7 +59,7 @@ async fn post(endpoint: &Uri, metrics: Bytes) -> Result<(), ExportError> {
     let mut response = std::pin::pin!(sender.send_request(request));
     let response = tokio::select! {
         response = &mut response => response,
-        // Still check for a response, which may have arrived just before the receiver closed the connection.
+        // The connection has closed. Await the response anyway, because it may have arrived just before the close.
         _ = connection => response.await,
     };
     let status = response?.status();

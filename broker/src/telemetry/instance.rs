@@ -46,7 +46,8 @@ impl Instance {
         if std::mem::replace(&mut self.terminated, push.terminating) {
             return Err(ResponseError::InvalidRequest);
         }
-        // The first push after a subscription may come at any time, because clients add jitter.
+        // Accept the first push after a subscription at any time, because clients add jitter to it. Later pushes must
+        // be at least `interval` apart.
         let is_due = self.subscribed > self.pushed || self.pushed.is_none_or(|last| now >= last + interval);
         if is_due {
             self.pushed = Some(now);

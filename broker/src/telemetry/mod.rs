@@ -1,4 +1,5 @@
-//! Client metrics (KIP-714): tells clients what to push, and passes it on to an OTLP receiver.
+//! Client metrics (KIP-714): tells clients which metrics to push, and forwards the pushed metrics to an OTLP
+//! receiver.
 
 mod exporter;
 mod instance;
@@ -28,7 +29,7 @@ use subscriptions::{ClientProperties, Subscription, Subscriptions};
 /// The codecs that clients may use, the preferred one first.
 pub(crate) const CODECS: [Compression; 4] =
     [Compression::Zstd, Compression::Lz4, Compression::Gzip, Compression::Snappy];
-/// The limit on remembered client instances, as in Kafka. Forgetting one only resets its throttling.
+/// The maximum number of cached client instances, as in Kafka. Evicting an instance only resets its throttling.
 const INSTANCES_MAX: usize = 16_384;
 /// The maximum factor by which a client's metrics may grow when the broker adds OTLP resource attributes.
 const GROWTH_MAX: usize = 4;
@@ -88,7 +89,7 @@ impl Telemetry {
         request: PushTelemetryRequest,
     ) -> Result<(), ResponseError> {
         let id = request.client_instance_id;
-        // Kafka reserves the ids 0 and 1.
+        // Reject the client instance ids 0 and 1, because Kafka reserves those UUIDs.
         if id.as_u128() <= 1 {
             return Err(ResponseError::InvalidRequest);
         }

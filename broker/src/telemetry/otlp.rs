@@ -5,7 +5,7 @@
 
 use wire::records::schema::{get_uvarint, put_uvarint};
 
-/// The tags of length-delimited fields 1 and 2.
+/// The Protobuf tags for length-delimited fields with field numbers 1 and 2.
 const FIRST: u8 = 0x0a;
 const SECOND: u8 = 0x12;
 /// The length to which attribute values are truncated, because they are repeated for every metric.

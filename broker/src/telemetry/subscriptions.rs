@@ -82,7 +82,8 @@ fn interval(text: &str) -> Option<Duration> {
     text.trim().parse().ok().map(Duration::from_millis)
 }
 
-/// Parses a subscription's configs. Returns `None` if they are invalid here although the controller accepted them.
+/// Parses a subscription's configs. Returns `None` if this broker cannot parse them, even though the controller
+/// accepted them.
 fn compile(
     [metrics, interval_ms, conditions]: &Configured,
 ) -> Option<(Vec<(&'static str, Regex)>, Subscription)> {

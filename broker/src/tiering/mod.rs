@@ -40,7 +40,7 @@ pub(crate) struct Tiering {
     short_of_space: Mutex<HashSet<DirectoryId>>,
 }
 
-/// The properties are left out, because they hold passwords.
+/// Omits the static configuration, because it may contain passwords.
 impl std::fmt::Debug for Tiering {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Tiering").field("url", &self.tier().url()).finish_non_exhaustive()

@@ -10,7 +10,7 @@ use crate::replica::ReplicaManager;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RemoteStorageReport {
     pub(crate) url: String,
-    /// The cause, if the store is failing.
+    /// The remote store's error, if it is currently failing.
     pub(crate) error: Option<String>,
     pub(crate) segments: u64,
     pub(crate) size_bytes: u64,

@@ -73,7 +73,8 @@ impl Tiering {
         let mut policies = Policies::default();
         let mut rounds = HashMap::<(TopicId, i32), Round>::new();
         loop {
-            // List the replicas before taking the image: replicas exist only once the metadata is fully loaded.
+            // List the replicas before reading the metadata image. Replicas are created only after the metadata has
+            // fully loaded, so this order guarantees that no replica is processed with a partial image.
             let partitions = replicas.partitions();
             let image = Arc::clone(&metadata.borrow().image);
             if !Arc::ptr_eq(&image, &policies.image) {

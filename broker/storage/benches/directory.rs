@@ -1,6 +1,6 @@
-//! Compares a log directory with the plain system calls: `cargo bench -p storage`, in the directory
-//! `BENCH_DIR`. Each measurement is interleaved with its baseline, and the best of each counts, because
-//! machines are noisy.
+//! Benchmarks a log directory against plain system calls. Run it with `cargo bench -p storage`; it writes to the
+//! directory in `BENCH_DIR`. To reduce noise, each measurement alternates with its baseline, and the fastest run of
+//! each is reported.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -1,6 +1,7 @@
 //! Compares a partition's log with the bare system calls: `cargo bench -p storage --bench log [FOLDER]`.
 //!
-//! Each figure is the ratio of two interleaved runs, because machines are noisy.
+//! Each result is a ratio between the log and the baseline. Their runs alternate, so that machine noise affects both
+//! equally.
 #![expect(clippy::unwrap_used, reason = "a benchmark may panic")]
 
 use std::os::unix::fs::FileExt as _;
@@ -95,7 +96,8 @@ fn drained_socket() -> std::net::TcpStream {
 /// Measures sending all records as a fetch does, 1 MiB at a time, against a plain `sendfile` of the same bytes.
 fn read(folder: &Path) {
     let mut log = log(folder, "read");
-    // Opening the segment after the appends would make the log verify them again.
+    // Open the segment file before appending. Opening it afterwards would look like access by another program, and
+    // the log would verify the appended batches again.
     let file = std::fs::File::open(log.folder().join(format!("{:020}.log", 0))).unwrap();
     let batch = batch(64 << 10);
     let records = i64::from(BatchHeader::parse(&batch).unwrap().record_count);

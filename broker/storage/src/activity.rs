@@ -1,6 +1,7 @@
 //! Measures how long threads have been blocked in a single disk operation.
 //!
-//! Long work that keeps making system calls, such as compaction or recovery, is not blocked.
+//! A long-running task such as compaction or recovery does not count as blocked, as long as it keeps starting new
+//! system calls.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -34,7 +35,7 @@ struct Tracked {
     blocked: Duration,
 }
 
-/// Stops tracking the current thread when dropped, also in a panic.
+/// Stops tracking the current thread when dropped, including during a panic.
 struct Tracking<'a>(&'a Activity);
 
 impl Activity {
@@ -46,8 +47,8 @@ impl Activity {
         work()
     }
 
-    /// Returns the longest time that a thread has made no progress. Intervals are added up, not read from a
-    /// clock, so that a paused process does not look like a stalled disk.
+    /// Returns the longest time for which any tracked thread has been stuck in one disk operation. The time is a sum
+    /// of sampling intervals instead of a clock reading, so that a paused process does not look like a stalled disk.
     pub(crate) fn sample(&self, interval: Duration) -> Duration {
         let mut longest = Duration::ZERO;
         for thread in self.threads.lock().iter_mut() {

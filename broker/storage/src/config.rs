@@ -11,11 +11,12 @@ use crate::LogConfig;
 pub struct StorageConfig {
     /// `log.dirs`.
     pub log_dirs: Vec<PathBuf>,
-    /// `node.id`, which a directory's `meta.properties` must name.
+    /// `node.id`. It must match the node id in each directory's `meta.properties`.
     pub node_id: BrokerId,
-    /// The cluster that the directories must belong to; any, when unknown.
+    /// The id of the cluster that the directories must belong to. If `None`, any cluster id is accepted.
     pub cluster_id: Option<String>,
-    /// `log.dir.ballast.bytes`: space held back for administration on a full disk; 0 for none.
+    /// `log.dir.ballast.bytes`: the space reserved so that administrative operations still work on a full disk. 0
+    /// reserves none.
     pub ballast_bytes: u64,
     /// `log.dir.ballast.startup.failure`.
     pub ballast_startup_failure: BallastFailure,
@@ -54,10 +55,11 @@ impl Default for StorageConfig {
     }
 }
 
-/// The action at start-up for a directory that has no room for its ballast and no saturation marker.
+/// What to do at start-up if a log directory has no room for its ballast file (reserved disk space) and is not
+/// already marked as saturated (full).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum BallastFailure {
-    /// The broker refuses to start, as the KIP specifies.
+    /// The broker refuses to start.
     #[default]
     Shutdown,
     /// The directory starts saturated.

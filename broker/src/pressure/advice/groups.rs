@@ -19,7 +19,8 @@ pub(crate) struct GroupOffsets {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Unread {
     pub(crate) group: String,
-    /// The number of offsets, which includes transaction markers and compacted records.
+    /// The number of unread records. It is a difference of offsets, so it also counts transaction markers and records
+    /// removed by compaction.
     pub(crate) records: u64,
 }
 
@@ -29,13 +30,15 @@ impl GroupOffsets {
         groups.entry(group.to_owned()).or_default().insert(partition, offset);
     }
 
-    /// The position of each group that reads the topic. It is 0 in a partition where it has committed nothing.
+    /// Returns the committed offset in `partition` of each group that reads `topic`, or 0 for a group that has no
+    /// commit for that partition.
     fn positions(&self, topic: &str, partition: i32) -> impl Iterator<Item = (&str, i64)> {
         let groups = self.offsets.get(topic).into_iter().flatten();
         groups.map(move |(group, offsets)| (group.as_str(), offsets.get(&partition).copied().unwrap_or(0)))
     }
 
-    /// The offset up to which every group has read a partition; unknown for a topic that no group reads.
+    /// Returns the offset up to which every group has read a partition. Returns `None` if no group reads the topic,
+    /// or if some groups' offsets could not be fetched.
     pub(crate) fn consumed(&self, topic: &str, partition: i32) -> Option<i64> {
         self.positions(topic, partition).map(|(_, offset)| offset).min().filter(|_| !self.is_incomplete)
     }

@@ -11,7 +11,8 @@ use crate::coordinators::internal_topics::is_internal;
 
 /// The advice mentions internal topics and other programs' files if they use over `1 / NOTABLE_PART` of the disk.
 const NOTABLE_PART: u64 = 8;
-/// The allowance for indexes and the quorum's files, which are not counted as other programs' files.
+/// The space that indexes and the metadata quorum's files are assumed to use. It is subtracted when estimating how
+/// much space other programs' files use.
 const OWN_FILES_BYTES: u64 = 32 << 20;
 
 /// The state of one broker that explains what occupies its disks.
@@ -39,7 +40,7 @@ pub(crate) struct StoredLog {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LogKind {
     Current,
-    /// The copy that a move between directories is making.
+    /// A future replica: the copy that is being built by a move between log directories.
     Future,
     /// A stray log (one that is not assigned to this broker), with its path.
     Stray(PathBuf),
@@ -48,7 +49,7 @@ pub(crate) enum LogKind {
 /// A reassignment under way.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reassignment {
-    /// The replicas once it is complete.
+    /// The partition's replicas after the reassignment completes.
     pub(crate) target: Vec<BrokerId>,
     pub(crate) adding: Vec<BrokerId>,
     /// Whether one of the old replicas is in sync. If not, a cancellation loses records.

@@ -25,7 +25,7 @@ use usage::{Freed, OpenTransaction, ReplicaUsage};
 
 /// The advice considers this many of a directory's top topics, ranked by size and by segment count.
 pub(crate) const TOPICS_MAX: usize = 5;
-/// The most moves that are suggested.
+/// The maximum number of replica moves that the advice suggests.
 const MOVES_MAX: usize = 5;
 
 /// The facts about the cluster that the advice is based on.
@@ -68,7 +68,7 @@ pub(crate) enum Action {
     CancelMove {
         partition: i32,
     },
-    /// Releases the hold that an operator placed with `plimsoll hold`.
+    /// Resumes the operations that an operator paused with `plimsoll hold`.
     ReleaseHold,
     /// Drops corrupt records. `offsets` has the first and the last offset of each damaged range.
     DropDamaged {
@@ -93,7 +93,7 @@ pub(crate) enum Action {
     DeleteTopic,
 }
 
-/// One way to free space. Its figures assume that it is the only one taken.
+/// One way to free space. Its estimates assume that no other remedy is applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Remedy {
     pub(crate) risk: Risk,
@@ -110,13 +110,13 @@ pub(crate) struct Remedy {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Note {
     NoRoomElsewhere,
-    /// Retention does not apply to the topic.
+    /// The topic's cleanup policy is only `compact`, so retention does not apply to it.
     OnlyCompacted(String),
-    /// These bytes of the topic are in active segments, which are not compacted.
+    /// The topic has the given number of bytes in active segments, which compaction does not clean.
     NotRolled(String, u64),
     /// Lowering retention would not help: it deletes whole segments, and the topic's oldest are too large.
     LargeSegments(String),
-    /// `log.cleaner.enable` keeps the topic from being compacted.
+    /// The topic cannot be compacted, because `log.cleaner.enable` is off.
     CleanerOff(String),
     Damaged(TopicPartition),
     /// An open transaction blocks compaction and tiering from its first record onward.
@@ -129,9 +129,9 @@ pub(crate) enum Note {
     Leaving(TopicPartition),
     /// The size of an internal topic that takes much of the directory.
     Internal(String, u64),
-    /// The space of the filesystem that is not in the broker's logs.
+    /// The number of bytes on the filesystem that are used by files other than the broker's logs.
     OtherFiles(u64),
-    /// Local segments cannot be offloaded, for this reason.
+    /// Local segments cannot be offloaded to remote storage. Holds the reason.
     RemoteStorageFails(String),
 }
 

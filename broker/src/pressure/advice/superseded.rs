@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use wire::batch::{Batch, KeyedRecord};
 
-/// The most keys that are tracked. Beyond that, a random sample of the keys is used.
+/// The maximum number of keys to track. If a log has more, a random sample of its keys is tracked.
 const KEYS_MAX: usize = 1 << 18;
 /// The limit on a batch's decompressed size. Larger batches are not compacted.
 const INFLATED_BYTES_MAX: usize = 128 << 20;
@@ -19,7 +19,8 @@ pub(crate) struct Superseded {
     /// Only keys whose hash ends in this many zero bits are tracked.
     sampling_bits: u32,
     seen_bytes: u64,
-    /// The size of the records that no later one can supersede.
+    /// The size of the batches that compaction is assumed to keep: control batches and batches that cannot be
+    /// decoded.
     retained_bytes: f64,
 }
 
@@ -53,7 +54,7 @@ impl Superseded {
         }
     }
 
-    /// The size of the records so far that a later one supersedes.
+    /// Returns the estimated size of the added records that are superseded by a later record with the same key.
     pub(crate) fn bytes(&self) -> u64 {
         let latest_bytes = self.latest.values().sum::<f64>() * f64::from(self.sampling_bits).exp2();
         self.seen_bytes.saturating_sub((latest_bytes + self.retained_bytes).round() as u64)

@@ -7,7 +7,8 @@ use wire::ids::TopicPartition;
 use super::usage::{Cut, Freed, ReplicaUsage, SegmentUsage};
 use super::{Action, Advice, Note, Remedy, Risk, Snapshot};
 
-/// A replica without records takes less than this, unless it has preallocated space or large snapshots.
+/// The disk usage below which a replica without records counts as empty. Preallocated space or large snapshots can
+/// take a replica without records above it.
 const EMPTY_BYTES_MAX: u64 = 1 << 20;
 
 pub(super) struct TopicAdvisor<'a> {

@@ -9,7 +9,7 @@ const TRIM_BYTES_MIN: u64 = 1 << 20;
 /// A segment is rewritten only if that copies at most this many bytes for each byte freed.
 const TRIM_COPY_RATIO_MAX: u64 = 16;
 
-/// The space of one replica.
+/// The disk usage of one replica.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ReplicaUsage {
     pub(crate) broker: i32,
@@ -28,9 +28,9 @@ pub(crate) struct ReplicaUsage {
     pub(crate) high_watermark: i64,
     /// The segments, with the active segment last. Empty if the broker is too old to report them.
     pub(crate) segments: Vec<SegmentUsage>,
-    /// The space that belongs to no segment.
+    /// The disk space used by the replica's files that are not part of a segment.
     pub(crate) other_bytes: u64,
-    /// Selected offsets, each with its byte position in its segment.
+    /// The offsets that the usage request asked about, each with its byte position in its segment.
     pub(crate) positions: Vec<(i64, u64)>,
     pub(crate) compaction: Option<CompactionGain>,
     #[serde(default)]
@@ -68,17 +68,17 @@ pub(crate) struct OpenTransaction {
     pub(crate) age_s: u64,
 }
 
-/// The space of one segment.
+/// The disk usage of one segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SegmentUsage {
     pub(crate) next_offset: i64,
     /// The size that `retention.bytes` counts.
     pub(crate) size_bytes: u64,
-    /// The space that deleting it frees.
+    /// The disk space that deleting the segment would free.
     pub(crate) disk_bytes: u64,
     #[serde(default)]
     pub(crate) inodes: u64,
-    /// Whether its file was removed under the running broker.
+    /// Whether the segment's file was deleted externally while the broker was running.
     pub(crate) is_removed: bool,
 }
 
@@ -112,7 +112,7 @@ impl std::iter::Sum for Freed {
     }
 }
 
-/// The deletion of a replica's oldest records.
+/// The effect of deleting a replica's oldest records: the new log start offset and the space freed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Cut {
     pub(super) start_offset: i64,
@@ -130,7 +130,7 @@ impl ReplicaUsage {
         self.segments.iter().map(|segment| segment.size_bytes).sum()
     }
 
-    /// The space that deleting it frees.
+    /// The disk space that deleting the whole replica would free.
     pub(super) fn space(&self) -> Freed {
         let other = Freed { bytes: self.other_bytes, inodes: self.other_inodes };
         self.segments.iter().map(SegmentUsage::space).chain([other]).sum()
@@ -169,8 +169,8 @@ impl ReplicaUsage {
         })
     }
 
-    /// The DeleteRecords that frees the most space while keeping the records from `offset` on. Records whose
-    /// deletion would free nothing are kept too.
+    /// Computes the `DeleteRecords` operation that frees the most space without deleting any record at or after
+    /// `offset`. Earlier records are also kept if deleting them would free nothing.
     pub(super) fn cut_before(&self, offset: i64, is_saturated: bool) -> Option<Cut> {
         let offset = offset.min(self.high_watermark);
         self.cut_while(|segment| segment.next_offset <= offset).or_else(|| {

@@ -1,7 +1,8 @@
 //! Moves replicas out of a directory that is past its high disk watermark, one at a time per broker.
 //!
-//! The source publishes its move, the target reserves space for it, and only then does the copy begin. The
-//! published move is in the metadata, so a source that restarts continues to supervise it.
+//! The source broker first publishes the planned move in the cluster metadata. The target broker then reserves space
+//! for it, and only after that does the copy begin. Because the plan is in the metadata, the source broker resumes
+//! supervising the move after a restart.
 
 pub(crate) mod plan;
 mod propose;
@@ -21,7 +22,7 @@ use super::report::PressureReport;
 use crate::lifecycle::BrokerConnection;
 
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The timeout for another broker's report.
+/// The timeout for fetching another broker's disk pressure report.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The state that the source broker of a move keeps between iterations.
@@ -30,7 +31,8 @@ struct Mover<'a> {
     /// No move is proposed before this time.
     not_before: Instant,
     has_warned_of_no_room: bool,
-    /// Replicas that have left a directory, whose files stay until `file.delete.delay.ms` is over.
+    /// Replicas that have moved out of a directory, but whose files still use space there until
+    /// `file.delete.delay.ms` has passed.
     leaving: Vec<Leaving>,
     current: Option<supervise::Supervised>,
 }

@@ -10,7 +10,7 @@ use wire::ids::{BrokerId, DirectoryId, TopicPartition};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Candidate {
     pub(crate) partition: TopicPartition,
-    /// The space that it needs on the target.
+    /// The space that the replica needs in the target directory.
     pub(crate) bytes: u64,
     /// The partition's brokers.
     pub(crate) replicas: Vec<BrokerId>,
@@ -24,7 +24,7 @@ pub(crate) struct Target {
     pub(crate) path: PathBuf,
     pub(crate) total_bytes: u64,
     pub(crate) usable_bytes: u64,
-    /// The size of the replicas that it can take.
+    /// The total size of the replicas that this directory can still accept.
     pub(crate) room_bytes: u64,
 }
 
@@ -37,10 +37,11 @@ pub(crate) struct Targets {
 }
 
 impl Targets {
-    /// The targets for replicas that leave one of the source's directories.
+    /// Returns the possible targets for replicas that move out of the source broker's log directory at `path`.
     ///
-    /// A local directory of the same size may share its filesystem, where a move frees nothing. Only the free
-    /// space that it has beyond the source's counts as room.
+    /// A target directory that has the same capacity as `path` may be on the same filesystem, in which case moving a
+    /// replica there frees nothing. Its room is therefore limited to the amount by which its free space exceeds that
+    /// of `path`.
     pub(crate) fn leaving(&self, path: &Path) -> Self {
         let mut targets = self.clone();
         let own = targets.directories.iter().position(|it| it.broker == self.source && it.path == path);

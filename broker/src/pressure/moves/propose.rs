@@ -128,7 +128,7 @@ fn candidate(image: &MetadataImage, log: &PartitionLog, growth: u64, rate: u64) 
     let is_movable = is_intact && is_available && !is_internal(name.topic.as_str()) && growth < rate;
     (is_movable && log.size_bytes() > 0).then(|| Candidate {
         partition: name.clone(),
-        // Include what the log will grow by until the copy has caught up.
+        // Add the bytes that producers will append to the log while it is being copied.
         bytes: (log.size_bytes() as f64 * (rate as f64 / (rate - growth) as f64)) as u64,
         replicas: partition.replicas.clone(),
     })

@@ -1,4 +1,4 @@
-//! The target's side of a move: it reserves space for the moves that brokers have published.
+//! Reserves space in this broker's log directories for planned replica moves that target them.
 
 use std::collections::HashMap;
 
@@ -36,7 +36,8 @@ fn accept(directory: &mut DirectoryPressure, mut incoming: Vec<Incoming>) -> Vec
 }
 
 impl Pressure {
-    /// Records the reservations in `directories`, and returns the directory of each accepted partition.
+    /// Reserves space in `directories` for incoming replica moves. Returns the target directory of each partition
+    /// whose move was accepted.
     pub(in crate::pressure) fn reserve_space(
         &self,
         config: &PressureConfig,

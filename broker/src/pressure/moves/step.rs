@@ -1,6 +1,6 @@
 //! Decides the next step of an automatic replica move.
 
-/// The state of the copy.
+/// The progress of copying a replica to its target directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Progress {
     NotBegun,
@@ -16,9 +16,10 @@ pub(super) struct Conditions {
     pub(super) progress: Progress,
     /// Whether `log.dir.pressure.move.scope` allows the move.
     pub(super) is_enabled: bool,
-    /// Whether `plimsoll hold` has paused reassignments, or placement on the target.
+    /// Whether `plimsoll hold` has paused reassignments, or has paused the placement of new replicas on the target
+    /// broker.
     pub(super) is_held: bool,
-    /// Whether the target has space reserved; unknown if it did not respond.
+    /// Whether the target broker has reserved space for the move, or `None` if it did not respond.
     pub(super) is_reserved: Option<bool>,
     /// Whether the target has not confirmed a reservation for a long time.
     pub(super) is_overdue: bool,

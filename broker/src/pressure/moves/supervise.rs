@@ -17,7 +17,8 @@ use crate::pressure::publish::ChangeError;
 
 /// The time for which a move waits for its target to confirm the reservation.
 const RESERVATION_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pause after a cancelled move, whose cause is likely to last.
+/// The delay before proposing another move after one was cancelled, because the cause of the cancellation probably
+/// still applies.
 const CANCEL_PAUSE: Duration = Duration::from_secs(30);
 /// The time allowed, after `file.delete.delay.ms`, for a moved replica's space to show up as free.
 const REMOVAL_TIME: Duration = Duration::from_secs(3);

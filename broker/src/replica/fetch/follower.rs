@@ -34,13 +34,13 @@ pub struct FollowerSessions(Mutex<HashMap<i32, Arc<Session>>>);
 
 #[derive(Debug)]
 struct Session {
-    /// 0 for a sessionless fetch.
+    /// The session id, or 0 for a sessionless fetch.
     id: i32,
     follower: BrokerId,
     used: Mutex<Instant>,
     dirty_partitions: Arc<DirtyPartitions>,
-    /// Locked for the duration of a fetch. A follower that abandons a waiting fetch reconnects and opens a
-    /// new session, so it does not wait for this lock.
+    /// The session's partitions and epoch, locked for the duration of a fetch. A follower that abandons a waiting
+    /// fetch reconnects and opens a new session, so it does not wait for this lock.
     state: tokio::sync::Mutex<State>,
 }
 
@@ -338,14 +338,14 @@ impl Wanted {
     ) -> Result<(PartitionData, StoredRecords), ResponseError> {
         let Some(Watched { partition, .. }) = &self.replica else {
             let found = replicas.find(&self.key.topic, self.key.topic_id, self.requested.partition);
-            // The replica does not exist, or was created after this request arrived.
+            // Return an error, because the replica does not exist or was created only after this request arrived.
             return Err(
                 found.map_or_else(|error| error.response_error(), |_| ResponseError::NotLeaderOrFollower)
             );
         };
         let response = fetch.read(replicas, partition, &self.requested, total).await;
         if response.is_err() {
-            // The replica may have been deleted, so the next request looks it up again.
+            // Drop the cached replica, because it may have been deleted. The next request looks it up again.
             self.replica = None;
         }
         response

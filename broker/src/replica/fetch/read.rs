@@ -54,11 +54,12 @@ pub(crate) struct Fetch {
 /// partitions to be read again.
 const LINGER: Duration = Duration::from_millis(5);
 
-/// The maximum number of partition reads that a lagging fetch queues at once, to save thread wake-ups. It is half
-/// of a directory's default number of read threads.
+/// The maximum number of partition reads that a lagging consumer's fetch submits together. Submitting them together
+/// saves thread wake-ups. The value is half of a log directory's default number of read threads.
 const CONCURRENT_READS_MAX: usize = 4;
 
-/// Each partition's response, with a placeholder for its records, and the records.
+/// The result of a fetch for each partition: its key, its response and its records. The response itself holds only a
+/// placeholder for the records.
 pub(crate) type Responses = Vec<(Key, PartitionData, StoredRecords)>;
 
 fn size_bytes(responses: &Responses) -> usize {
@@ -79,8 +80,9 @@ fn partition_bytes_max(requested: &FetchPartition) -> usize {
     usize::try_from(requested.partition_max_bytes).unwrap_or_default()
 }
 
-/// How many of the next partitions to read at once; at least one. Their limits must fit into the rest of the response
-/// together, so that no read depends on the result of another.
+/// Returns how many of the next partitions can be read concurrently, which is at least one. The sum of their byte
+/// `limits` must fit in `room_bytes`, the space left in the response, so that no read depends on the result of
+/// another.
 fn concurrent_reads(limits: impl Iterator<Item = usize>, room_bytes: usize) -> usize {
     let fitting = limits.take(CONCURRENT_READS_MAX).scan(room_bytes, |room_bytes, limit| {
         *room_bytes = room_bytes.checked_sub(limit)?;
@@ -269,8 +271,8 @@ impl Fetch {
         }
 
         let bytes_max = partition_bytes_max(requested).min(self.bytes_max.saturating_sub(total));
-        // The first batch of a response is sent whatever its size, so that the reader makes progress
-        // (KIP-74).
+        // Return no records if there are none to read or the response is full. An empty response never counts as
+        // full: its first batch is sent regardless of size, so that the reader makes progress (KIP-74).
         if from >= upto || (bytes_max == 0 && total > 0) {
             return Ok((response, StoredRecords::default()));
         }

@@ -27,7 +27,7 @@ pub(crate) struct Key {
 }
 
 impl Key {
-    /// A copy that does not keep the request's frame in memory.
+    /// Returns a deep copy of the key, so that storing it does not keep the whole request buffer in memory.
     pub(super) fn detached(&self) -> Self {
         Self { topic: StrBytes::from_string(self.topic.to_string()), ..self.clone() }
     }
@@ -226,8 +226,8 @@ impl Session {
         let has_records = response.records.as_ref().is_some_and(|records| !records.is_empty());
         let Some(slot) = self.slots.get_mut(key) else { return true };
         let Some(entry) = self.wanted.get_mut(slot) else { return true };
-        // Kafka's session remembers the topic's name, so it reports a deleted topic as
-        // UNKNOWN_TOPIC_OR_PARTITION.
+        // Report a topic that was deleted during the session as `UNKNOWN_TOPIC_OR_PARTITION` instead of
+        // `UNKNOWN_TOPIC_ID`. This matches Kafka, whose session remembers the topic's name.
         if response.error_code != ResponseError::UnknownTopicId.code() {
             entry.was_known = true;
         } else if entry.was_known {

@@ -1,4 +1,4 @@
-//! The role of a replica with a damaged log.
+//! Decides whether a replica with a damaged log may lead or follow.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,8 +66,8 @@ impl ReplicaManager {
             let Some((broker, directory)) = image.broker(id).zip(wanted.directory_of(id)) else {
                 return false;
             };
-            // If this log's tail is lost, a replica on a fenced broker also counts as a possible leader. A replica
-            // on a failed disk does not.
+            // If this log has lost its last records, count a replica on a fenced broker as a possible leader, because
+            // it may still have them. Never count a replica on a failed disk.
             let is_available =
                 is_tail(&damage) && broker.fenced || broker.is_active() && broker.has_directory(directory);
             id != me && directory != DirectoryId::LOST && is_available

@@ -1,4 +1,5 @@
-//! Decides what becomes of a local log. Absence from the metadata is never a reason to delete it.
+//! Decides whether to keep a local log, delete it or treat it as a stray. A log is never deleted just because the
+//! metadata does not mention it.
 
 use metadata::MetadataImage;
 use storage::LogIdentity;
@@ -7,13 +8,14 @@ use wire::ids::{BrokerId, TopicId, TopicPartition};
 /// The action for a local log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Disposition {
-    /// It is this broker's replica.
+    /// Keep the log, because the metadata assigns this replica to this broker.
     Keep,
-    /// It is this broker's replica, and its `partition.metadata` must be rewritten with this id.
+    /// Keep the log, but rewrite its `partition.metadata` with the given topic id.
     RepairTopicId(TopicId),
-    /// The metadata records that its topic was deleted or its replica was moved away.
+    /// Delete the log, because the metadata records that its topic was deleted or the replica was moved to another
+    /// broker.
     Delete,
-    /// The metadata neither assigns the log to this broker nor records its removal.
+    /// Set the log aside as a stray, because the metadata neither assigns it to this broker nor records its removal.
     Stray,
 }
 
@@ -24,15 +26,16 @@ pub(super) fn decide(
     log: LogIdentity,
 ) -> Disposition {
     let removals = image.removals();
-    // The name must match too: an operator's copy of a log has the original's topic id.
+    // Delete the log only if both its topic id and its name match a deleted topic. The id alone is not enough,
+    // because a copy that an operator made under another name has the same id.
     if log.topic_id.and_then(|id| removals.deleted_topic(id)) == Some(&name.topic) {
         return Disposition::Delete;
     }
     let Some(topic) = image.topic(name.topic.as_str()) else { return Disposition::Stray };
     let Some(partition) = topic.partitions.get(&name.partition) else { return Disposition::Stray };
     if !partition.replicas.contains(&me) {
-        // Keep the log if it has a leader epoch later than the replica's recorded removal: the metadata is then
-        // stale.
+        // Do not delete a log whose latest leader epoch is newer than the epoch in which the replica was removed,
+        // because that means the metadata is stale.
         let removed = removals.removed_replica(topic.id, name.partition, me);
         let was_moved = log.topic_id == Some(topic.id) && removed.is_some() && log.latest_epoch <= removed;
         return if was_moved { Disposition::Delete } else { Disposition::Stray };

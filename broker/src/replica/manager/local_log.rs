@@ -11,7 +11,8 @@ use super::disposition::{Disposition, decide};
 use crate::replica::role::Event;
 
 impl ReplicaManager {
-    /// Keeps, repairs, deletes or renames the log of this name. Returns whether one remains.
+    /// Keeps, repairs, deletes or renames the local log of partition `name`, according to the metadata. Returns
+    /// whether the partition still has a local log.
     pub(super) async fn reconcile_log(
         &self,
         name: &TopicPartition,
@@ -70,10 +71,10 @@ impl ReplicaManager {
         self.logs.strays(is_own).into_iter().max_by_key(rank)
     }
 
-    /// Adopts the replica's stray log, if there is one.
+    /// Puts the replica's log back into use if it was set aside as a stray earlier.
     ///
-    /// Returns false if the replica must stay offline, because an empty log would hide records that may be in
-    /// a stray.
+    /// Returns false if the replica must stay offline. That happens when a stray log may hold its records, which
+    /// creating a new, empty log would hide.
     pub(super) async fn adopt_stray(
         &self,
         id: &TopicIdPartition,
@@ -82,8 +83,8 @@ impl ReplicaManager {
     ) -> bool {
         let me = self.config.node_id;
         let name = &id.topic_partition;
-        // A replica that is being added copies the leader's log, because a stray log from an earlier assignment
-        // may have diverged.
+        // Do not adopt a stray log for a replica that a reassignment is adding. The stray is from an earlier
+        // assignment and may have diverged, so the replica copies the leader's log instead.
         if wanted.adding.contains(&me) {
             return true;
         }

@@ -22,12 +22,13 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for resending reports. The controller keeps them only in memory, so a failover loses them.
 const REPEAT: Duration = Duration::from_secs(1);
 
-/// The view of a broker's logs from which reports are built.
+/// Provides the state of a broker's local logs, for reporting to the controller.
 pub(in crate::replica) trait LocalLogs {
     /// The state of a replica's log; `None` while the replica leads or follows, since its log can still grow.
     fn state(&self, id: &TopicIdPartition, assigned: DirectoryId) -> Option<LogState>;
 
-    /// The state to report for a missing log in an election; `None` while the log may still be found.
+    /// Returns the state to report to the controller for a leaderless partition whose local log is missing. Returns
+    /// `None` while the log may still be recovered.
     fn resolve_missing(&self, _id: &TopicIdPartition) -> Option<LogState> {
         Some(LogState::Open(LogEnd::EMPTY))
     }
@@ -101,7 +102,7 @@ impl<'a> StoredLogs<'a> {
         matches!(disposition, Disposition::Keep | Disposition::RepairTopicId(_))
     }
 
-    /// Whether the replica is about to adopt a stray.
+    /// Whether the replica's log was set aside as a stray and is about to be put back into use.
     fn may_be_stray(&self, id: &TopicIdPartition, assigned: DirectoryId) -> bool {
         self.manager.own_stray(id, Some(assigned)).is_some()
     }
@@ -201,7 +202,7 @@ impl LogReporter {
         Some(())
     }
 
-    /// Reports log ends for as long as a partition has no leader.
+    /// Keeps reporting the log end offsets of leaderless partitions to the controller.
     pub(super) async fn run(self) {
         let mut metadata = self.manager.metadata.clone();
         let me = self.manager.node_id();

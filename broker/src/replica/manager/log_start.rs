@@ -1,5 +1,5 @@
-//! Applies the leaders' log start offsets to the replicas in saturated directories. Once such a replica has
-//! stopped fetching, DeleteRecords would otherwise free no space on it.
+//! Advances the log start offset of each replica in a saturated (full) directory to match its leader's. These
+//! replicas may have stopped fetching, so without this `DeleteRecords` would free no space on them.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::replica::partition::Partition;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The timestamp that asks for the log start offset.
+/// The `ListOffsets` timestamp that requests the log start offset.
 const EARLIEST: i64 = -2;
 
 /// Replicas with the same leader, each with the leader's epoch, by topic and partition index.

@@ -23,7 +23,8 @@ use crate::replica::saturation::{ReplicaView, has_reserve};
 
 /// The delay before retrying a log creation that failed in an online directory.
 const CREATE_RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The limit on tasks that are spawned but not yet polled. Tasks that wait for a disk do not count.
+/// The maximum number of reconciliation tasks that have been spawned but not yet polled. Tasks that have started and
+/// are waiting for a disk do not count.
 const UNSTARTED_MAX: usize = 64;
 
 impl ReplicaManager {
@@ -92,7 +93,7 @@ impl ReplicaManager {
             }
             Entry::Vacant(entry) => {
                 entry.insert(false);
-                // Sending fails only when the broker stops.
+                // Ignore the result: sending fails only when the broker is stopping.
                 let _ = self.to_reconcile.send(partition);
             }
         }
@@ -180,8 +181,8 @@ impl ReplicaManager {
             return;
         }
         if fitness == Fitness::None || directory == DirectoryId::LOST && wanted.leader == Some(me) {
-            // Take no role, because this replica lacks records that others have. The controller elects another
-            // replica once it sees this one assigned to the LOST directory.
+            // Become neither leader nor follower, because this replica lacks records that other replicas have. The
+            // controller elects another replica once it sees this one assigned to the LOST directory.
             return;
         }
 
@@ -199,7 +200,7 @@ impl ReplicaManager {
     ) {
         if assigned != Some(directory) {
             let placed = Placed { topic_id: id.topic_id, partition: id.topic_partition.partition, directory };
-            // Sending fails only when the broker stops.
+            // Ignore the result: sending fails only when the broker is stopping.
             let _ = self.placed.send(placed);
         }
     }
@@ -247,8 +248,9 @@ impl ReplicaManager {
             return self.report_offline(id, assigned);
         }
         tracing::warn!(partition = %name, %error, "cannot create the replica's log; retrying when a directory comes online");
-        // Assign the replica to the saturated directory's own id, which the controller treats as offline. It would
-        // count as online if it were unassigned or assigned to the directory's second (reserve) id.
+        // The replica has no log, so make the controller treat it as offline by assigning it to the full directory's
+        // regular id. It would count as online if it stayed unassigned, or stayed assigned to the directory's reserve
+        // id (a second id, for replicas that keep serving from a full directory).
         let has_online = self.logs.directories().iter().any(|it| it.state == State::Online);
         let saturated = self.logs.directories().into_iter().filter(|it| it.state == State::Saturated);
         let is_meant = |own: &DirectoryId| {
@@ -282,7 +284,7 @@ impl ReplicaManager {
     pub(crate) fn topic_config(&self, topic: &str, image: &MetadataImage) -> (LogConfig, usize) {
         let mut config = self.config.log_defaults.clone();
         let mut min_isr = self.config.min_isr;
-        // Dynamic broker configs override the file, and topic configs override both.
+        // Dynamic broker configs override the static config file, and topic configs override both.
         let dynamic = |key: &str| {
             let mine = ConfigResource::Broker(Some(self.config.node_id));
             image.config(&mine, key).or_else(|| image.config(&ConfigResource::Broker(None), key))

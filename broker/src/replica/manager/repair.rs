@@ -45,7 +45,7 @@ struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    /// The sources that did not respond. `None` stands for remote storage.
+    /// The repair sources that did not respond. Each is a broker id, or `None` for remote storage.
     fn unreachable(&self) -> impl Iterator<Item = Option<BrokerId>> {
         self.repairer.unreachable().iter().map(|source| self.brokers.get(*source).copied())
     }
@@ -113,8 +113,8 @@ impl ReplicaManager {
         });
     }
 
-    /// Tries to repair each damaged range once. Only the leader drops records that every copy lost in a power
-    /// loss, so that all replicas record the same dropped ranges.
+    /// Tries once to repair each damaged range. Records that every replica lost in a power loss are dropped, but only
+    /// the leader makes that decision, so that all replicas drop the same ranges.
     async fn repair(&self, partition: &Partition) -> Result<(), PartitionError> {
         let _permit = self.repairs.acquire().await;
         let assignment = self.assignment_of(partition);

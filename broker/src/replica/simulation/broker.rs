@@ -37,7 +37,7 @@ pub(super) struct Broker {
     /// Whether the broker has reported any missing log to the controller, and so may lead or follow.
     pub(super) is_ready: bool,
     pub(super) is_leaving: bool,
-    /// Its requests reach the controller, but it receives no new metadata.
+    /// Whether metadata updates are withheld from the broker. Its requests still reach the controller.
     pub(super) has_stale_metadata: bool,
     pub(super) stopped_cleanly: bool,
     /// Whether the broker has lost its log and has not told the controller yet.
@@ -156,7 +156,7 @@ impl World {
         let min_isr = self.brokers[&id].min_isr(me, &image);
         let is_internal = self.is_internal;
         let view = ReplicaView { image: &image, partition, me, min_isr, is_internal };
-        // A saturated disk creates logs only for internal topics.
+        // On a saturated (full) disk, a broker creates a missing log only for an internal topic.
         let lacks_log = disk == Disk::Saturated && !has_log && !is_internal;
         let directory = match disk {
             Disk::Stalled => DirectoryId::LOST,
@@ -192,8 +192,8 @@ impl World {
         }
     }
 
-    /// Appends a producer's record or a coordinator's. It counts as acknowledged once the high watermark has
-    /// passed it.
+    /// Appends a record on broker `id`, as a producer or as a coordinator. The record counts as acknowledged once the
+    /// high watermark has passed it.
     pub(super) fn produce(&mut self, id: i32, is_coordinator: bool) {
         let now = self.instant();
         let broker = self.brokers.get_mut(&id).unwrap();

@@ -1,4 +1,5 @@
-//! Faults and their repair. A fault destroys records only if another replica still has them.
+//! Injects faults into the simulation and repairs them. A fault destroys records only if another replica still has
+//! them.
 
 use metadata::MetadataImage;
 use metadata::image::ConfigResource;

@@ -170,7 +170,7 @@ impl World {
             }
         };
         let incarnation = self.brokers[&from].incarnation;
-        // A restarted process gets no response to its predecessor's request.
+        // Drop the response if the follower has restarted since it sent the fetch.
         if self.brokers[&from].epoch == broker_epoch {
             self.messages.push(Message::Response { to: from, incarnation, following, end, response });
         }

@@ -1,4 +1,5 @@
-//! An operator's requests. The controller may refuse any of them, but none that it accepts may lose a record.
+//! Simulates an operator's admin requests. The controller may reject any of them, but an accepted request must never
+//! cause record loss.
 
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
@@ -38,8 +39,8 @@ impl World {
                 self.reassign(Some(target));
             }
             6 | 7 if !self.has_hidden_loss() => self.reassign(None),
-            // Change no config after a power loss, which was injected as safe only under the current
-            // `min.insync.replicas`.
+            // Do not change configs while a replica is recovering from a power loss. That fault was injected only
+            // because the current `min.insync.replicas` tolerates it.
             _ if self.lost_power.is_some() => {}
             8..11 => self.alter_min_isr(&ConfigResource::Topic(TOPIC.into())),
             11 | 12 => self.alter_min_isr(&ConfigResource::Broker(None)),

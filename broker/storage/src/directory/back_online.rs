@@ -8,8 +8,8 @@ use super::space::{INODES_MIN, MARGIN_BYTES, Space};
 use super::{Event, LogDirectory, State};
 use crate::FileError;
 
-/// Decides when a saturated directory tries to come back. Fluctuating free space must not make leadership
-/// flap: a directory that fills again soon after its return waits longer each time.
+/// Decides when a saturated (full) directory may try to come back online. A directory that fills up again soon after
+/// coming back waits longer each time, so that fluctuating free space does not make leadership flap.
 #[derive(Debug)]
 pub(crate) struct ReturnBackoff {
     wait: Duration,
@@ -55,9 +55,9 @@ impl ReturnBackoff {
     }
 }
 
-/// The free space required beyond the ballast, so that a directory does not fill again at once. It exceeds
-/// the margin at which the directory [fills](Space::lacks), so releasing the ballast never brings it back
-/// online.
+/// The free space that a directory needs in addition to its ballast file to come back online, so that it does not
+/// fill up again immediately. It is larger than the margin at which a directory [counts as full](Space::lacks), so
+/// releasing the ballast is never enough to bring it back online.
 fn return_margin_bytes(ballast_bytes: u64) -> u64 {
     (ballast_bytes / 4).max(4 * MARGIN_BYTES)
 }

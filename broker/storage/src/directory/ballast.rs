@@ -1,7 +1,8 @@
-//! Space held back in every log directory for administration on a full disk, as the KIP asks.
+//! The ballast: a file in every log directory that reserves space, so that administrative operations still work when
+//! the disk is full.
 //!
-//! One file is both the ballast and the marker of a saturated directory. Releasing it is a rename and a
-//! truncation, so the marker needs no inode or block:
+//! The same file serves as the ballast and as the marker that a directory is saturated (full). Releasing the ballast
+//! renames and truncates it, so creating the marker needs no free inode or block:
 //!
 //! | file | meaning |
 //! |---|---|
@@ -46,7 +47,8 @@ pub(super) struct Ballast {
     reserve_bytes_max: AtomicU64,
 }
 
-/// The space that [`remove_ballast`] frees on the filesystem of `beside`.
+/// Returns the space that [`remove_ballast`] would free on the filesystem containing the path `beside`. This is 0 if
+/// `directory` is on another filesystem.
 #[must_use]
 pub fn ballast_bytes(directory: &Path, beside: &Path) -> u64 {
     let (Ok(file), Ok(beside)) = (directory.join(BALLAST).metadata(), beside.metadata()) else { return 0 };

@@ -12,8 +12,8 @@ use crate::log::{Offsets, io};
 /// The checkpointed offsets of a directory's logs.
 pub(crate) type Checkpointed = BTreeMap<TopicPartition, Offsets>;
 
-/// Reads all checkpoints of a directory. A damaged one counts as missing: recovery then checks more, and
-/// loses nothing.
+/// Reads all checkpoint files of a directory. A damaged file is treated as missing, which makes recovery scan more of
+/// each log but loses no records.
 pub(crate) fn read(directory: &Path) -> Result<Checkpointed, FileError> {
     read_with(
         directory,
@@ -21,7 +21,7 @@ pub(crate) fn read(directory: &Path) -> Result<Checkpointed, FileError> {
     )
 }
 
-/// As [`read`], and passes each damaged file with the reason to `damaged`.
+/// Like [`read`], but calls `damaged` with the path and the error of each damaged file.
 pub(crate) fn read_with(
     directory: &Path,
     mut damaged: impl FnMut(PathBuf, String),
@@ -55,7 +55,8 @@ pub(crate) fn remove(directory: &Path) -> Result<(), FileError> {
     Checkpoint::ALL.into_iter().try_for_each(|checkpoint| io::remove(&checkpoint.path(directory)))
 }
 
-/// Whether a directory has any checkpoint file.
+/// Whether a directory has checkpoint files. Only the recovery point checkpoint is looked for, because it is written
+/// first.
 pub(crate) fn exist(directory: &Path) -> bool {
     Checkpoint::RecoveryPoint.path(directory).exists()
 }

@@ -1,4 +1,5 @@
-//! `.kafka_cleanshutdown`: all logs of the directory were closed, and need no recovery.
+//! The `.kafka_cleanshutdown` marker file, which records that all logs in the directory were closed and need no
+//! recovery.
 
 use std::path::{Path, PathBuf};
 
@@ -26,7 +27,7 @@ pub(crate) fn is_marked(directory: &Path) -> bool {
 /// The content of the clean shutdown marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CleanStop {
-    /// `None` if an older Kafka version wrote the marker.
+    /// The broker epoch at shutdown, or `None` if the marker has none, as when an older Kafka version wrote it.
     pub(crate) broker_epoch: Option<BrokerEpoch>,
 }
 

@@ -1,4 +1,4 @@
-//! The side effects of a log directory's state changes.
+//! Updates a log directory's state after I/O errors, and carries out the effects of each state change.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,7 +18,8 @@ pub(crate) enum Access {
     Append,
     /// Reads, deletions and small administrative writes. Also allowed while saturated.
     Administer,
-    /// An append of this many bytes. Also allowed while saturated, if the reserve has room for this use.
+    /// An append of the given number of bytes. It is allowed even while the directory is saturated (full), if enough
+    /// reserved space is left for this kind of write.
     Reserve(ReserveUse, u64),
 }
 
@@ -74,8 +75,8 @@ impl LogDirectory {
             };
 
             if io::is_not_found(&error) {
-                // The file was deleted externally, which is not a disk failure. The file watcher finds out
-                // what else is missing.
+                // The file was deleted externally. That is not a disk failure, so fail only this operation and leave
+                // the directory's state unchanged. The file watcher finds any other missing files.
                 let path = error.path.clone();
                 let state = State::Detached;
                 let reason = error.to_string().into();
@@ -90,9 +91,9 @@ impl LogDirectory {
             }
 
             let event = self.event_of(&error);
-            // A concurrent failed write may already have released the ballast, so retry. Repeated failures
-            // show that the filesystem misreports its free space. A failed fsync is never retried, because a
-            // later success proves nothing.
+            // Retry after ENOSPC if the filesystem now reports free space, because another thread may have just
+            // released the ballast. If the retries fail too, the filesystem is misreporting its free space. Never
+            // retry a failed fsync, because a later success does not prove that the data was written.
             let may_be_over = event == Event::Failed
                 && error.operation != io::SYNC
                 && Errno::from_io_error(&error.source) == Some(Errno::NOSPC);
@@ -113,8 +114,8 @@ impl LogDirectory {
         }
     }
 
-    /// Marks an online directory as saturated, along with those that share its free space. Returns whether it was
-    /// online.
+    /// Marks this directory as saturated (full) if it is online, along with the directories that share its free
+    /// space. Returns whether it was online.
     pub(crate) fn saturate(&self, cause: &str) -> bool {
         if self.state() != State::Online {
             return false;
@@ -127,7 +128,8 @@ impl LogDirectory {
             return false;
         }
 
-        // Every directory must reject produce requests before any releases its ballast.
+        // Mark all directories that share this space as saturated before releasing any ballast. Otherwise producers
+        // writing to one of them could use up the released space.
         let reason = sharing::shared_reason(&self.path);
         sharers.retain(|other| other.enter(&other.changing(), Event::NoSpace, Some(&reason)).is_some());
         let all = || sharers.iter().map(Arc::as_ref).chain([self]);
@@ -153,13 +155,13 @@ impl LogDirectory {
         self.refresh_space();
     }
 
-    /// Classifies an I/O error by the current free space.
+    /// Classifies an I/O error as a full disk or a disk failure, based on the filesystem's current free space.
     pub(super) fn event_of(&self, error: &FileError) -> Event {
         space::event_of(error, self.stall.activity.track(|| Space::of(&self.path)))
     }
 
-    /// Serializes changes of the state and the ballast. It is held during I/O, so only the directory's own
-    /// threads take it.
+    /// Takes the lock that serializes changes to the directory's state and ballast. The lock is held during disk I/O,
+    /// so only the directory's own threads may take it.
     pub(super) fn changing(&self) -> MutexGuard<'_, ()> {
         self.changing.lock()
     }
@@ -252,7 +254,7 @@ impl LogDirectory {
         Some(Inodes { total: space.total_inodes, free: space.free_inodes?, ballast, needed_to_return })
     }
 
-    /// Makes the filesystem report the space that was freed.
+    /// Makes recently freed space show up in the filesystem's free space figures. Btrfs needs a sync for that.
     pub(crate) fn publish_freed_space(&self) {
         self.stall.activity.track(|| self.last_space().publish_freed(&self.path));
     }

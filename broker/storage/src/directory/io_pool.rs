@@ -1,4 +1,5 @@
-//! Threads that do a log directory's I/O: a directory that hangs blocks its own threads and no others.
+//! Thread pools for disk I/O. Each log directory has its own pools, so a hung disk blocks only that directory's
+//! threads.
 
 use std::collections::VecDeque;
 use std::io;
@@ -19,14 +20,16 @@ pub(crate) type Job = Box<dyn FnOnce() + Send>;
 /// A permit for one queued or running operation, released on drop.
 pub(crate) type Slot = OwnedSemaphorePermit;
 
-/// A FIFO queue and its threads. It is bounded by slots, of which each submitter holds one.
+/// A thread pool with a FIFO job queue. Callers acquire a `Slot` before submitting a job, which bounds the queue's
+/// length.
 #[derive(Debug)]
 pub(crate) struct IoPool {
     name: String,
     queue: Arc<Queue>,
     slots: Arc<Semaphore>,
     threads: Mutex<Vec<JoinHandle<()>>>,
-    /// In a simulation there are no threads, and each job runs when it is pushed.
+    /// Whether each job runs immediately on the thread that pushes it. This is used in simulations, which start no
+    /// threads.
     is_inline: bool,
 }
 
@@ -43,15 +46,16 @@ struct Jobs {
     closed: bool,
     /// Parked threads. The last one is woken first, because its stack is still in the CPU's cache.
     idle: Vec<Thread>,
-    /// A thread was woken and has not looked at the queue yet. It wakes the next one if jobs remain.
+    /// Whether a thread has been woken but has not checked the queue yet. No other thread is woken meanwhile; that
+    /// thread wakes the next one if jobs remain.
     is_waking: bool,
     running_threads: usize,
     wanted_threads: usize,
 }
 
-/// The size of a directory's read pool and of its write pool: `num.io.threads` if it is set. Otherwise the
-/// directories divide the CPUs, and each has at least Kafka's default of 8, because a thread that waits for a
-/// disk uses no CPU.
+/// Returns the number of threads in each of a directory's two pools (read and write). This is `num.io.threads` if it
+/// is set. Otherwise the CPU count is divided among the directories, with a minimum of Kafka's default of 8, because
+/// a thread that is waiting for a disk uses no CPU.
 pub(crate) fn pool_size(configured: Option<usize>, directories: usize) -> usize {
     size_for(configured, directories, std::thread::available_parallelism().map_or(1, usize::from))
 }
@@ -76,7 +80,7 @@ impl IoPool {
         Ok(pool)
     }
 
-    /// Starts threads, or has surplus ones exit after their current job.
+    /// Changes the pool to `wanted` threads. Surplus threads exit after their current job.
     pub(crate) fn resize(&self, wanted: usize) -> io::Result<()> {
         let mut threads = self.threads.lock();
         let mut jobs = self.queue.lock();
@@ -93,7 +97,7 @@ impl IoPool {
         Ok(())
     }
 
-    /// The threads that are running a job.
+    /// Returns the tracker that measures how long this pool's threads have been blocked on the disk.
     pub(crate) fn activity(&self) -> &Activity {
         &self.queue.activity
     }
@@ -107,12 +111,12 @@ impl IoPool {
         Arc::clone(&self.slots).acquire_owned().await.ok()
     }
 
-    /// A slot for optional work, if one is free.
+    /// Takes a slot without waiting, or returns `None` if none is free. This is for work that can be skipped.
     pub(crate) fn try_slot(&self) -> Option<Slot> {
         Arc::clone(&self.slots).try_acquire_owned().ok()
     }
 
-    /// Queues a job. False when the pool is closed; the job is dropped then.
+    /// Queues a job. If the pool is closed, drops the job and returns false.
     pub(crate) fn push(&self, job: Job) -> bool {
         let mut jobs = self.queue.lock();
         if jobs.closed {

@@ -49,9 +49,9 @@ pub struct JobTimes {
 pub struct IoTimes {
     /// The directory, as it is configured.
     pub path: PathBuf,
-    /// Appends with their validation, and other changes of logs.
+    /// The durations of appends, including their validation, and of other operations that modify a log.
     pub writes: JobTimes,
-    /// Reads that are not served from the tail cache.
+    /// The durations of reads, except those served from the in-memory cache of recent appends.
     pub reads: JobTimes,
 }
 

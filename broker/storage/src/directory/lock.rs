@@ -13,14 +13,14 @@ use crate::log::Identity;
 
 const FILE: &str = ".lock";
 
-/// Held for as long as a log directory is used: Kafka's `.lock` file, locked.
+/// An exclusive lock on a log directory's `.lock` file, held for as long as the directory is in use.
 #[derive(Debug)]
 pub struct DirectoryLock {
     file: OwnedFd,
 }
 
 impl DirectoryLock {
-    /// Locks a directory; `None` when another process has it.
+    /// Locks a directory. Returns `None` if another process holds the lock.
     ///
     /// # Errors
     /// When the lock file cannot be opened.
@@ -32,9 +32,9 @@ impl DirectoryLock {
             Mode::from_raw_mode(0o644),
         )
         .map_err(|errno| FileError::needing("open", &path, 1)(errno.into()))?;
-        // Apache Kafka takes a POSIX record lock (Java's FileChannel.lock). A lock of the open file description
-        // conflicts with that, and also excludes others in this process. It must be the only lock: NFS maps
-        // flock to a record lock, which would conflict with it.
+        // Take an open file description (OFD) lock. It conflicts with the POSIX record lock that Apache Kafka takes
+        // through `FileChannel.lock`, and also with other lockers in this process. Do not add a `flock`: NFS maps
+        // that to a record lock, which would conflict with the OFD lock.
         let whole_file = libc::flock {
             l_type: libc::F_WRLCK as _,
             l_whence: libc::SEEK_SET as _,

@@ -34,7 +34,7 @@ pub enum MetaPropertiesError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// The key in question.
+        /// The key that is missing or invalid.
         key: &'static str,
         /// The problem with the key.
         reason: &'static str,
@@ -66,7 +66,7 @@ impl MetaProperties {
         }
     }
 
-    /// Creates `directory` durably if it is missing, and writes the file into it.
+    /// Creates `directory` durably if it is missing, and writes `meta.properties` into it.
     ///
     /// # Errors
     /// When the directory cannot be created or written.

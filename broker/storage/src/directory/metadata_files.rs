@@ -1,5 +1,5 @@
-//! A log directory's own files: the directory itself, the lock, the identity and the ballast. They may be
-//! deleted or replaced while the broker runs.
+//! Detects when a log directory, its lock file, its `meta.properties` or its ballast file is deleted or replaced
+//! while the broker runs, and restores them.
 
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
@@ -15,13 +15,13 @@ use crate::log::io;
 /// Why a directory's files cannot be restored.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// Its filesystem was unmounted, so writes to the path would go to another disk.
+    /// The directory's filesystem was unmounted, so writes to its path would go to another disk.
     #[error("{} is on another filesystem than before: mount the right one again", .0.display())]
     OtherFilesystem(PathBuf),
-    /// Its disk failed when the broker started, or since then.
+    /// The directory is offline, because its disk failed at start-up or later.
     #[error("the directory is offline, and its files are not open any more")]
     Offline,
-    /// Another process has taken the directory.
+    /// Another process has locked the directory.
     #[error("another process uses {} now: stop it first", .0.display())]
     InUse(PathBuf),
     /// A file cannot be written.
@@ -32,7 +32,7 @@ pub enum RestoreError {
 /// The state needed to recognize or recreate a directory's own files.
 #[derive(Debug, Default)]
 pub(super) struct MetadataFiles {
-    /// Kept open so that its inode number cannot be reused.
+    /// A descriptor for the log directory itself, kept open so that its inode number cannot be reused.
     dir: Option<OwnedFd>,
     identity: Option<MetaProperties>,
 }
@@ -50,7 +50,8 @@ fn open_dir(path: &Path) -> Result<OwnedFd, FileError> {
 }
 
 impl LogDirectory {
-    /// The reason why the path no longer leads to the open directory, if it does not.
+    /// Checks whether the configured path still refers to the directory that was opened. Returns `None` if it does,
+    /// and otherwise a description of what changed.
     pub(crate) fn displacement(&self) -> Result<Option<String>, FileError> {
         let metadata_files = self.metadata_files.lock();
         let Some(dir) = &metadata_files.dir else { return Ok(None) };

@@ -1,4 +1,4 @@
-//! One log directory: its state, its ballast, its threads and the files that are its own.
+//! One log directory: its state, its ballast file (reserved disk space), its I/O threads and its metadata files.
 
 mod back_online;
 mod ballast;
@@ -56,7 +56,7 @@ pub(crate) type Statuses = watch::Sender<Vec<DirectoryStatus>>;
 #[derive(Debug)]
 pub(crate) struct LogDirectory {
     pub(crate) path: PathBuf,
-    /// Unknown when the directory could not be read at start-up.
+    /// The id from `meta.properties`, or `None` if the directory could not be read at start-up.
     pub(crate) id: Option<DirectoryId>,
     /// The I/O threads for appends and other operations that change a log.
     pub(crate) writes: IoPool,
@@ -71,7 +71,8 @@ pub(crate) struct LogDirectory {
     state: AtomicU8,
     /// Set while the directory is not online, or is closing. Cancels long-running work that needs space.
     pub(crate) is_impaired: AtomicBool,
-    /// Set when the directory is closing. Also cancels the background work that keeps running on a full disk.
+    /// Set when the directory is closing. Unlike `is_impaired`, it also cancels the background work that keeps
+    /// running on a full disk.
     pub(crate) is_closing: AtomicBool,
     /// Whether the directory is kept in the saturated state even if it has free space again.
     pub(crate) is_return_held: AtomicBool,
@@ -179,7 +180,7 @@ impl LogDirectory {
         self.writes.push(Box::new(move || {
             let result = directory.attempt(access, work);
             drop(slot);
-            // The caller may have stopped waiting.
+            // Ignore a send error, which only means that the caller has stopped waiting.
             let _ = sender.send(result);
         }));
         receiver.await.ok()

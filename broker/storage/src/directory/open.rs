@@ -27,16 +27,16 @@ const SLOTS: usize = 1024;
 /// leaves the directory offline.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenDirectoryError {
-    /// Another broker has the directory.
+    /// Another process holds the directory's lock.
     #[error("log directory {} is in use by another process", .0.display())]
     InUse(PathBuf),
-    /// It has no `meta.properties`, and the cluster's id is not known.
+    /// The directory has no `meta.properties`, and cannot be formatted because the cluster id is unknown.
     #[error("log directory {} is not formatted: run `plimsoll format` first", .0.display())]
     NotFormatted(PathBuf),
-    /// Its `meta.properties` is damaged.
+    /// The directory's `meta.properties` is damaged.
     #[error(transparent)]
     MetaProperties(MetaPropertiesError),
-    /// It belongs to another cluster or node.
+    /// The directory belongs to another cluster or node.
     #[error("{} has {key}={found}, but this broker has {expected}: the directory belongs elsewhere", path.display())]
     Foreign {
         /// The directory's `meta.properties`.
@@ -148,7 +148,7 @@ impl From<FileError> for PrepareError {
 /// The identity of a directory.
 struct Identity {
     id: DirectoryId,
-    /// The `meta.properties` that a new, full directory has no room for yet.
+    /// The `meta.properties` still to be written, if the directory is new and was too full for the file.
     unwritten: Option<MetaProperties>,
 }
 
@@ -156,7 +156,8 @@ struct Identity {
 type Prepared = (DirectoryLock, Identity, Option<String>);
 
 fn prepare(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Prepared, PrepareError> {
-    // A directory cannot be used without its lock, so a new one needs at least the space for the lock file.
+    // Fail start-up if there is no space even to create the directory and its lock file, because a directory cannot
+    // be used without its lock.
     let refused = |error| refuse(path, ballast, error);
     if !path.is_dir() {
         io::create_with_parents(path).map_err(refused)?;

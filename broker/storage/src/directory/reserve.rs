@@ -1,8 +1,9 @@
-//! The reserve: the space that a saturated directory's ballast has released, and the writes that may use it.
+//! Decides which writes may use the reserve, which is the space that a saturated (full) directory gains by releasing
+//! its ballast file.
 //!
-//! Each use stops at its own level of free space, so a less important one cannot starve a more important one.
-//! The last eighth is left to deletion. The storage crate's README shows that nothing which frees space waits
-//! for space that a less important use can take.
+//! Each kind of write is refused below its own free space threshold, so less important writes cannot starve more
+//! important ones. The last eighth of the reserve is kept for deleting data. The storage crate's README explains why
+//! less important writes can never block an operation that frees space.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -22,17 +23,17 @@ const STEP_INODES: u64 = 24;
 /// The inodes that a new segment needs: its log file, two indexes and a producer snapshot.
 const SEGMENT_INODES: u64 = 4;
 
-/// A write that a saturated directory accepts.
+/// The kinds of write that may use the reserved space of a saturated (full) directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReserveUse {
-    /// A follower's appends of ordinary records, which it needs to be in sync.
+    /// A follower's appends of ordinary records, made to catch up with its leader.
     CatchUp,
     /// Creating the log of an internal topic's partition.
     NewLog,
     /// The records that a coordinator writes.
     Coordination,
-    /// The records after which space can be freed: transaction markers and decisions, tombstones, and snapshots
-    /// of share state.
+    /// Records that allow space to be freed once they are written: transaction markers and commit or abort decisions,
+    /// tombstones, and share state snapshots.
     Completion,
     /// A follower's appends of an internal topic's records, or of any topic's transaction markers.
     Replication,
@@ -63,19 +64,20 @@ impl Levels {
         }
     }
 
-    /// The space for one compaction or split step: at most two shares (eighths of the reserve). Concurrent appends
-    /// stop at three free shares, so one share remains for deletion.
+    /// Returns the space that one step of a compaction or segment split may use, which is at most two eighths of the
+    /// reserve. Appends are refused once only three eighths are free, so one eighth always remains for deleting data.
     fn step_bytes(self, free_bytes: u64) -> u64 {
         free_bytes.saturating_sub(self.share_bytes).min(2 * self.share_bytes)
     }
 
-    /// The extra space that splitting a segment may use before it frees any. Enough stays free for the last step.
+    /// Returns how much extra disk space the pieces of a split segment may use in total before the split frees
+    /// anything. The limit leaves enough free space to write the last piece.
     fn overhead_bytes(self, free_bytes: u64) -> u64 {
         free_bytes.saturating_sub(4 * self.share_bytes).max(self.share_bytes / 4)
     }
 }
 
-/// The use of the reserve since the directory filled.
+/// Tracks how much of the reserved space has been used since the directory became full.
 #[derive(Debug, Default)]
 pub(super) struct Reserve {
     /// The bytes appended since the directory filled, minus those freed. Limits writes even under a disk quota
@@ -92,8 +94,9 @@ impl Reserve {
 }
 
 impl LogDirectory {
-    /// Runs `load`. In a full directory without a ballast, a placeholder file first takes most of the free space
-    /// so that loading cannot use it up. All of that space is released if the load is incomplete.
+    /// Runs `load`, which loads the directory's logs. If the directory is full and has no ballast, a placeholder file
+    /// first takes most of the free space so that loading cannot use it up. The placeholder is emptied afterwards if
+    /// `is_complete` returns false.
     pub(crate) fn keeping_reserve<T>(
         &self,
         load: impl FnOnce() -> T,
@@ -131,7 +134,8 @@ impl LogDirectory {
             .min(self.ballast.size_bytes().saturating_sub(used_bytes))
     }
 
-    /// Charges `bytes` to the reserve if the directory is saturated.
+    /// Charges a write of `bytes` to the reserved space if the directory is saturated (full). Fails if too little of
+    /// that space is left for `purpose`.
     pub(super) fn draw(&self, purpose: ReserveUse, bytes: u64) -> Result<(), DirectoryUnavailable> {
         if self.state() != State::Saturated {
             return Ok(());
@@ -164,14 +168,14 @@ impl LogDirectory {
         Err(self.unavailable())
     }
 
-    /// Returns the bytes that compaction or retention has freed to the reserve.
+    /// Credits the reserve with `bytes` that compaction or retention has freed.
     pub(crate) fn refund(&self, bytes: u64) {
         let less = |used_bytes: u64| Some(used_bytes.saturating_sub(bytes));
         let _ = self.reserve.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
     }
 
-    /// Whether coordinator writes will be refused after another quarter of the reserve is used. Compaction is then
-    /// worthwhile even for small gains.
+    /// Whether the reserve is so low that using another quarter of it would cause coordinator writes to be refused.
+    /// If so, compaction is worthwhile even when it frees little.
     pub(crate) fn is_reserve_low(&self) -> bool {
         self.reserve_bytes(INODES_MIN) < self.levels().floor_bytes(ReserveUse::CatchUp)
     }

@@ -1,7 +1,9 @@
-//! Log directories that draw on the same space: on one filesystem, and not separated by quotas.
+//! Handles log directories that share their free space, because they are on the same filesystem and have no separate
+//! quotas.
 //!
-//! They are saturated together, or the producers of one would take the reserve of another. No system call names
-//! a quota domain, so two directories count as sharing one while they report exactly the same free space.
+//! Directories that share free space become saturated together. Otherwise producers writing to one would use up the
+//! ballast released by another. No system call tells whether two directories are under the same quota, so they are
+//! assumed to share space while they report exactly the same free space.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -16,14 +18,14 @@ use crate::FileError;
 /// The number of attempts to compare two directories' free space, which concurrent writes may be changing.
 const COMPARISONS: usize = 3;
 
-/// What a directory knows of the others on its filesystem.
+/// Tracks the other log directories that may share this directory's free space.
 #[derive(Debug)]
 pub(super) struct Sharing {
     device: Option<u64>,
-    /// The other log directories that may be on this filesystem. No others are queried, so that a hung disk does
-    /// not delay directories on other disks.
+    /// The other log directories that may be on the same filesystem. Free space is compared only with these, so that
+    /// a hung disk does not delay directories on other disks.
     neighbors: OnceLock<Vec<Weak<LogDirectory>>>,
-    /// The ballast that other saturated directories have released into the same space.
+    /// The total bytes of ballast released by other saturated directories that share this directory's free space.
     others_bytes: AtomicU64,
 }
 
@@ -67,8 +69,8 @@ fn has_same_space(path: &Path, other: &Path) -> bool {
     (0..COMPARISONS).any(|_| compare().is_some())
 }
 
-/// Releases the ballast of a log directory that no broker has opened, if that frees space at `beside`. The
-/// directory then starts saturated. Returns whether it had a ballast to release.
+/// Releases the ballast of a log directory that no broker has opened, if the directory shares its free space with the
+/// path `beside`. The directory will start as saturated (full). Returns whether a ballast was released.
 ///
 /// # Errors
 /// When the directory cannot be locked or changed.
@@ -86,14 +88,14 @@ impl LogDirectory {
         device.is_some() && device == self.sharing.device || self.last_space().may_share_pool_with(space)
     }
 
-    /// Whether a write to `path` takes from this directory's space.
+    /// Whether `path` shares its free space with this directory.
     pub(crate) fn shares_space_with(&self, path: &Path) -> bool {
         Space::of(path).is_ok_and(|space| self.is_near(device(path), &space))
             && self.check_responsive().is_ok()
             && has_same_space(path, &self.path)
     }
 
-    /// The other directories in `state` that draw on the same space.
+    /// Returns the other log directories that are in `state` and share this directory's free space.
     pub(super) fn sharers(&self, state: State) -> Vec<Arc<Self>> {
         let neighbors = self.sharing.neighbors.get().into_iter().flatten().filter_map(Weak::upgrade);
         let candidates = neighbors.filter(|other| other.state() == state && other.check_responsive().is_ok());
@@ -102,7 +104,7 @@ impl LogDirectory {
             .collect()
     }
 
-    /// Notes the ballast that other directories have released into the same space.
+    /// Updates the total size of the ballast released by other directories that share this directory's free space.
     pub(super) fn count_shared_reserve(&self) {
         // Two full directories with separate quotas also report equal free space: one released ballast each. So
         // assume shared space only after seeing more free space than this directory's own ballast.

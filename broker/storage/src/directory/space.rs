@@ -10,12 +10,13 @@ use super::Event;
 use crate::FileError;
 use crate::log::io;
 
-/// Free space below an operation's need plus this counts as none: filesystems refuse writes before they
-/// report 0 free (ext4 refuses a large write whole, XFS keeps blocks back for its own trees).
+/// The safety margin for deciding that a disk is full. A disk counts as full if it has less free space than the
+/// operation needs plus this margin, because filesystems reject writes before they report zero free bytes: ext4
+/// rejects a large write entirely, and XFS reserves blocks for its own metadata.
 pub(super) const MARGIN_BYTES: u64 = 1024 * 1024;
 
-/// Fewer free inodes than this count as none, because a failed operation frees the inodes that it had already
-/// allocated.
+/// A filesystem with fewer free inodes than this counts as out of inodes. The count may not read zero after a
+/// failure, because the failed operation frees the inodes that it had already allocated.
 pub(super) const INODES_MIN: u64 = 16;
 
 const EXT4_SUPER_MAGIC: FsWord = 0xEF53;
@@ -36,16 +37,16 @@ static IS_ROOT: LazyLock<bool> = LazyLock::new(|| {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Space {
     pub(crate) total_bytes: u64,
-    /// What `df` shows as available.
+    /// The free bytes that `df` shows as available.
     pub(crate) usable_bytes: u64,
-    /// What this process can allocate. For root it includes the reserved blocks.
+    /// The free bytes that this process can allocate. For root, this includes the filesystem's reserved blocks.
     pub(crate) writable_bytes: u64,
     /// The free space that only a privileged user can allocate.
     pub(crate) privileged_bytes: u64,
     /// The unit of allocation.
     pub(crate) block_bytes: u64,
     pub(crate) total_inodes: u64,
-    /// `None` where the filesystem has no fixed number of inodes.
+    /// The number of free inodes, or `None` if the filesystem has no fixed number of inodes.
     pub(crate) free_inodes: Option<u64>,
     kind: FsWord,
 }
@@ -99,7 +100,8 @@ impl Space {
         self.free_inodes.is_some_and(|free| free < INODES_MIN)
     }
 
-    /// Whether truncating a file frees its end. Btrfs keeps an extent, of up to 128 MiB, while any of it is used.
+    /// Whether truncating a file frees the truncated blocks. This is false on Btrfs, which keeps a whole extent (up
+    /// to 128 MiB) allocated while any part of it is in use.
     pub(super) fn frees_on_truncation(&self) -> bool {
         self.kind != BTRFS_SUPER_MAGIC
     }
@@ -109,7 +111,8 @@ impl Space {
         self.kind == other.kind && [BTRFS_SUPER_MAGIC, ZFS_SUPER_MAGIC].contains(&self.kind)
     }
 
-    /// Makes `statfs` show the space that was freed. Btrfs does so only after its next transaction commit.
+    /// Syncs the filesystem if it is Btrfs, so that `statfs` reflects recently freed space. Btrfs updates its figures
+    /// only when it commits a transaction.
     pub(super) fn publish_freed(&self, path: &Path) {
         if self.kind == BTRFS_SUPER_MAGIC
             && let Ok(directory) = rustix::fs::open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())
@@ -120,18 +123,19 @@ impl Space {
         }
     }
 
-    /// Whether ENOSPC is plausible. A user may be unable to use reserved blocks for reasons that are unknown here,
-    /// and Btrfs can run out of room for metadata while it reports room for data.
+    /// Whether an ENOSPC error is consistent with this free space measurement. Blocks reserved for root are not
+    /// counted as free, because even root may be unable to use them. The result is always true on Btrfs, which can
+    /// run out of metadata space while it reports free space for data.
     fn explains_enospc(&self, needed_bytes: u64) -> bool {
         self.kind == BTRFS_SUPER_MAGIC || self.usable_bytes < needed_bytes.saturating_add(MARGIN_BYTES)
     }
 }
 
-/// Classifies a failed operation by the filesystem's current free space.
+/// Classifies a failed operation as a full disk or a disk failure, based on the filesystem's current free space.
 ///
-/// Only an operation that takes space can fail for lack of it: a read, a removal or a sync that fails on a
-/// full disk is the sign of a broken one. A failed sync above all, since the kernel may have dropped what it
-/// could not write.
+/// Only an operation that allocates space can fail for lack of space, so a failed read or removal indicates a broken
+/// disk even if that disk is also full. A failed sync always counts as a disk failure, because the kernel may have
+/// discarded the data that it could not write.
 pub(super) fn event_of(error: &FileError, space: Result<Space, FileError>) -> Event {
     let errno = Errno::from_io_error(&error.source);
     let takes_space = error.needed_bytes > 0 || errno == Some(Errno::NOSPC);

@@ -1,8 +1,8 @@
-//! Detects a disk that does not complete an operation.
+//! Detects a stalled disk, meaning one on which an I/O operation hangs.
 //!
-//! A stall is independent of [`State`](super::State): a state changes under a lock that a blocked thread may
-//! hold, and a saturated directory is still saturated when its disk responds again. Operations that are
-//! already queued still run, in order. New ones are refused.
+//! A stall is tracked separately from the directory's [`State`](super::State), for two reasons: changing the state
+//! needs a lock that a blocked thread may hold, and a saturated directory must still be saturated when its disk
+//! responds again. During a stall new operations are refused, but those already queued still run, in order.
 
 use std::time::Duration;
 
@@ -34,7 +34,8 @@ impl Default for Stall {
 }
 
 impl LogDirectory {
-    /// Samples the directory's threads until `sleep` returns false. It never touches the disk.
+    /// Periodically checks whether any of the directory's threads is stuck in a disk operation, until `sleep` returns
+    /// false. It does no disk I/O itself, so it cannot hang.
     pub(crate) fn detect_stalls(&self, sleep: impl Fn(Duration) -> bool) {
         const INTERVAL: Duration = Duration::from_millis(200);
         let mut responsive = Duration::ZERO;
@@ -92,7 +93,8 @@ impl LogDirectory {
         }
     }
 
-    /// Whether the broker has other log directories, which this one could delay.
+    /// Whether the broker has more than one log directory. If so, waiting for this directory could delay work on
+    /// another.
     pub(crate) fn has_siblings(&self) -> bool {
         self.statuses.borrow().len() > 1
     }

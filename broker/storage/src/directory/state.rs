@@ -1,8 +1,8 @@
-//! The states of a log directory and what moves it between them.
+//! The state machine of a log directory.
 
 use std::fmt;
 
-/// Whether a log directory serves, waits for space, or is lost until a restart.
+/// The state of a log directory, which determines the operations that it accepts.
 ///
 /// | state ↓ event → | [`NoSpace`](Event::NoSpace) | [`Failed`](Event::Failed) | [`Relieved`](Event::Relieved) | [`Vanished`](Event::Vanished) | [`Restored`](Event::Restored) |
 /// |---|---|---|---|---|---|
@@ -11,20 +11,20 @@ use std::fmt;
 /// | `Offline`   | –               | –             | –              | –              | –            |
 /// | `Detached`  | –               | –             | –              | –              | **`Online`** |
 ///
-/// `–`: the state stays. An offline directory is left only by a restart of the broker, as in Kafka, and is
-/// never taken for a saturated one. A detached one keeps its files open whatever fails, because the
-/// descriptors may be the only way to restore them.
+/// In the table, `–` means that the state does not change. As in Kafka, an offline directory stays offline until the
+/// broker restarts. A detached directory ignores I/O errors and keeps its files open, because the open descriptors
+/// may be the only way to restore those files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum State {
     /// Reads, appends and all background work continue.
     Online = 0,
-    /// The filesystem is full: producers are refused. Reads, deletion and retention continue, and so do
-    /// compaction and the coordinators' writes, within a reserve.
+    /// The filesystem is full, so produce requests are rejected. Reads, deletion and retention continue. Compaction
+    /// and coordinator writes also continue, as long as the reserved space lasts.
     Saturated = 1,
     /// An I/O error other than a lack of space occurred. No further I/O is done.
     Offline = 2,
-    /// Its directory was deleted or replaced, or its filesystem unmounted: nothing is touched until it is
-    /// back.
+    /// The directory was deleted or replaced, or its filesystem was unmounted. Its logs are not read or written until
+    /// it is restored.
     Detached = 3,
 }
 
@@ -35,7 +35,7 @@ pub enum Event {
     NoSpace,
     /// An operation failed for any other reason.
     Failed,
-    /// There is room again, the ballast is written and the logs are recovered.
+    /// A full directory has free space again, its ballast file has been recreated, and its logs have been recovered.
     Relieved,
     /// The directory's path no longer leads to the directory that is open.
     Vanished,

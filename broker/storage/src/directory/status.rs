@@ -16,25 +16,26 @@ pub struct DirectoryStatus {
     pub path: PathBuf,
     /// The current state.
     pub state: State,
-    /// Why it is not online.
+    /// The reason why the directory is not online, or `None` if it is online.
     pub reason: Option<Arc<str>>,
     /// Size of its filesystem, as last seen.
     pub total_bytes: u64,
     /// The free bytes available to the broker, as last seen.
     pub usable_bytes: u64,
-    /// The space held back for administration: 0 while saturated.
+    /// The size of the ballast file, which reserves space for administrative operations on a full disk. It is 0 while
+    /// the directory is saturated.
     pub ballast_bytes: u64,
     /// The number of times it became saturated since start-up.
     pub saturated_count: u64,
     /// The number of times it came back online from saturation.
     pub relieved_count: u64,
-    /// Logs whose files were deleted or replaced.
+    /// The number of logs whose files were deleted or replaced externally.
     pub detached_logs: usize,
     /// Whether the directory takes no new replicas (`cordoned.log.dirs`); `None` until the broker's config is
     /// known.
     pub cordoned: Option<bool>,
-    /// Whether a disk operation has exceeded `log.dir.stall.timeout.ms`. It then serves nothing, in any
-    /// state.
+    /// Whether a disk operation has been blocked for longer than `log.dir.stall.timeout.ms`. A stalled directory
+    /// rejects all operations, regardless of `state`.
     pub stalled: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The directory's states, on filesystems that really are full.
+//! Tests a log directory's state changes on filesystems that actually run out of space.
 
 use std::io::IoSlice;
 use std::path::Path;

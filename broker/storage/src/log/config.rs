@@ -9,28 +9,28 @@ use super::defaults;
 /// A log's settings. Each field's name is the topic's property in snake case; defaults are Kafka's.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogConfig {
-    /// `segment.bytes`: a segment that would grow larger is rolled.
+    /// `segment.bytes`: the size at which a segment is rolled.
     pub segment_bytes: u64,
-    /// `segment.ms`: a segment that is older is rolled.
+    /// `segment.ms`: the age at which a segment is rolled.
     pub segment_ms: i64,
     /// `segment.jitter.ms`: the maximum random time subtracted from `segment.ms`, so that not all logs roll at
     /// once.
     pub segment_jitter_ms: i64,
-    /// `segment.index.bytes`: a segment whose index would grow larger is rolled.
+    /// `segment.index.bytes`: the index size at which a segment is rolled.
     pub segment_index_bytes: u64,
-    /// `index.interval.bytes`: an index entry about every so many bytes.
+    /// `index.interval.bytes`: the approximate number of log bytes between two index entries.
     pub index_interval_bytes: u64,
     /// `cleanup.policy` has `delete`: old segments are deleted.
     pub delete: bool,
     /// `cleanup.policy` has `compact`: the last record of each key stays.
     pub compact: bool,
-    /// `retention.ms`; `None` forever.
+    /// `retention.ms`; `None` for no time limit.
     pub retention_ms: Option<i64>,
     /// `retention.bytes`; `None` for no limit.
     pub retention_bytes: Option<u64>,
     /// `file.delete.delay.ms`: how long the files of deleted segments stay.
     pub file_delete_delay_ms: i64,
-    /// `preallocate`: a segment's space is reserved when it is begun.
+    /// `preallocate`: whether a segment's disk space is allocated when the segment is created.
     pub preallocate: bool,
     /// `max.message.bytes`: the largest batch.
     pub max_message_bytes: usize,
@@ -42,7 +42,7 @@ pub struct LogConfig {
     pub message_timestamp_before_max_ms: i64,
     /// `message.timestamp.after.max.ms`: how far a record's timestamp may be in the future.
     pub message_timestamp_after_max_ms: i64,
-    /// `compression.type`; `None` keeps the producer's.
+    /// `compression.type`; `None` keeps the codec that the producer used.
     pub compression_type: Option<Compression>,
     /// `compression.gzip.level`; -1 for the codec's default.
     pub compression_gzip_level: i32,
@@ -50,7 +50,7 @@ pub struct LogConfig {
     pub compression_zstd_level: i32,
     /// `delete.retention.ms`: how long compaction keeps tombstones and transaction markers.
     pub delete_retention_ms: i64,
-    /// `min.cleanable.dirty.ratio`: the part that must be new before a log is compacted.
+    /// `min.cleanable.dirty.ratio`: the fraction of a log that must be uncompacted before compaction runs.
     pub min_cleanable_dirty_ratio: f64,
     /// `min.compaction.lag.ms`: younger records are not compacted.
     pub min_compaction_lag_ms: i64,
@@ -112,10 +112,10 @@ pub struct ConfigError {
 }
 
 impl LogConfig {
-    /// Parses and sets a topic config. False if `name` is not a log config.
+    /// Parses and sets a topic config. Returns false if `name` is not a log config.
     ///
     /// # Errors
-    /// When the value is not allowed; nothing is changed then.
+    /// When the value is not allowed. The config is left unchanged.
     pub fn set(&mut self, name: &str, value: &str) -> Result<bool, ConfigError> {
         let value = value.trim();
         let refused = |allowed| ConfigError { name: name.to_owned(), value: value.to_owned(), allowed };
@@ -203,7 +203,7 @@ impl LogConfig {
         Ok(true)
     }
 
-    /// The level for `compression`; `None` for a codec with one level.
+    /// Returns the configured level for `compression`, or `None` if that codec's level is not configurable.
     pub(super) const fn compression_level(&self, compression: Compression) -> Option<i32> {
         match compression {
             Compression::Gzip => Some(self.compression_gzip_level),

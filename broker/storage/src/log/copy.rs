@@ -1,5 +1,5 @@
-//! Transfers to a log's copy the producer state that cannot be rebuilt from the copied batches: the state from
-//! deleted or remote records, and each producer's recent batches.
+//! Transfers producer state from a log to a copy of it. The copied batches are not enough to rebuild that state,
+//! because it also depends on records that were deleted or exist only in remote storage.
 
 use wire::ids::Offset;
 

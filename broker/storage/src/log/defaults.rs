@@ -1,11 +1,12 @@
-//! The defaults of topic configs. [`LogConfig`](super::LogConfig) and the broker's tables of keys use them.
+//! The default values of topic configs, shared by [`LogConfig`](super::LogConfig) and the broker's config
+//! definitions.
 
 /// The default of one topic config.
 #[derive(Clone, Copy, Debug)]
 pub struct TopicDefault<T> {
     /// The typed value.
     pub value: T,
-    /// The value as a properties file has it.
+    /// The value as it would be written in a properties file.
     pub text: &'static str,
 }
 

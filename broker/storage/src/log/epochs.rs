@@ -48,8 +48,8 @@ impl Epochs {
         }
     }
 
-    /// The offset from `start_offset` to `end_offset` at which two logs begin to differ; `end_offset` when
-    /// they do not.
+    /// Returns the first offset in `start_offset..end_offset` at which the two logs have different leader epochs, or
+    /// `end_offset` if they agree throughout.
     pub(super) fn common_end(&self, other: &Self, start_offset: Offset, end_offset: Offset) -> Offset {
         let begins = self.0.iter().chain(&other.0).map(|entry| entry.start_offset).chain([start_offset]);
         let within = begins.filter(|offset| (start_offset..end_offset).contains(offset));
@@ -90,8 +90,8 @@ impl Epochs {
         self.0.iter().rfind(|entry| entry.start_offset <= offset).map(|entry| entry.epoch)
     }
 
-    /// The largest epoch up to `epoch` and the offset after its last record; `None` when that cannot be
-    /// known.
+    /// Returns the largest epoch that is at most `epoch`, with its end offset, as for `OffsetForLeaderEpoch`. Returns
+    /// `None` if the end offset is unknown.
     pub(super) fn end_of(&self, epoch: LeaderEpoch, end_offset: Offset) -> Option<(LeaderEpoch, Offset)> {
         if self.latest() == Some(epoch) {
             return Some((epoch, end_offset));
@@ -101,14 +101,14 @@ impl Epochs {
         Some((floor.map_or(epoch, |entry| entry.epoch), next.start_offset))
     }
 
-    /// Forgets the epochs from `end_offset` on. True when there were any.
+    /// Removes the epochs that start at or after `end_offset`. Returns whether any were removed.
     pub(super) fn truncate(&mut self, end_offset: Offset) -> bool {
         let before = self.0.len();
         self.0.retain(|entry| entry.start_offset < end_offset);
         before != self.0.len()
     }
 
-    /// Forgets the epochs that end before `start_offset`. True when anything changed.
+    /// Removes the epochs that end before `start_offset`. Returns whether anything changed.
     pub(super) fn advance_start(&mut self, start_offset: Offset) -> bool {
         let before = self.0.iter().take_while(|entry| entry.start_offset <= start_offset).count();
         self.0.drain(..before.saturating_sub(1));
@@ -121,8 +121,8 @@ impl Epochs {
         }
     }
 
-    /// Reads the checkpoint; `None` if it is damaged. A log without one, or with an empty one as Kafka
-    /// creates it, has no epochs yet.
+    /// Reads `leader-epoch-checkpoint`, or returns `None` if it is damaged. A missing or empty file means that the
+    /// log has no epochs yet; Kafka creates the file empty.
     pub(super) fn load(dir: &Path) -> Result<Option<Self>, FileError> {
         let content = io::read(&dir.join(names::EPOCHS))?.filter(|content| !content.is_empty());
         let Some(content) = content else { return Ok(Some(Self::default())) };
@@ -187,7 +187,8 @@ mod tests {
 
     #[test]
     fn batches_correct_a_checkpoint_from_before_a_truncation() {
-        // Truncated at 90, then fetched again: epoch 1 continues to 120, and 3 follows.
+        // The checkpoint is stale: the log was since truncated to offset 90 and refetched, so epoch 1 now runs to 120
+        // and is followed by epoch 3.
         let mut found = epochs(&[(1, 0), (2, 100)]);
         for (epoch, offset, next_offset) in [(1, 50, 90), (1, 90, 110), (1, 110, 120), (3, 120, 130)] {
             found.confirm(LeaderEpoch(epoch), Offset(offset), Offset(next_offset));

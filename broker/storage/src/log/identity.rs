@@ -15,7 +15,7 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// The identity of an open file; `path` is for the error.
+    /// Returns the identity of an open file. `path` is used only in the error message.
     pub(crate) fn of(file: impl AsFd, path: &Path) -> Result<Self, FileError> {
         let stat = rustix::fs::fstat(file).map_err(|errno| FileError::of("stat", path)(errno.into()))?;
         Ok(Self { device: stat.st_dev, inode: stat.st_ino })

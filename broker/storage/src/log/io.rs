@@ -1,6 +1,6 @@
-//! A log's system calls, with the operation and the path in their errors.
+//! Wraps the file system calls that logs make, so that each error names the operation and the path.
 //!
-//! Tests make any call fail: see [`fault`].
+//! Tests can inject a failure into any of these system calls; see [`fault`].
 
 use std::io::IoSlice;
 use std::ops::Range;
@@ -27,7 +27,8 @@ pub(super) mod page_cache;
 pub(crate) mod fault;
 #[cfg(not(test))]
 mod fault {
-    //! Outside tests, the hook before each system call only feeds stall detection.
+    //! Outside tests, the hook that runs before each system call injects no faults. It only records progress, for
+    //! detecting a stalled disk.
     pub(super) fn check(_operation: &str) -> Result<(), rustix::io::Errno> {
         crate::activity::record_progress();
         Ok(())
@@ -58,8 +59,8 @@ pub(crate) fn is_full(error: &FileError) -> bool {
     matches!(error.source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
-/// Ignores an out-of-space error, unless it came from fsync. Use it for writes that the log can do without for
-/// now.
+/// Ignores an out-of-space error, unless it came from fsync. Use it for writes that can be skipped or postponed when
+/// the disk is full.
 pub(crate) fn unless_full(result: Result<(), FileError>) -> Result<(), FileError> {
     result.or_else(|error| if is_full(&error) && error.operation != SYNC { Ok(()) } else { Err(error) })
 }
@@ -74,7 +75,8 @@ const PIECES_MAX: usize = 1024;
 /// An open file that knows its path.
 #[derive(Debug)]
 pub(crate) struct DiskFile {
-    /// Dropped before the descriptor, as its inotify watch requires.
+    /// Tracks which appended bytes are still in the page cache. It is declared before `descriptor`, because its
+    /// inotify watch must be dropped before the file is closed.
     appends: CachedAppends,
     descriptor: OwnedFd,
     path: PathBuf,
@@ -184,13 +186,16 @@ impl DiskFile {
         Ok(content)
     }
 
-    /// Writes all `pieces` one after the other at `position`. After an error any part of them may be there.
+    /// Writes all `pieces` consecutively, starting at `position`. After an error, part of the data may have been
+    /// written.
     pub(crate) fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> Result<(), FileError> {
         self.appends.clear();
         self.write_all(pieces, position)
     }
 
-    /// As [`Self::write_at`], for verified batches that become the file's last `bytes`.
+    /// Appends validated batches, which will occupy the range `bytes` at the end of the file. Unlike
+    /// [`Self::write_at`], this tracks the range, so that reads can skip the CRC check while it stays in the page
+    /// cache.
     pub(crate) fn append(&self, pieces: &mut [IoSlice<'_>], bytes: Range<u64>) -> Result<(), FileError> {
         self.appends.before_append(self.as_fd(), bytes.clone());
         self.write_all(pieces, bytes.start)?;
@@ -198,7 +203,7 @@ impl DiskFile {
         Ok(())
     }
 
-    /// Whether `bytes` are in the page cache as [`Self::append`] wrote them.
+    /// Whether the range `bytes` has stayed in the page cache ever since [`Self::append`] wrote it.
     pub(crate) fn has_cached_appends(&self, bytes: Range<u64>) -> bool {
         self.appends.covers(self.as_fd(), bytes)
     }
@@ -208,7 +213,8 @@ impl DiskFile {
         self.appends.start()
     }
 
-    /// Must precede any system call that reads `bytes` through the bare descriptor.
+    /// Checks whether any appended pages in the range `bytes` have been evicted from the page cache. Call this before
+    /// reading the range through the raw descriptor, because the read would reload the pages and hide the eviction.
     pub(crate) fn before_read(&self, bytes: Range<u64>) {
         self.appends.before_read(self.as_fd(), bytes);
     }
@@ -327,7 +333,8 @@ pub(crate) fn truncate(path: &Path) -> Result<(), FileError> {
     DiskFile::open(path.to_owned())?.truncate(0)
 }
 
-/// Empties a file, unless it has another hard link, as in a backup.
+/// Truncates a file to free its space. Does nothing if the file has another hard link, because that link may be a
+/// backup.
 pub(crate) fn release_space(path: &Path) -> Result<(), FileError> {
     let file = path.symlink_metadata().map_err(FileError::of("stat", path))?;
     if file.is_file() && file.nlink() == 1 { truncate(path) } else { Ok(()) }
@@ -341,7 +348,8 @@ pub(crate) fn remove(path: &Path) -> Result<(), FileError> {
     }
 }
 
-/// Removes an unused file. A full copy-on-write filesystem may need the file's blocks freed before it can unlink.
+/// Removes an unused file. If that fails for lack of space, as it can on a full copy-on-write filesystem, truncates
+/// the file and tries again.
 pub(crate) fn remove_to_free(path: &Path) -> Result<(), FileError> {
     match remove(path) {
         Err(error) if is_full(&error) => release_space(path).and_then(|()| remove(path)),
@@ -379,8 +387,8 @@ pub(crate) fn write_new(path: &Path, content: &[u8]) -> Result<(), FileError> {
     written
 }
 
-/// Creates a directory and its parents, and syncs their names. An earlier attempt may have created some, so
-/// every readable parent on the same filesystem is synced.
+/// Creates a directory and its parents, and makes their directory entries durable. Every readable ancestor on the
+/// same filesystem is synced, because an earlier attempt may have created some of them without syncing.
 pub(crate) fn create_with_parents(path: &Path) -> Result<(), FileError> {
     std::fs::create_dir_all(path).map_err(FileError::needing("create", path, 1))?;
     let path = path.canonicalize().map_err(FileError::of("open", path))?;
@@ -415,7 +423,7 @@ pub(crate) fn list(dir: &Path) -> Result<Vec<String>, FileError> {
     fault::check("list").map_err(|errno| error("list", dir, errno))?;
     let mut names = Vec::new();
     for entry in std::fs::read_dir(dir).map_err(FileError::of("list", dir))? {
-        // A name that is not UTF-8 cannot be a log file's.
+        // Skip names that are not UTF-8, because they cannot belong to a log.
         if let Ok(name) = entry.map_err(FileError::of("list", dir))?.file_name().into_string() {
             names.push(name);
         }

@@ -1,9 +1,9 @@
 //! One partition's log: a directory of segments in Apache Kafka's format.
 //!
-//! [`Log`] is its one writer; [`LogReader`]s read concurrently and see whole batches only. Neither knows of
-//! threads or of the state of the disk: every I/O error is returned as a [`FileError`]. After an append that
-//! failed, the files are truncated to the last whole batch; if even that fails, the log takes no more writes
-//! until it is opened again.
+//! [`Log`] is the log's only writer. [`LogReader`]s read concurrently and see only whole batches. Neither type
+//! manages threads or the log directory's state; they return every I/O error as a [`FileError`]. After a failed
+//! append, the files are truncated to the last whole batch. If that also fails, the log rejects writes until it is
+//! reopened.
 
 mod compaction;
 mod config;
@@ -76,19 +76,19 @@ pub struct Log {
     shared: Arc<Shared>,
     tail: Tail,
     producers: Producers,
-    /// The highest recovery point that a checkpoint file may hold, even after a truncation below it. Crash
-    /// recovery does not verify earlier records.
+    /// The highest recovery point that may have been written to the checkpoint file. It can be above the current
+    /// recovery point after a truncation. Crash recovery does not verify records below the checkpointed value.
     checkpointed: Offset,
     /// The time of the first append that is not synced yet.
     unsynced_ms: i64,
     /// The offset of the producers' latest snapshot.
     snapshot: Option<Offset>,
-    /// The epochs changed since their checkpoint was written.
+    /// Whether the leader epochs have changed since `leader-epoch-checkpoint` was last written.
     epochs_changed: bool,
     /// Files of deleted segments, and when they were deleted.
     deleted: Vec<(PathBuf, i64)>,
-    /// The directory was created by this process and is not synced yet. It holds nothing that must survive a
-    /// crash.
+    /// Whether this process created the partition directory and has not synced it yet. Until then, it holds nothing
+    /// that must survive a crash.
     is_new: bool,
     /// The damaged ranges as last saved in the `plimsoll.damage` file.
     saved_damage: DamageList,
@@ -106,7 +106,7 @@ pub struct Log {
     /// The end offset of the last compaction. It exceeds the first dirty offset if that compaction continued past
     /// an open transaction.
     compacted_until: Offset,
-    /// The errno of the write that could not be undone.
+    /// The errno of a failed write that could not be rolled back. While it is set, the log rejects writes.
     poisoned: Option<i32>,
 }
 
@@ -141,7 +141,7 @@ impl Log {
         LogReader::new(self.shared.clone())
     }
 
-    /// Everything before this offset survives a crash: `recovery-point-offset-checkpoint` keeps it.
+    /// The offset below which all records are synced to disk. It is saved in `recovery-point-offset-checkpoint`.
     #[must_use]
     pub fn recovery_point(&self) -> Offset {
         self.shared.read().recovery_point
@@ -163,14 +163,14 @@ impl Log {
         self.epochs_changed |= view.epochs.begin(epoch, end_offset);
     }
 
-    /// Whether the files are consistent. Otherwise the log must be [reopened](Self::reopen) before it is
-    /// written again.
+    /// Whether the log accepts writes. If not, a failed operation has left its files inconsistent, and it must be
+    /// [reopened](Self::reopen) first.
     #[must_use]
     pub const fn is_writable(&self) -> bool {
         self.poisoned.is_none()
     }
 
-    /// Refuses to write to a log whose files may end inside of a batch.
+    /// Returns an error if an earlier failure may have left a partial batch at the end of the log.
     fn check_writable(&self) -> Result<(), FileError> {
         match self.poisoned {
             None => Ok(()),

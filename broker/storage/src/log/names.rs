@@ -1,4 +1,4 @@
-//! The names of a log's files, as Kafka has them.
+//! The names of the files in a partition directory. Files that Kafka also uses have the same names as in Kafka.
 
 use std::path::{Path, PathBuf};
 
@@ -12,24 +12,26 @@ pub(super) const CLEANED: &str = ".cleaned";
 /// The suffix of a complete compaction output file, which is about to replace the original segments.
 pub(super) const SWAP: &str = ".swap";
 
-/// A segment file that is being restored from its deleted original.
+/// The suffix of the temporary copy that is written while a deleted segment file is being restored.
 pub(super) const PARTIAL: &str = ".restored.tmp";
 
-/// Lists the damaged ranges of a log.
+/// The file that lists a log's damaged offset ranges.
 pub(super) const DAMAGE: &str = "plimsoll.damage";
-/// Holds the offset of a truncation that the recovery point's checkpoint may not reflect yet.
+/// The file that records the offset of a truncation until the recovery point checkpoint reflects it.
 pub(super) const TRUNCATED: &str = "plimsoll.truncated";
-/// Written by earlier releases in place of [`DAMAGE`]: the offset from which on records may be missing.
+/// The file that earlier releases wrote instead of [`DAMAGE`]. It holds the first offset at which records may be
+/// missing.
 pub(super) const LACKING: &str = "plimsoll.lacking";
-/// Holds the offset up to which gaps between segments are intended, as after compaction.
+/// The file that holds the offset below which gaps between segments are expected, for example after compaction.
 pub(super) const HOLES: &str = "plimsoll.holes";
-/// The name prefix of an empty file. It is followed by the base offset of the last segment that this broker
-/// rolled.
+/// The prefix of an empty marker file's name. The rest of the name is the base offset of the last segment that this
+/// broker rolled.
 pub(crate) const ROLLED: &str = "plimsoll.rolled.";
-/// The name prefix of an empty file that exists while older records are in remote storage. It is followed by
-/// the local start offset.
+/// The prefix of the name of an empty marker file, which exists while older records are only in remote storage. The
+/// rest of the name is the local log start offset.
 pub(super) const LOCAL_START: &str = "plimsoll.local-start.";
-/// The start of the suffix used to rename a file that does not belong to this log out of the way.
+/// A file that does not belong to this log is renamed with a suffix that starts with this string, so that it is
+/// ignored.
 pub(super) const ASIDE: &str = ".aside";
 
 /// Whether a file of this name shows that its directory is a Kafka log.
@@ -47,8 +49,8 @@ pub(crate) fn with_unique_suffix(name: &str, suffix: &str) -> String {
     topic.chars().take(NAME_BYTES_MAX.saturating_sub(end.len())).collect::<String>() + &end
 }
 
-/// Whether an interrupted deletion, replacement or compaction left this file. An operator's files never
-/// match.
+/// Whether `name` is a temporary file left by an interrupted deletion, replacement or compaction. Only names that the
+/// broker itself uses match, so that an operator's files are left alone.
 pub(super) fn is_temporary(name: &str) -> bool {
     let is_of_segment =
         name.get(..20).is_some_and(|digits| digits.bytes().all(|digit| digit.is_ascii_digit()));

@@ -1,8 +1,9 @@
 //! Logs whose oldest records are only in remote storage.
 //!
-//! Such a log has two starts. The log start offset is kept as for any log, in its checkpoint and as the first
-//! leader epoch. The local start offset is in the name of an empty file, which takes no block to write.
-//! Without that file, the missing segments count as damage, never as deleted.
+//! A tiered log has two start offsets. The log start offset is stored as for any log: in its checkpoint file, and as
+//! the start of the first leader epoch. The local log start offset is stored in the name of an empty file, so writing
+//! it needs no free block. If that file is lost, the offloaded segments are treated as damaged rather than as
+//! deleted.
 
 use std::path::Path;
 
@@ -32,7 +33,7 @@ impl LogReader {
 }
 
 impl Log {
-    /// Moves the log's start to its first local record.
+    /// Advances the log start offset to the first local record, which removes the remote-only records from the log.
     pub(crate) fn forget_remote_records(&mut self) -> Result<(), FileError> {
         let local_start = self.shared.read().start_offset;
         self.save_start_offset(local_start).map(drop)
@@ -54,8 +55,8 @@ impl Log {
         self.ensure_snapshot(first_kept)?;
         io::unless_full(self.flush().map(drop))?;
 
-        // Remove a producer snapshot that was computed without damaged records, since offloaded records are never
-        // repaired. Remote storage has the correct snapshot.
+        // If the offloaded range includes damaged records, the local producer snapshot was computed without them, and
+        // no repair will correct it now. Remove it; remote storage has the correct snapshot.
         if self.shared.read().damage.taints(&(history.local_start..offset)) {
             io::remove(&Kind::Snapshot.path(&self.dir, offset))?;
             self.has_forgotten_producers = true;
@@ -66,8 +67,8 @@ impl Log {
         Ok(())
     }
 
-    /// Replaces the snapshot at `offset`, the local start, with the one that remote storage has. A repair of the
-    /// first local records starts from it.
+    /// Replaces the producer snapshot at `offset`, the local log start offset, with the copy from remote storage. The
+    /// snapshot is needed to rebuild producer state when the first local records are repaired.
     pub(crate) fn restore_snapshot(
         &mut self,
         offset: Offset,
@@ -92,8 +93,8 @@ impl Log {
         Ok(())
     }
 
-    /// Restarts a log that has no local records at its log start offset, if the producer snapshot for the end of
-    /// the remote log is lost. The follower then downloads the producer state again.
+    /// Resets the log to its log start offset if all its records are in remote storage and its producer snapshot is
+    /// lost. This makes the follower download the producer state from remote storage again.
     pub(crate) fn restart_without_snapshot(&mut self, now_ms: i64) -> Result<(), FileError> {
         let History { start, local_start, end, .. } = self.reader().history();
         if start < local_start && local_start == end && Producers::load(&self.dir, end)?.is_none() {
@@ -102,7 +103,8 @@ impl Log {
         Ok(())
     }
 
-    /// Drops all local records and continues at the end of `history`, whose records remote storage has.
+    /// Discards all local records and restarts the log at the end offset of `history`, which describes the records in
+    /// remote storage.
     pub(crate) fn continue_after(
         &mut self,
         history: &History,

@@ -8,8 +8,9 @@ use super::io::{self, DiskFile};
 use super::names;
 use crate::FileError;
 
-/// Reads the topic id. The file is absent in logs older than topic ids, and may be empty after a power loss.
-/// Without an id the log still opens, and the cluster metadata decides whose it is.
+/// Reads the topic id from `partition.metadata`. The file is absent in logs that predate topic ids, and may be empty
+/// after a power loss. A log without an id still opens, and the cluster metadata is then used to decide which topic
+/// it belongs to.
 pub(crate) fn load(dir: &Path) -> Result<Option<TopicId>, FileError> {
     let path = dir.join(names::PARTITION_METADATA);
     let Some(content) = io::read(&path)? else { return Ok(None) };

@@ -1,5 +1,5 @@
-//! The inodes that the ballast holds, as empty files. They are not in a subdirectory, because Apache Kafka
-//! refuses to start with one that is not a partition's.
+//! Reserves inodes for use on a full disk by creating empty files. The files are placed directly in the log
+//! directory, because Apache Kafka refuses to start if it finds a subdirectory that is not a partition.
 
 use std::path::PathBuf;
 

@@ -8,7 +8,8 @@ use crate::directory::space::{MARGIN_BYTES, Space};
 use crate::directory::{LogDirectory, State};
 use crate::log::io::{self, DiskFile};
 
-/// The number of logs is rounded up to a multiple of this, so that the file is seldom resized.
+/// When the ballast is sized, the number of logs is rounded up to a multiple of this value, so that the ballast file
+/// is rarely resized.
 const STEP_LOGS: u64 = 64;
 
 /// The space to leave free when enlarging the ballast file, so that enlarging it does not fill the disk.
@@ -20,7 +21,8 @@ impl LogDirectory {
         self.update_ballast_size();
     }
 
-    /// Resizes the ballast of an online directory for its current logs, as far as there is room.
+    /// Resizes an online directory's ballast file to match its current number of logs. The file grows only as far as
+    /// free space allows.
     pub(crate) fn fit_ballast(&self) {
         if self.ballast.bytes_per_log.load(Ordering::Relaxed) == 0 {
             return;
@@ -55,7 +57,8 @@ impl LogDirectory {
         }
         let room_bytes = Space::of(&self.path)?.writable_bytes.saturating_sub(SPARE_BYTES);
         let size_bytes = wanted_bytes.min(held_bytes.saturating_add(room_bytes));
-        // Running out of descriptors is not a disk failure, so retry in the next round.
+        // If the file cannot be opened, skip the resize until the next call. The process may just be out of file
+        // descriptors, which is not a disk failure.
         let Ok(file) = DiskFile::open(self.ballast.path()) else { return Ok(()) };
         match size_bytes.cmp(&held_bytes) {
             std::cmp::Ordering::Less => file.truncate(size_bytes),

@@ -1,7 +1,9 @@
-//! The reserve of a directory that was already full when it was first used, and so had no ballast to release.
+//! Reserves space in a directory that was already full when the broker first used it, and therefore never had a
+//! ballast file to release.
 //!
-//! Its free space may be a few blocks, which rebuilt indexes and checkpoints would use up. A file holds most of
-//! them while the logs are loaded, and afterwards gives them to the coordinators' appends one by one.
+//! A directory that starts out full may have only a few free blocks, and rebuilding indexes and checkpoints would use
+//! them up. A substitute ballast file occupies most of those blocks while the logs are loaded. Afterwards it is
+//! shrunk as needed to make room for the coordinators' appends.
 
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;

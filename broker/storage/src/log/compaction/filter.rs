@@ -11,8 +11,8 @@ use super::transactions::Transactions;
 use crate::log::segment::records::{INFLATED_BYTES_MAX, marker};
 use crate::log::segment::transaction_index::AbortedTransaction;
 
-/// The epoch and last offset of each active producer. Its last batch is retained, even if empty, to preserve
-/// its sequence and epoch.
+/// The epoch and last offset of each active producer. Compaction retains each producer's last batch, even if it
+/// becomes empty, to preserve the producer's sequence number and epoch.
 pub(super) type LastOfProducers = HashMap<ProducerId, (ProducerEpoch, Option<Offset>)>;
 
 /// Filters batches in log order.
@@ -21,7 +21,8 @@ pub(super) struct Filter<'a> {
     pub(super) keys: &'a Keys,
     pub(super) transactions: Transactions,
     pub(super) last_of_producers: &'a LastOfProducers,
-    /// The producers whose markers stay, because a recovery may have to replay them.
+    /// The producers that have an open transaction in a producer snapshot. Their transaction markers are retained,
+    /// because recovery from that snapshot has to replay them.
     pub(super) open_in_snapshots: &'a BTreeSet<ProducerId>,
     /// The key map covers the records before this offset. Later records are retained.
     pub(super) end_offset: Offset,
@@ -55,8 +56,8 @@ impl Filter<'_> {
         }
     }
 
-    /// The batch with only its retained records; `None` if there are none. Records are streamed, because a
-    /// batch may hold many.
+    /// Returns `batch` with only the records that compaction retains, or `None` if it retains none. The records are
+    /// processed one at a time to limit memory use, because a batch may hold many.
     fn filter(&self, batch: &Batch) -> Result<Option<Bytes>, RecordError> {
         let header = &batch.header;
         let expired = self.is_past_horizon(header);
@@ -86,8 +87,8 @@ impl Filter<'_> {
     fn apply_marker(&mut self, batch: &Batch) -> Kept {
         let header = &batch.header;
         let Ok(Some(marker)) = marker(batch) else {
-            // This control batch has no transaction marker: compaction emptied it earlier, or it has another
-            // record type.
+            // This control batch holds no transaction marker. Keep it if it holds another type of control record. If
+            // an earlier compaction emptied it, keep it only if `must_stay` requires that.
             let stays = header.record_count > 0 || self.must_stay(header);
             return (stays.then(|| batch.bytes.clone()), None);
         };

@@ -1,4 +1,4 @@
-//! The latest offset of each key, in memory that is bounded.
+//! Compaction's offset map, which holds the latest offset of each key within a memory limit.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -59,13 +59,14 @@ impl Keys {
         self.get(key).is_some()
     }
 
-    /// Whether there is no room for `more` keys. The first batch always fits, which guarantees progress.
+    /// Whether the map lacks room for `more` keys. An empty map is never full, so compaction always processes at
+    /// least one batch.
     pub(in crate::log) fn is_full_with(&self, more: usize) -> bool {
         let count: usize = self.tables.iter().map(HashMap::len).sum();
         count > 0 && count.saturating_add(more) > self.entries_max
     }
 
-    /// Whether a later record has the key.
+    /// Whether the map has `key` at an offset later than `offset`.
     pub(in crate::log) fn supersedes(&self, key: &[u8], offset: Offset) -> bool {
         self.get(key).is_some_and(|latest| latest > offset)
     }

@@ -1,9 +1,9 @@
 //! Log compaction retains the last record of each key, and tombstones and transaction markers until their
 //! delete horizon.
 //!
-//! It has three steps, so that the log is written and read meanwhile: [`Log::plan_compaction`] finds what can
-//! be compacted, [`Compaction::run`] writes new segments beside the old ones, and [`Log::install`] puts them
-//! in their place. In a saturated directory the last two alternate, a few segments at a time.
+//! Compaction has three steps, so that appends and reads can continue while it runs: [`Log::plan_compaction`] selects
+//! the segments to compact, [`Compaction::run`] writes new segments next to the old ones, and [`Log::install`] swaps
+//! the new ones in. In a saturated (full) directory, writing and installing alternate, a few segments at a time.
 
 mod filter;
 mod hold;
@@ -42,13 +42,13 @@ use crate::FileError;
 use filter::{Filter, LastOfProducers};
 use transactions::{Open, Transactions};
 
-/// The compactable part of a log.
+/// A planned compaction of one log.
 #[derive(Debug)]
 pub struct Compaction {
     dir: Arc<Path>,
     config: LogConfig,
     shared: Arc<Shared>,
-    /// From the log's first segment to the last that may be compacted.
+    /// The segments to compact, starting with the log's first segment.
     segments: Vec<Arc<Segment>>,
     /// The first dirty offset: the log is already compacted below it.
     first_dirty: Offset,
@@ -59,7 +59,8 @@ pub struct Compaction {
     open: Open,
     last_of_producers: LastOfProducers,
     aborted: Vec<AbortedTransaction>,
-    /// The producers whose markers a recovery may have to replay.
+    /// The producers whose transaction markers must be retained, because recovery from a producer snapshot may have
+    /// to replay them.
     open_in_snapshots: BTreeSet<ProducerId>,
     now_ms: i64,
     keeps_tombstones: bool,
@@ -72,7 +73,7 @@ pub struct Compaction {
     pub is_due: bool,
 }
 
-/// The end of the part that a compaction cleans.
+/// How far into the log a compaction goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Extent {
     /// Compacts only the segments that lie entirely below the last stable offset.
@@ -92,15 +93,16 @@ struct Group {
     has_aborted: bool,
 }
 
-/// New segments that wait beside the log for [`Log::install`].
+/// The output of a compaction: new segments that are on disk, but are not part of the log until [`Log::install`] is
+/// called.
 #[derive(Debug)]
 pub struct Compacted {
     groups: Vec<Group>,
     end_offset: Offset,
     /// The first dirty offset once these segments are installed.
     clean_end: Offset,
-    /// The log's damage count at planning time. If it has changed, a repair may have restored records whose
-    /// tombstones this compaction removed.
+    /// The log's damage counter when the compaction was planned. The output is discarded if the counter has changed,
+    /// because a repair may have restored records whose tombstones this compaction removed.
     damage_count: u64,
 }
 
@@ -117,13 +119,13 @@ pub enum CompactionError {
         path: PathBuf,
         /// The byte position in the file.
         position: u64,
-        /// The problem.
+        /// The reason why the batch is invalid.
         reason: BatchError,
     },
     /// Records are missing or out of place.
     #[error(transparent)]
     Inconsistent(Damage),
-    /// It was cancelled.
+    /// The compaction was cancelled.
     #[error("compaction was aborted")]
     Stopped,
 }
@@ -242,8 +244,8 @@ impl Log {
         }))
     }
 
-    /// Puts compacted segments in the place of those that they were made from. False when the log was
-    /// truncated, damaged or lost segments meanwhile: then nothing is changed.
+    /// Replaces the original segments with their compacted versions. Returns false and leaves the log unchanged if it
+    /// was truncated, was found damaged or had segments deleted during the compaction.
     ///
     /// # Errors
     /// When a file cannot be renamed. The log then takes no more writes until it is opened again.
@@ -306,11 +308,12 @@ impl Log {
 }
 
 impl Compaction {
-    /// Writes the compacted segments, with `memory_bytes` for the keys: records whose keys do not fit wait
-    /// for the next run. Needs as much space as the result takes. Ends early when `stop` is set.
+    /// Writes the compacted segments, which needs enough free disk space for the whole output. The key map may use up
+    /// to `memory_bytes`; records whose keys do not fit are left for the next compaction. Ends early if `stop` is
+    /// set.
     ///
     /// # Errors
-    /// When it was stopped, or the disk fails or is full. What was written is removed again.
+    /// When `stop` is set, a batch is corrupt, or the disk fails or is full. Any partial output is removed.
     pub fn run(self, memory_bytes: usize, stop: &AtomicBool) -> Result<Compacted, CompactionError> {
         let dir = self.dir.clone();
         let bases: Vec<_> = self.segments.iter().map(|segment| segment.base_offset).collect();
@@ -422,7 +425,7 @@ fn for_each_batch<T>(
     for_each_batch_from(shared, segment, segment.base_offset, stop, |_, batch| work(batch))
 }
 
-/// As [`for_each_batch`], from an offset on and with each batch's position.
+/// Like [`for_each_batch`], but starts at offset `from` and also passes each batch's byte position.
 fn for_each_batch_from<T>(
     shared: &Shared,
     segment: &Arc<Segment>,
@@ -452,7 +455,8 @@ fn bytes_before(segment: &Segment, offset: Offset) -> Result<u64, FileError> {
     Ok(segment.find(offset)?.map_or(segment.size_bytes(), |found| found.position))
 }
 
-/// Groups adjacent segments that fit into one. `next_offset` is the end of the last segment.
+/// Groups adjacent segments that are small enough to be merged into one segment. `next_offset` is the end offset of
+/// the last segment.
 fn group<'a>(
     segments: &'a [Arc<Segment>],
     next_offset: Offset,

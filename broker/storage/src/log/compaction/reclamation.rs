@@ -1,4 +1,5 @@
-//! Chooses the work that frees space in a log whose directory is saturated.
+//! Decides whether to compact a log or split one of its segments to free space when its directory is saturated
+//! (full).
 
 use std::sync::Arc;
 
@@ -7,9 +8,10 @@ use crate::FileError;
 use crate::log::Log;
 use crate::log::segment::Segment;
 
-/// Freeing this many bytes always justifies reading the log.
+/// Compacting or splitting a log is always worthwhile if it frees at least this many bytes.
 const LARGE_BYTES: u64 = 1 << 20;
-/// Freeing this many bytes justifies reading a small log.
+/// Compacting or splitting a log is worthwhile if it frees at least this many bytes, provided that the gain is also
+/// at least a quarter of the other bytes to process.
 const SMALL_BYTES: u64 = 64 << 10;
 /// The smallest gain worth reclaiming: removing less than one filesystem block frees no space.
 const BLOCK_BYTES: u64 = 4096;
@@ -19,7 +21,7 @@ const COPY_RATIO_MAX: u64 = 16;
 /// Work that frees space.
 #[derive(Debug)]
 pub(crate) enum Reclamation {
-    /// Separates deleted records from the rest of their segment.
+    /// Splits a segment at the log start offset, so that the part holding only deleted records can be removed.
     Split(Split),
     Compact(Compaction),
 }
@@ -30,7 +32,7 @@ pub(crate) enum Reclamation {
 pub(crate) struct ReclamationPolicy {
     /// `log.cleaner.enable`.
     pub(crate) may_compact: bool,
-    /// Whether the reserve is nearly used up.
+    /// Whether the full directory's reserved space is nearly used up, in which case even small gains are worthwhile.
     pub(crate) is_urgent: bool,
     /// Whether the log belongs to an internal topic, such as `__consumer_offsets`.
     pub(crate) is_internal: bool,

@@ -1,8 +1,9 @@
-//! Splits a closed segment into smaller ones with no more free space than one of them takes.
+//! Splits a closed segment into smaller segments, using only about as much free space as one of the new segments
+//! needs.
 //!
-//! Each step copies the last batches into a new segment and truncates the old one there. The copy is valid
-//! once it is named `.swap`, and opening the log then completes the truncation. No batch changes, so the log has
-//! the same records after a crash at any point.
+//! Each step copies the last batches of the old segment into a new segment, and then truncates them from the old one.
+//! A step is committed when the copy is renamed to `.swap`; after a crash, opening the log completes the truncation.
+//! Batches are never modified, so the log has the same records after a crash at any point.
 
 mod cuts;
 
@@ -45,21 +46,24 @@ pub(crate) struct Split {
     aborted: Vec<AbortedTransaction>,
 }
 
-/// A copy of a segment's last batches that waits for [`Log::install_piece`].
+/// The output of one split step: a copy of a segment's last batches, to be added to the log by
+/// [`Log::install_piece`].
 #[derive(Debug)]
 pub(crate) struct Piece {
     source: Arc<Segment>,
     generation: u64,
     damage_count: u64,
     cut: Cut,
-    /// The aborted transactions that end before the cut, and those that end after it.
+    /// The aborted transactions that end before the split point, and those that end after it.
     aborted: [Vec<AbortedTransaction>; 2],
-    /// False if damage may have hidden an aborted transaction.
+    /// Whether `aborted` is known to be complete. It is false if corrupt records may have hidden an aborted
+    /// transaction.
     is_intact: bool,
 }
 
 impl Log {
-    /// Plans the split of the segment at `base_offset`, from the batch that holds `boundary` on.
+    /// Plans to split the segment at `base_offset`. The batch that contains `boundary` and all later batches move
+    /// into new segments.
     pub(crate) fn plan_split(&self, base_offset: Offset, boundary: Offset, gain_bytes: u64) -> Split {
         Split { gain_bytes: Some(gain_bytes), ..self.plan_split_behind_hole(base_offset, boundary) }
     }
@@ -150,7 +154,8 @@ impl Log {
 impl Split {
     /// Whether the segment can be truncated now without corrupting a `sendfile` in flight. If not, retry later.
     pub(crate) fn is_ready(&self) -> Result<bool, CompactionError> {
-        // For a cut at or below the log start offset, the old file is deleted rather than truncated.
+        // If the next split point is at or below the log start offset, the old file is deleted rather than truncated,
+        // which is safe during a `sendfile`.
         let is_deleted = self.cuts.last().is_some_and(|cut| cut.offset <= self.shared.read().start_offset);
         Ok(is_deleted || self.cuts.is_empty() || self.segment()?.sending.stop())
     }

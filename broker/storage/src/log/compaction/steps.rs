@@ -1,4 +1,5 @@
-//! Compaction in steps of bounded size, each installed before the next is written.
+//! Compacts a log in steps of bounded size, so that it needs little free space. Each step's output is installed
+//! before the next is written.
 //!
 //! The steps go from the log's start to its end, so a tombstone or a marker is removed only after the records
 //! that it applies to.
@@ -17,7 +18,7 @@ use crate::log::segment::output::Output;
 use crate::log::segment::tail::fits_index;
 use crate::log::segment::{Segment, swap};
 
-/// A compaction whose key map has been built.
+/// The state of a compaction that runs in steps of bounded size. Its key map has already been built.
 #[derive(Debug)]
 pub(crate) struct Steps {
     /// The compaction plan, with its segment list cleared so that open files do not pin the space of deleted
@@ -42,7 +43,7 @@ pub(crate) enum Step {
     Done,
 }
 
-/// A segment whose remaining records do not fit into a step.
+/// A segment that is too large to compact in one step, because the records to retain exceed the step's size limit.
 #[derive(Debug)]
 pub(crate) struct Oversized {
     pub(crate) base_offset: Offset,
@@ -87,7 +88,7 @@ impl Compaction {
 }
 
 impl Steps {
-    /// Compacts the next segments into one of at most `bytes_max`.
+    /// Compacts the next few segments into a single segment of at most `bytes_max` bytes.
     pub(crate) fn next(&mut self, bytes_max: u64, stop: &AtomicBool) -> Result<Step, CompactionError> {
         let base_offset = self.next_offset;
         if base_offset >= self.plan.end_offset {
@@ -114,8 +115,8 @@ impl Steps {
         Ok(self.written(vec![group]))
     }
 
-    /// Leaves a segment as it is. Its superseded records stay, so later tombstones and markers must too, and the
-    /// next compaction must read the same keys again.
+    /// Skips a segment without compacting it. Because its superseded records remain, later tombstones and transaction
+    /// markers must be retained too, and the next compaction has to process the same dirty range again.
     pub(crate) fn skip(&mut self, segment: Oversized) {
         debug_assert_eq!(segment.base_offset, self.next_offset, "only the next segment can be skipped");
         self.plan.keeps_tombstones = true;

@@ -1,5 +1,5 @@
-//! Which batches belong to aborted transactions, and which markers end transactions that have no records
-//! left.
+//! Tracks transactions during compaction, to find aborted batches and the markers of transactions that have no
+//! records left.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -48,8 +48,8 @@ impl Transactions {
         later.any(|t| t.producer_id == header.producer_id && t.first_offset <= header.base_offset)
     }
 
-    /// Handles a marker. If its transaction still has records, returns true and, for an abort, the index
-    /// entry to retain.
+    /// Ends a transaction at its marker. Returns whether the transaction still has records in the log and, if it does
+    /// and was aborted, the transaction index entry to retain.
     pub(super) fn end(&mut self, header: &BatchHeader, marker: Marker) -> (bool, Option<AbortedTransaction>) {
         let had_records = self.with_records.remove(&header.producer_id);
         let aborted = self.aborted.remove(&header.base_offset);
@@ -57,9 +57,9 @@ impl Transactions {
     }
 }
 
-/// The producers with an open transaction in any producer snapshot, if some segment has no snapshot. Compaction
-/// must keep their markers: that segment's state is replayed from an earlier snapshot, and a transaction without
-/// its marker would stay open forever.
+/// Returns the producers whose transaction markers compaction must retain. If a segment has no producer snapshot, its
+/// state is rebuilt by replaying the log from an earlier snapshot, and a transaction that is open in that snapshot
+/// would stay open forever without its marker. The result is empty if every segment has a snapshot.
 pub(super) fn open_in_snapshots(
     dir: &Path,
     base_offsets: &[Offset],

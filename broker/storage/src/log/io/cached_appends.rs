@@ -1,8 +1,9 @@
-//! The bytes that were appended through one descriptor and have stayed in the page cache since. They never came
-//! from the disk, so their CRCs need no second check.
+//! Tracks the bytes that were appended through one descriptor and have stayed in the page cache ever since. These
+//! bytes were never read back from the disk, so reads can skip checking their CRCs again.
 //!
-//! A page that was evicted and read again looks like one that stayed. Every read through this descriptor therefore
-//! first checks the pages that it could load, and any other `open` of the file ends the tracking.
+//! A page that was evicted and then reloaded cannot be told apart from one that stayed cached. Every read through
+//! this descriptor therefore first checks whether the pages that it could load have been evicted, and tracking stops
+//! if anyone else opens the file.
 
 use std::ops::Range;
 use std::os::fd::BorrowedFd;
@@ -50,7 +51,8 @@ impl Tracked {
 }
 
 impl CachedAppends {
-    /// To be called by the file's only writer before it appends `bytes`.
+    /// Starts or updates page cache tracking for an append of the range `bytes`. The file's only writer must call
+    /// this before each append.
     pub(super) fn before_append(&self, file: BorrowedFd<'_>, bytes: Range<u64>) {
         let now = Instant::now();
         let mut state = self.0.lock();
@@ -99,7 +101,7 @@ impl CachedAppends {
         }
     }
 
-    /// Whether `bytes` are in the page cache as they were appended.
+    /// Whether the range `bytes` has stayed in the page cache ever since it was appended.
     pub(super) fn covers(&self, file: BorrowedFd<'_>, bytes: Range<u64>) -> bool {
         let mut state = self.0.lock();
         let State::Tracked(tracked) = &mut *state else { return false };
@@ -126,7 +128,8 @@ impl CachedAppends {
         }
     }
 
-    /// Ends the tracking, because a duplicate of the descriptor can use the file unnoticed.
+    /// Stops tracking permanently. Call this when the descriptor is duplicated, because reads and writes through the
+    /// duplicate would go unnoticed.
     pub(super) fn stop(&self) {
         *self.0.lock() = State::Untracked;
     }

@@ -30,7 +30,7 @@ pub(crate) fn inject(fail_at: u64, fault: Fault) {
     PLAN.set(Some(Plan { calls: 0, fail_at, fault }));
 }
 
-/// Ends all faults; returns the calls since [`inject`].
+/// Stops injecting faults, and returns the number of system calls made since [`inject`].
 pub(crate) fn clear() -> u64 {
     PLAN.take().map_or(0, |plan| plan.calls)
 }

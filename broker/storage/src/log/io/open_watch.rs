@@ -1,7 +1,7 @@
-//! Reports whether anyone has opened a file, with inotify.
+//! Uses inotify to detect whether a file has been opened by anyone else.
 //!
-//! Timestamps cannot show that for an active segment, because its own appends change them. A watch costs an
-//! append nothing, and its event is queued before the other `open` returns.
+//! File timestamps cannot reveal outside access to an active segment, because the broker's own appends change them.
+//! An inotify watch adds no cost to appends, and its event is queued before the other process's `open` call returns.
 
 use std::collections::BTreeSet;
 use std::mem::MaybeUninit;
@@ -16,7 +16,8 @@ use rustix::io::Errno;
 /// limit for directory watches.
 const WATCHES_MAX: usize = 4096;
 
-/// `CLOSE_WRITE` reveals a writer that had the file open before the watch began.
+/// The inotify flags for a file watch. `CLOSE_WRITE` is included to detect a writer that opened the file before the
+/// watch began.
 const FLAGS: WatchFlags =
     WatchFlags::OPEN.union(WatchFlags::CLOSE_WRITE).union(WatchFlags::ONESHOT).union(WatchFlags::MASK_CREATE);
 
@@ -27,7 +28,8 @@ static WATCHES: LazyLock<Option<Mutex<Watches>>> = LazyLock::new(|| {
 
 struct Watches {
     inotify: OwnedFd,
-    /// The watch descriptors without an event. The kernel hands them out in ascending order.
+    /// The descriptors of the watches that have not fired. The kernel assigns them in ascending order, so the oldest
+    /// comes first.
     unopened: BTreeSet<i32>,
 }
 
@@ -63,13 +65,13 @@ impl Watches {
     }
 }
 
-/// The watch of one file. It must be dropped before the file is closed, or it could hold the last reference to
-/// the inode and wait for the disk under the lock that all directories share.
+/// An inotify watch on one file. Drop it before closing the file. Otherwise the watch could hold the last reference
+/// to the inode, and removing it would wait for the disk while holding a lock that all log directories share.
 #[derive(Debug)]
 pub(super) struct OpenWatch(i32);
 
 impl OpenWatch {
-    /// Watches a file on a local filesystem; `None` if inotify refuses.
+    /// Starts watching a file, which must be on a local filesystem. Returns `None` if the watch cannot be added.
     pub(super) fn new(file: BorrowedFd<'_>) -> Option<Self> {
         let mut watches = WATCHES.as_ref()?.lock();
         watches.read_events();

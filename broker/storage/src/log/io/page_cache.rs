@@ -10,8 +10,8 @@ use nix::sys::statfs::{BTRFS_SUPER_MAGIC, EXT4_SUPER_MAGIC, FsType, TMPFS_MAGIC,
 const SYS_CACHESTAT: libc::c_long = 451;
 const XFS_SUPER_MAGIC: FsType = FsType(0x5846_5342);
 
-/// Whether the kernel reports the file's cached pages, and sees every change to it. It does not see the changes
-/// behind FUSE or a network filesystem.
+/// Whether page cache tracking works for this file. It needs `cachestat` and a local filesystem, because files on
+/// FUSE or network filesystems can change without the kernel noticing.
 pub(crate) fn is_observable(file: BorrowedFd<'_>) -> bool {
     let local = [EXT4_SUPER_MAGIC, XFS_SUPER_MAGIC, BTRFS_SUPER_MAGIC, TMPFS_MAGIC];
     cached_pages(file, 0..1).is_some() && fstatfs(file).is_ok_and(|it| local.contains(&it.filesystem_type()))

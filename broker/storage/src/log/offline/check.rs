@@ -1,4 +1,4 @@
-//! Verifies every file of a partition directory by the rules that a broker applies.
+//! Verifies every file in a partition directory offline, using the same checks as a broker.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -59,18 +59,19 @@ impl From<Damage> for Finding {
 pub struct CheckReport {
     /// The number of partitions checked.
     pub partitions: usize,
-    /// The size of their segments.
+    /// The total size of the checked partitions' segments.
     pub bytes: u64,
     /// Damaged or missing files.
     pub damage: Vec<Finding>,
-    /// Observations that are no damage, such as a torn tail after a crash.
+    /// Findings that do not count as damage, such as a partly written last batch after a crash.
     pub notes: Vec<Finding>,
 }
 
 struct PartitionCheck<'a> {
     dir: &'a Path,
     last_stop: LastStop,
-    /// Whether older records are in remote storage. `last_stop` then has the local start offset.
+    /// Whether the log's oldest records are only in remote storage. If so, the start offset in `last_stop` is the
+    /// local log start offset.
     is_offloaded: bool,
     listing: &'a Listing,
     evidence: EndEvidence,

@@ -1,4 +1,5 @@
-//! Finds the bytes of a stopped broker's partition that hold no record and can be rebuilt or are not needed.
+//! Finds disk space that can be freed in a stopped broker's partition directory without losing records: data that is
+//! no longer needed or can be rebuilt.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -18,27 +19,28 @@ use crate::log::segment::batches::{Bounds, Entry, Fault};
 use crate::log::segment::listing::Listing;
 use crate::log::state::damage::DamageList;
 
-/// The kinds of spare bytes, from the most to the least dispensable.
+/// The kinds of data that can be discarded without losing records, from the most to the least dispensable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum SpareKind {
     /// A deleted or unfinished file, or an incomplete last batch. The next start would discard it anyway.
     Leftover,
-    /// An offset or time index. Lookups are slower until the scrubber has rebuilt it.
+    /// An offset or time index. Without it, lookups are slower until the broker rebuilds it in the background.
     Index,
     /// A leader epoch checkpoint or a producer snapshot that can be rebuilt from the batches.
     State,
-    /// A checkpoint without entries, or that of the high watermarks, which a leader learns from its followers.
+    /// A checkpoint file without entries, or the high watermark checkpoint. A leader recomputes its high watermark
+    /// from its followers' fetches.
     Checkpoint,
 }
 
-/// The end of a file that can be truncated without losing a record.
+/// A file that can be truncated, entirely or in part, without losing a record.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Spare {
     /// The file.
     pub path: PathBuf,
-    /// The reason why it is spare.
+    /// The kind of data that truncating the file discards.
     pub kind: SpareKind,
     /// The space that truncating it frees.
     pub bytes: u64,

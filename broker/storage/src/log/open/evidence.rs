@@ -1,5 +1,6 @@
-//! Infers from a log's other files which offsets it once held, to distinguish lost records from a torn tail.
-//! Checkpoints have no checksum, so one checkpoint alone never makes records count as lost or deleted.
+//! Uses checkpoints and producer snapshots to infer which offsets a log held before a restart, so that recovery can
+//! tell lost records from an unfinished last write. Checkpoints have no checksum, so records never count as lost or
+//! deleted on the evidence of one checkpoint alone.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -20,14 +21,15 @@ use crate::log::segment::read_buffer::ReadBuffer;
 /// whereas records rarely end with this many.
 const ZEROS_MIN: usize = 16;
 
-/// What a log's other files say about its end offset before the restart.
+/// What the checkpoints and producer snapshots indicate about a log's end offset before the restart.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EndEvidence {
     /// Records before this offset were synced, so a crash cannot have torn them.
     pub(crate) synced: Offset,
-    /// The highest former end offset that a second file confirms. A single checkpoint could be corrupt.
+    /// The higher of the latest producer snapshot's offset and the checkpointed high watermark. It is used to confirm
+    /// `synced`, which comes from a single checkpoint that could be corrupt.
     witnessed: Offset,
-    /// The end of damage that was found earlier.
+    /// The end offset of the damaged ranges that were already known.
     pub(crate) damaged: Offset,
 }
 
@@ -50,16 +52,18 @@ impl EndEvidence {
         Some(synced.max(self.damaged)).filter(|lost| *lost > end)
     }
 
-    /// The end of the records that were lost in the `hole` at the end of a log. `None` for a torn tail.
+    /// Returns the end offset of the records lost in `hole`, an unreadable range at the end of a log. Returns `None`
+    /// if the range is only an unfinished write.
     pub(crate) fn damaged_end(&self, file: &DiskFile, hole: &Hole) -> Result<Option<Offset>, FileError> {
         let lost_end = self.lost_end(hole.offsets.start, !hole.bytes.is_empty());
         Ok(lost_end.max(complete_batch_end(file, hole, lost_end.is_some())?))
     }
 }
 
-/// The offset after the batch at the start of `hole`, if that batch fills it and was written completely: it
-/// is then damaged, not torn. If another file records the log's end (`has_witness`), an unconfirmed last
-/// offset is ignored.
+/// If the unreadable range `hole` is exactly one batch that was fully written and later corrupted, returns the offset
+/// after that batch. Returns `None` if it may be an unfinished write. `has_witness` means that another file records
+/// the log's end offset; in that case the header's last offset is used only if the CRC or the record count confirms
+/// it.
 pub(crate) fn complete_batch_end(
     file: &DiskFile,
     hole: &Hole,
@@ -112,8 +116,8 @@ pub(crate) fn confirmed_start(dir: &Path, last_stop: LastStop, epochs: &Epochs, 
     confirmed
 }
 
-/// Detects lost leading segments: returns the log start offset if it is before the `first` segment, and its
-/// checkpoint and the leader epoch checkpoint agree on it.
+/// Detects that a log's oldest segments are missing. Returns the log start offset if it is below `first`, the base
+/// offset of the first segment, and both the log start offset checkpoint and the leader epoch checkpoint record it.
 pub(crate) fn lost_start(dir: &Path, last_stop: LastStop, epochs: &Epochs, first: Offset) -> Option<Offset> {
     let start = last_stop.offsets.start;
     let is_recorded = last_stop.offsets.recovery_point >= first && epochs.starts().next() == Some(start);

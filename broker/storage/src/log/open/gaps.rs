@@ -1,8 +1,9 @@
 //! Distinguishes harmless offset gaps between segments from lost records.
 //!
-//! This broker begins a segment where the last one ends, and records every exception in `plimsoll.holes`.
-//! Apache Kafka's followers leave gaps without any record. The name of an empty file says up to which segment
-//! this broker has rolled the log. After that segment, a gap is a loss only if an index says so.
+//! This broker starts each segment at the offset where the previous one ends, and records any exception in
+//! `plimsoll.holes`. Apache Kafka followers can leave gaps without recording them. The file `plimsoll.rolled.N` names
+//! the last segment that this broker rolled. Later segments may come from Kafka, so a gap between them counts as lost
+//! records only if an index has entries in the gap.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -54,8 +55,8 @@ pub(crate) fn last_foreign(
 }
 
 impl Log {
-    /// Records segments that another program rolled as this broker's own, so that a later loss among them is
-    /// detected.
+    /// Marks segments that another program, such as Kafka, created as if this broker had rolled them. From then on,
+    /// any new gap between them is detected as lost records.
     pub(in crate::log) fn adopt_segments(&mut self, has_foreign_gaps: bool) -> Result<(), FileError> {
         let (base_offset, gaps_until) = {
             let view = self.shared.read();

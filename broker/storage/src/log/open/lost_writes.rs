@@ -1,4 +1,4 @@
-//! Recognizes the holes that a power loss leaves in unsynced data.
+//! Decides whether an unreadable range in a segment was caused by a power loss before the data was synced.
 
 use std::ops::Range;
 
@@ -7,15 +7,15 @@ use crate::FileError;
 use crate::log::io::DiskFile;
 use crate::log::segment::batches::Hole;
 
-/// The size of every disk's blocks is a multiple of this.
+/// The granularity at which lost writes are detected. Every disk's block size is a multiple of it.
 const BLOCK_BYTES: u64 = 128;
 
 /// A run of this many zeros counts as a block that was never written.
 const ZEROS_MIN: usize = 64;
 const READ_BYTES: usize = 1 << 20;
 
-/// Whether writes that never reached the disk explain the hole. They do not explain a changed byte in a batch
-/// that was written completely.
+/// Returns whether the unreadable range `hole` can be explained by writes that never reached the disk. Returns false
+/// for a batch that was fully written and later corrupted.
 pub(crate) fn is_lost_write(file: &DiskFile, hole: &Hole) -> Result<bool, FileError> {
     let Range { start, end } = hole.bytes;
     if complete_batch_end(file, hole, false)?.is_none() {

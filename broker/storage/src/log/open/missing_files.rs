@@ -37,7 +37,8 @@ fn names(dir: &Path) -> Result<Names, FileError> {
 }
 
 impl SegmentFile {
-    /// Whether its path still refers to the open file or, if it is not open, exists.
+    /// Whether the segment file is still at its path. If the file is open, the path must refer to the same inode;
+    /// otherwise the path only has to exist.
     fn is_in_place(&self, names: &Names) -> Result<bool, FileError> {
         let path = self.path();
         let Some(inode) = path.file_name().and_then(|name| names.get(&*name.to_string_lossy())) else {
@@ -49,7 +50,7 @@ impl SegmentFile {
         Ok(open.inode == *inode || Identity::named(&path)? == Some(open))
     }
 
-    /// Whether the file that is open here has any name in the directory.
+    /// Whether the open file is still linked in the partition directory, under any name.
     fn has_name(&self, names: &Names) -> Result<bool, FileError> {
         let Some(open) = self.opened() else { return Ok(self.is_removed()) };
         let open = Identity::of(open, &self.path())?;
@@ -146,8 +147,9 @@ impl Log {
         Ok(())
     }
 
-    /// Keeps the newest `segments_max` segments open, so that they can be restored after a deletion. Other replicas
-    /// may not have those yet. Returns the number of all segments.
+    /// Keeps the files of the newest `segments_max` segments open, so that they can be restored if they are deleted
+    /// externally. The newest are chosen because other replicas may not have them yet. Returns the log's total number
+    /// of segments.
     pub(crate) fn hold_records(&self, segments_max: usize) -> Result<usize, FileError> {
         let segments: Vec<_> = self.shared.read().segments().cloned().collect();
         let (older, newest) = segments.split_at(segments.len().saturating_sub(segments_max));

@@ -52,7 +52,7 @@ pub enum OpenError {
         path: PathBuf,
         /// The byte position in the file.
         position: u64,
-        /// The problem.
+        /// A description of the corruption.
         reason: String,
     },
 }
@@ -63,12 +63,13 @@ impl OpenError {
     }
 }
 
-/// The use of a log, which decides how far recovery may go.
+/// The reason why a log is being opened, which determines how much recovery may discard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     /// A replica, which may hold the only copy of its records. Recovery discards no intact batch.
     Replica,
-    /// A replica that the running process reopens, so that no damage can be due to a power loss.
+    /// A replica that this process already had open. No power loss can have happened in between, so recovery never
+    /// attributes damage to one.
     Reopened,
     /// A copy of a log that still exists. Recovery truncates it at the first corruption after the recovery point,
     /// as Kafka does.
@@ -76,8 +77,8 @@ pub(super) enum Purpose {
 }
 
 impl Log {
-    /// Creates a log in a new directory, or opens the existing one. A log of another topic is renamed
-    /// `-stray`.
+    /// Creates a log in `dir`, or opens the log that is already there. If the existing log has a different topic id,
+    /// its directory is first renamed with a `-stray` suffix.
     ///
     /// # Errors
     /// When a file cannot be created. A retry reuses the files created so far.
@@ -110,17 +111,18 @@ impl Log {
         Ok(Self { is_new: known.is_none(), ..opened })
     }
 
-    /// Opens the log in `dir`. After an unclean stop every batch from the recovery point on is checked,
-    /// and the log ends at the first hole there. Holes before the recovery point are [damage](super::Damage).
+    /// Opens the log in `dir`. After an unclean shutdown, every batch from the recovery point onward is verified, and
+    /// the log is truncated at the first corrupt or missing one. Corruption before the recovery point is recorded as
+    /// [damage](super::Damage) instead.
     ///
     /// # Errors
-    /// When the disk fails, or a file is damaged in a way that no repair is safe for.
+    /// When the disk fails, or a file is damaged and cannot be repaired safely.
     pub fn open(dir: &Path, config: LogConfig, last_stop: LastStop, now_ms: i64) -> Result<Self, OpenError> {
         Self::open_for(Purpose::Copy, dir, config, last_stop, now_ms)
     }
 
-    /// As [`open`](Self::open), but keeps intact batches after any hole, and cross-checks the log start
-    /// offset.
+    /// Like [`open`](Self::open), but keeps the intact batches that follow a corrupt range, and checks the
+    /// checkpointed log start offset against the leader epoch checkpoint.
     pub(crate) fn open_replica(
         dir: &Path,
         config: LogConfig,
@@ -217,7 +219,7 @@ impl Log {
         Ok(log)
     }
 
-    /// Opens the log again in place, as after a crash; its readers continue.
+    /// Reopens the log and runs crash recovery on it. Existing readers remain usable.
     ///
     /// # Errors
     /// As [`open`](Self::open), and when open files were deleted externally. The log is then unchanged.
@@ -242,7 +244,7 @@ impl Log {
     }
 }
 
-/// The steps of opening a log.
+/// The working state used while a log is being opened.
 struct Opening<'a> {
     dir: &'a Arc<Path>,
     config: &'a LogConfig,
@@ -283,7 +285,8 @@ impl Opening<'_> {
         Ok(())
     }
 
-    /// Returns whether another program has left gaps that are not recorded yet.
+    /// Extends `gaps_until` to cover harmless offset gaps that another program, such as Kafka, left between segments.
+    /// Returns whether any were found.
     fn accept_foreign_gaps(&mut self) -> Result<bool, FileError> {
         let known = self.gaps_until.max(self.last_stop.offsets.first_dirty);
         let found = gaps::last_foreign(self.dir, &self.listing, self.last_stop, &self.damage, known)?;

@@ -1,4 +1,5 @@
-//! Recovery finds a log's end and producers. It truncates a torn tail, and records any other hole as damage.
+//! Log recovery, which determines a log's end offset and producer state. It truncates an unfinished last write, and
+//! records any other unreadable or missing range as damage.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -23,13 +24,13 @@ use crate::log::state::damage::{Damage, DamageList};
 use crate::log::state::epoch_rebuild::EpochRuns;
 use crate::log::state::replay::{State, replay};
 
-/// A legacy message up to this size is recognized, rather than truncated as garbage.
+/// The maximum size of a pre-0.11 message that recovery recognizes. A larger one is treated as corrupt data.
 const LEGACY_BYTES_MAX: usize = 16 << 20;
 
 /// The result of recovery.
 #[derive(Debug)]
 pub(crate) struct Found {
-    /// The offset after the last intact batch. Damage may reach further.
+    /// The offset after the last intact batch. The log may continue beyond it with damaged records.
     pub(crate) end_offset: Offset,
     pub(crate) tail: Tail,
     pub(crate) state: State,
@@ -43,7 +44,8 @@ pub(crate) struct Recovery<'a> {
     pub(crate) purpose: Purpose,
     pub(crate) may_have_lost_power: bool,
     pub(crate) evidence: EndEvidence,
-    /// Compaction explains gaps between segments up to this offset.
+    /// Gaps between segments below this offset are expected, for example because of compaction, and do not count as
+    /// damage.
     pub(crate) gaps_until: Offset,
     pub(crate) damage: &'a mut DamageList,
     pub(crate) now_ms: i64,
@@ -60,7 +62,8 @@ enum Diagnosis {
 }
 
 impl Recovery<'_> {
-    /// Checks only the tail of a cleanly closed log. `None` if it needs full recovery.
+    /// Recovers a cleanly closed log by checking only its last batches. Returns `None` if the log needs full
+    /// recovery.
     pub(crate) fn resume(&mut self, segments: &[Arc<Segment>]) -> Result<Option<Found>, FileError> {
         let Some(active) = segments.last() else { return Ok(None) };
         let (position, end_offset) = active.intact_end_before(Offset(i64::MAX))?;
@@ -76,7 +79,7 @@ impl Recovery<'_> {
         Ok(Some(Found { end_offset, tail, state }))
     }
 
-    /// Checks every batch from the segment that holds `from` on.
+    /// Verifies every batch, starting with the segment that contains offset `from`.
     pub(crate) fn recover(
         &mut self,
         segments: &mut Vec<Arc<Segment>>,
@@ -112,7 +115,8 @@ impl Recovery<'_> {
         Ok(found)
     }
 
-    /// Checks one segment and rewrites its indexes. False if the log ends in it with a torn tail.
+    /// Verifies one segment and rebuilds its indexes. Returns false if the segment was truncated at an unfinished
+    /// write, so that the log ends there.
     fn check(
         &mut self,
         segment: &Segment,
@@ -162,7 +166,8 @@ impl Recovery<'_> {
         Ok(!is_torn)
     }
 
-    /// Records a hole as damage or truncates the segment at it. True in the latter case.
+    /// Handles an unreadable or missing range by recording it as damage or by truncating the segment there. Returns
+    /// whether the segment was truncated.
     fn handle(
         &mut self,
         segment: &Segment,
@@ -175,8 +180,8 @@ impl Recovery<'_> {
             Diagnosis::Harmless => Ok(false),
             Diagnosis::Damaged(end) => {
                 hole.offsets.end = end;
-                // Each roll writes a producer snapshot. One at the start of the missing range means that the next
-                // segment was lost, not the end of this one.
+                // Each segment roll writes a producer snapshot. So if there is a snapshot at the start of the missing
+                // range, the next segment's file was lost, rather than the end of this segment.
                 let is_next_file = hole.bytes.is_empty() && self.snapshots.contains(&hole.offsets.start);
                 let damage = if is_next_file {
                     Damage::missing(self.dir, hole.offsets.clone())
@@ -203,8 +208,8 @@ impl Recovery<'_> {
         }
     }
 
-    /// Whether a power loss explains the hole. Compacted offsets count as synced even above the recovery point,
-    /// because compaction syncs the log.
+    /// Whether the unreadable range `hole` can be explained by a power loss, which affects only unsynced data.
+    /// Compacted offsets count as synced even above the recovery point, because compaction syncs the log.
     fn is_power_loss(&self, file: &DiskFile, hole: &Hole) -> Result<bool, FileError> {
         let was_unsynced = hole.offsets.start >= self.evidence.synced.max(self.gaps_until)
             && self.damage.find(&hole.offsets).is_none_or(Damage::was_unsynced);
@@ -259,8 +264,8 @@ impl Recovery<'_> {
     }
 }
 
-/// Fails if the unreadable bytes are a valid pre-0.11 message. Only those at the start of a log are converted, and
-/// a later one must not be dropped as corrupt.
+/// Fails if the unreadable bytes are a valid pre-0.11 message. Such messages are converted only at the start of a
+/// log, and one found elsewhere must not be discarded as corrupt.
 fn refuse_legacy(file: &DiskFile, hole: &Hole) -> Result<(), OpenError> {
     let position = hole.bytes.start;
     if let Fault::Batch(BatchError::Magic(magic)) = hole.fault

@@ -23,7 +23,7 @@ use crate::log::segment::batches::{BatchIter, Bounds};
 use crate::log::state::damage::Damage;
 use crate::log::{Log, partition_metadata};
 
-/// The size of the chunk that exists twice on disk during a restore.
+/// The size of the chunks in which a deleted file is copied. Only one chunk at a time needs extra disk space.
 const PIECE_BYTES: usize = 4 << 20;
 
 /// The result of restoring a log's deleted or replaced files.
@@ -31,19 +31,19 @@ const PIECE_BYTES: usize = 4 << 20;
 pub struct Restored {
     /// The size of the restored files.
     pub bytes: u64,
-    /// The offsets whose records are gone: their files were not open.
+    /// The offset ranges that could not be restored, because their files were not open when they were deleted.
     pub lost: Vec<Range<Offset>>,
     /// The new paths of files that had replaced the segment files, and were renamed out of the way.
     pub put_aside: Vec<PathBuf>,
 }
 
-/// The result for one segment.
+/// The result of restoring one segment's file.
 pub(crate) enum SegmentOutcome {
     /// Its file was not missing.
     InPlace,
     /// Its file was restored.
     Back,
-    /// Its file was not open, and is gone.
+    /// The segment's file cannot be restored, because it was not open when it was deleted.
     Gone,
 }
 
@@ -61,7 +61,8 @@ impl Log {
         self.rebuild(restored, put_back, now_ms)
     }
 
-    /// Calls `reconcile` for each segment, with a flag for the last one, and reopens the log.
+    /// Calls `reconcile` for each segment, and then reopens the log. The `bool` passed to `reconcile` is true for the
+    /// last segment.
     pub(in crate::log) fn rebuild(
         &mut self,
         mut restored: Restored,
@@ -133,8 +134,9 @@ impl Log {
         Ok(())
     }
 
-    /// Renames another log's files out of the way if the directory has none of this log's open files. Files
-    /// named like one of its segments are left for comparison.
+    /// If none of this log's open segment files is still at its path, assumes that the directory was replaced, and
+    /// renames the segment, index and snapshot files found there out of the way. A `.log` file with the same name as
+    /// one of this log's segments stays, so that `put_back` can compare the two.
     fn move_foreign_files_aside(
         &self,
         segments: &[Arc<Segment>],
@@ -163,8 +165,8 @@ impl Log {
     }
 }
 
-/// Restores the segment's file at its path. A different file at that path is kept only if its batches reach
-/// further, which is possible only for the active segment.
+/// Restores the segment's file at its path. If a different file is already there, it is kept only if it has the same
+/// batches or, for the active segment, is more up to date.
 fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result<SegmentOutcome, FileError> {
     let path = segment.log.path();
     let named = Identity::named(&path)?;
@@ -197,7 +199,7 @@ fn put_back(segment: &Segment, is_last: bool, restored: &mut Restored) -> Result
     Ok(SegmentOutcome::Back)
 }
 
-/// The extent of a file's valid batches.
+/// A summary of the valid batches in a segment file, used to compare two versions of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Content {
     epoch: LeaderEpoch,
@@ -219,7 +221,8 @@ impl Content {
         Ok(content)
     }
 
-    /// Compares as replicas do: by leader epoch first, then by length.
+    /// Whether this file is more up to date than `other`, comparing the last leader epoch first and then the end
+    /// offset.
     fn goes_further_than(&self, other: &Self) -> bool {
         (self.epoch, self.end_offset) > (other.epoch, other.end_offset)
     }

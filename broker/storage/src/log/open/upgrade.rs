@@ -21,7 +21,8 @@ use crate::log::segment::swap;
 const CHUNK_BYTES: usize = 1 << 20;
 const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
-/// Rewrites the segments that begin with legacy messages. They are the log's oldest.
+/// Converts the segments that begin with pre-0.11 messages to record batches. Such segments are always the oldest in
+/// a log.
 pub(in crate::log) fn upgrade(
     dir: &Arc<Path>,
     segments: impl IntoIterator<Item = Offset>,

@@ -1,6 +1,6 @@
-//! Aborted transactions, derived from the batches. `.txnindex` has no checksum and is optional, so neither
-//! damage to it nor its loss can be seen in the file. A segment from before the last start is read once, on
-//! first use.
+//! Finds aborted transactions by reading the batches themselves. The `.txnindex` file is not trusted, because it is
+//! optional and has no checksum, so its loss or corruption cannot be detected. A segment written before the broker
+//! last started is scanned once, on first use.
 
 use std::io::{Error, ErrorKind};
 use std::ops::{ControlFlow, Range};
@@ -50,7 +50,7 @@ pub(crate) fn between(
     Ok(Ok(aborted))
 }
 
-/// The aborts that are known for a segment.
+/// Returns a segment's aborted transactions, scanning the segment first if they are not cached.
 pub(crate) fn recorded(shared: &Shared, view: &SegmentView) -> Result<Aborts, FileError> {
     if !view.segment.transactions.is_known_from(Offset(0)) {
         derive(shared, view, None, |_| ControlFlow::Continue(()))?;
@@ -58,8 +58,8 @@ pub(crate) fn recorded(shared: &Shared, view: &SegmentView) -> Result<Aborts, Fi
     Ok(view.segment.transactions.aborts())
 }
 
-/// Reads a whole segment and caches its aborted transactions. Takes the state at its start if the caller has
-/// it, and returns the state at its end unless `observer` stops it.
+/// Scans a whole segment and caches its aborted transactions. `state` is the producer state at the segment's start,
+/// if the caller already has it. Returns the state at the segment's end, or `None` if `observer` stops the scan.
 pub(crate) fn derive(
     shared: &Shared,
     view: &SegmentView,

@@ -39,8 +39,8 @@ pub(in crate::log) fn find(
     }))
 }
 
-/// The last batch from `first` on that ends by the position `end` and the offset `upto`; `None` if there is none, or
-/// the index is wrong.
+/// Finds the last batch, starting from `first`, that ends at or before both byte position `end` and offset `upto`.
+/// Returns `None` if there is no such batch or the offset index is wrong.
 fn last_batch(
     view: &SegmentView,
     file: &DiskFile,
@@ -49,7 +49,8 @@ fn last_batch(
     upto: Offset,
 ) -> Result<Option<LocatedHeader>, FileError> {
     let segment = &view.segment;
-    // The last entry before `end` may be of a batch that ends after it, so the search starts one entry earlier.
+    // Start from the second-to-last index entry before `end`, because the last one may point to a batch that extends
+    // past `end`.
     let entry = segment.offsets.last_but_one(|entry| {
         u64::from(entry.position) < end && segment.base_offset.plus(entry.relative_offset.into()) < upto
     })?;

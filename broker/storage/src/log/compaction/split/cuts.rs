@@ -15,9 +15,10 @@ use crate::log::segment::Segment;
 use crate::log::state::producers::{Producers, SMALL_SNAPSHOT_BYTES};
 use crate::log::state::replay::State;
 
-/// The files of each new segment: the log and two indexes. Each may waste part of a block.
+/// The number of files in each new segment: the log file and two indexes. Each may waste part of a block.
 const FILES_PER_PIECE: u64 = 3;
-/// Spaces out large producer snapshots: one is written only after this many times its size in records.
+/// Limits the space that a split spends on large producer snapshots. Such a snapshot is written only if the records
+/// since the previous one are at least this many times its size.
 const BYTES_PER_SNAPSHOT_BYTE: u64 = 256;
 
 /// The limits of a split.
@@ -26,7 +27,8 @@ pub(crate) struct SplitBudget {
     /// The maximum size of the records in each new segment.
     pub(crate) piece_bytes: u64,
     pub(crate) pieces_max: u64,
-    /// The space that the new files may take beyond the records that they hold.
+    /// The maximum space that the new segments may use in addition to their records, for indexes, producer snapshots
+    /// and partly filled blocks.
     pub(crate) overhead_bytes: u64,
     /// The filesystem's unit of allocation.
     pub(crate) block_bytes: u64,
@@ -44,7 +46,7 @@ impl SplitBudget {
     }
 }
 
-/// The start of a new segment.
+/// A split point: the offset and byte position at which a new segment starts.
 #[derive(Debug)]
 pub(super) struct Cut {
     pub(super) offset: Offset,
