@@ -19,7 +19,8 @@ struct ProgramFile {
 
 static FILES: OnceLock<Vec<ProgramFile>> = OnceLock::new();
 
-/// Keeps the executable and the configuration open, and logs it when one of them is deleted.
+/// Keeps the executable and the config file open so that they can be restored, and logs a message if either is
+/// deleted.
 pub fn watch(configuration: &Path) {
     let open = |path: PathBuf| Some(ProgramFile { file: File::open(&path).ok()?, path });
     let configuration = std::path::absolute(configuration).ok();

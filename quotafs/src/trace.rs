@@ -94,7 +94,7 @@ impl fmt::Display for Traced {
     }
 }
 
-/// Sees operations before and after they are served.
+/// A hook that is called before and after filesystem operations, to trace them or to inject faults.
 pub(crate) trait Observer: fmt::Debug + Send + Sync {
     fn wants(&self, _call: &Call) -> bool {
         true

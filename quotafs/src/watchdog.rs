@@ -57,7 +57,8 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    /// Starts a watchdog for the mount at `path`. Nothing else may be mounted there later.
+    /// Starts a watchdog for the mount at `path`. The watchdog unmounts by path, so nothing else may be mounted there
+    /// while it runs.
     pub(crate) fn start(path: &Path, connection: Connection) -> io::Result<Self> {
         let mut command = command(path, connection);
         let ((started, start), (held, hold)) = (channel(), channel::<()>());

@@ -51,8 +51,9 @@ fn calls(operation: Operation) -> Vec<Case> {
     (0..96).map(case).collect()
 }
 
-/// A condition's text, evaluation stage and predicate. The predicate gets the call's number, from 1, and the
-/// bytes of earlier calls, counting only calls that passed the previous stages.
+/// A rule condition in the reference model: its text, the stage in which it is evaluated, and its predicate. The
+/// predicate receives the call, its 1-based number, and the total bytes of earlier calls. Both counts include only
+/// calls that passed the earlier stages.
 type Condition = (String, u8, fn(&Case, u64, u64) -> bool);
 
 fn conditions() -> Vec<Condition> {

@@ -1,4 +1,5 @@
-//! The former names of released items. Each submodule is re-exported by the module of the same name.
+//! Deprecated aliases for public items that were renamed after a release. Each submodule here is re-exported by the
+//! crate's top-level module of the same name.
 //!
 //! Renamed types are kept as type aliases where possible, because rustc gives no deprecation warning for a re-export.
 //! A re-export is used only where an alias would break callers.
@@ -12,7 +13,7 @@ impl Disk {
     /// The former name of [`repair`](Self::repair).
     ///
     /// # Errors
-    /// As `repair`.
+    /// The same errors as `repair`.
     #[deprecated(note = "renamed to `repair`")]
     pub fn mend(&self) -> anyhow::Result<()> {
         self.repair()

@@ -144,7 +144,8 @@ impl TestCluster<'_> {
         result
     }
 
-    /// The records of a topic that a `read_committed` consumer gets now, by partition and offset.
+    /// Returns the records of `topic` that are currently visible to a `read_committed` consumer, sorted by partition
+    /// and offset.
     ///
     /// # Errors
     /// When a partition cannot be read within the step timeout.

@@ -31,7 +31,7 @@ pub fn pause(duration: Duration) {
     }
 }
 
-/// Why a wait ended without its condition.
+/// The reason that a wait ended before its condition was met.
 #[derive(Debug, thiserror::Error)]
 pub enum WaitError {
     /// The condition was not met in time.

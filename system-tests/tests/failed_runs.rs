@@ -1,4 +1,4 @@
-//! A failed run exits and leaves its verdict and logs, even if its teardown blocks.
+//! Tests that a failed run exits and saves its result and logs, even if its teardown hangs.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};

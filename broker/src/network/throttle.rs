@@ -70,7 +70,8 @@ impl RequestContext {
         self.account(Quota::RequestTime)
     }
 
-    /// Applies the quotas that need only the request's header and size.
+    /// Charges a Produce request's size to the produce quota, and throttles a client that is over its request time
+    /// quota. Returns the account to charge the processing time to, or `None` if no such quota applies.
     pub(super) fn admit(&self, request_bytes: usize) -> Option<Account> {
         use ApiKey::*;
         self.throttle.meter.as_ref()?;

@@ -29,7 +29,8 @@ use crate::network::{Admission, NodeSecurity, Server};
 /// A failure to determine the initial voters.
 #[derive(Debug, thiserror::Error)]
 pub enum InitialVotersError {
-    /// No initial voters are set. If each controller bootstrapped alone, there would be several clusters.
+    /// No initial voters are set. The controller refuses to start, because controllers that each bootstrapped alone
+    /// would form separate clusters.
     #[error(
         "controller.quorum.voters is not set, and {} does not say who founds the quorum: run `plimsoll format \
          --ignore-formatted` with --standalone, --initial-controllers or --no-initial-controllers",

@@ -1,4 +1,5 @@
-//! Serves a node's metrics and probes, from before its other parts start until after they stop.
+//! Serves a node's metrics and health probes. The server starts before the broker and the controller, and stops after
+//! them.
 
 use std::sync::Arc;
 
@@ -55,7 +56,7 @@ impl ServedMetrics {
         self.endpoints.publish(registry);
     }
 
-    /// Adds a controller's metrics, and returns those that its listeners update.
+    /// Registers a controller's metrics. Returns the request metrics, for the controller's listeners to update.
     pub(super) fn add_controller(&self, controller: &Arc<ControllerNode>) -> ServerMetrics {
         let mut registry = Registry::with_prefix(format!("{PREFIX}_controller"));
         let collector = ControllerCollector::new(Arc::clone(controller));
@@ -70,7 +71,7 @@ impl ServedMetrics {
         requests
     }
 
-    /// Adds a broker's metrics, and returns those that its listeners update.
+    /// Registers a broker's metrics. Returns the request metrics, for the broker's listeners to update.
     pub(super) fn add_broker(&self, broker: &Arc<Broker>, admission: &Arc<Admission>) -> ServerMetrics {
         let mut registry = Registry::with_prefix(PREFIX);
         let requests = ServerMetrics::new(&mut registry, Broker::APIS);

@@ -6,7 +6,7 @@ use super::Node;
 
 /// The interval between checks whether the node can stop.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// The number of partitions listed in a message.
+/// The maximum number of partitions named in one log message.
 const NAMED: usize = 5;
 
 impl Node {

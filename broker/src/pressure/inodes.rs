@@ -14,7 +14,7 @@ use crate::config::PressureConfig;
 /// default ratio of bytes to inodes.
 const BYTES_PER_INODE: u64 = 16 << 10;
 
-/// The inodes of one directory's filesystem.
+/// The inode usage of one log directory's filesystem.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct InodePressure {
     pub(crate) total: u64,

@@ -49,7 +49,7 @@ pub(crate) struct TopicGrowth {
     pub(crate) bytes_per_second: u64,
 }
 
-/// The recent history of one directory.
+/// The recent disk usage of one log directory, from which its forecast is computed.
 #[derive(Debug, Default)]
 pub(super) struct Trend {
     /// The disk usage samples, oldest first.

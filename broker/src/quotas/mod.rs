@@ -19,7 +19,8 @@ use crate::config::BrokerConfig;
 use bucket::{Bucket, Rate};
 use table::Table;
 
-/// The maximum number of token buckets. Evicting the least used bucket also forgets its debt.
+/// The maximum number of token buckets. Beyond it, the least used bucket is evicted, and its client's past usage is
+/// forgotten.
 const BUCKETS_MAX: usize = 100_000;
 /// The longest throttle time under the request quota, and the longest delay of a new connection, as in Kafka.
 const WINDOW: Duration = Duration::from_secs(1);

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
-/// The changed partitions of one follower.
+/// The partitions in a follower's fetch session that have changed since the session last read them.
 #[derive(Debug, Default)]
 pub(crate) struct DirtyPartitions {
     changed: Mutex<Vec<Arc<Subscription>>>,
@@ -17,7 +17,7 @@ pub(crate) struct DirtyPartitions {
 #[derive(Debug)]
 pub(crate) struct Subscription {
     dirty_partitions: Arc<DirtyPartitions>,
-    /// The partition's slot in the session.
+    /// The key that identifies the partition within the fetch session.
     slot: u64,
     /// Whether the subscription is already in `changed`.
     is_queued: AtomicBool,

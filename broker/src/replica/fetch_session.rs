@@ -94,8 +94,8 @@ impl FetchSession {
             .with_forgotten_topics_data(forgotten.into_values().collect())
     }
 
-    /// Advances the session after a response. A leader whose cache is full returns id 0, and the next fetch
-    /// is a full one again.
+    /// Advances the session epoch after a response with session id `id`. An id of 0 means that the leader's session
+    /// cache is full, so the next fetch is a full one again.
     pub(super) fn advance(&mut self, id: i32) {
         match id {
             0 => self.restart(),

@@ -76,7 +76,7 @@ impl BlockedDirectories {
         }
     }
 
-    /// Waits until the directory's blocked appends have ended; `None` if it has none.
+    /// Returns a future that completes when the appends blocked in `directory` have ended; `None` if there are none.
     pub(super) fn unblocked(&self, directory: DirectoryId) -> Option<impl Future<Output = ()> + use<>> {
         let appends = self.0.get(&directory).filter(|appends| !appends.is_closed())?.clone();
         Some(async move { appends.closed().await })

@@ -355,7 +355,8 @@ impl ReplicaManager {
         partition.leading(|leader| leader.isr().iter().copied().find(is_near))?
     }
 
-    /// Whether `epoch` matches the broker's registration. True if either is unknown.
+    /// Whether `epoch` is the registered broker epoch of `replica`. Also true if `epoch` is negative (unknown), or
+    /// the broker is not in the metadata.
     pub(super) fn is_registered(&self, replica: BrokerId, epoch: BrokerEpoch) -> bool {
         epoch.0 < 0 || self.metadata.borrow().image.broker(replica).is_none_or(|broker| broker.epoch == epoch)
     }

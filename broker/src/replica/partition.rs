@@ -113,7 +113,7 @@ impl Partition {
         if let Role::Follower(following) = &*self.role() { Some(*following) } else { None }
     }
 
-    /// Whether this replica has no role because its directory is full or offline.
+    /// Whether this replica is neither leader nor follower because its log directory is full or offline.
     #[must_use]
     pub fn is_impaired(&self) -> bool {
         matches!(&*self.role(), Role::Impaired(..))

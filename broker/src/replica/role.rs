@@ -70,7 +70,7 @@ pub(crate) enum Role {
 pub(crate) struct Following {
     /// The broker to fetch from.
     pub(crate) leader: BrokerId,
-    /// The epoch in which it leads.
+    /// The leader epoch.
     pub(crate) epoch: LeaderEpoch,
 }
 
@@ -228,7 +228,8 @@ impl Role {
         if let Self::Leader(leader) = self { Some(leader) } else { None }
     }
 
-    /// Ends the role, and returns the ISR if this replica was the leader.
+    /// Resets the role to `Idle`. If this replica was the leader, returns its epoch and ISR so that it can resume
+    /// with them.
     fn suspend(&mut self) -> Option<Suspended> {
         match std::mem::take(self) {
             Self::Leader(Leadership { epoch, isr, .. }) => Some(Suspended { epoch, isr }),

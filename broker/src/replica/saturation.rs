@@ -19,7 +19,7 @@ pub(super) struct ReplicaView<'a> {
     pub(super) me: BrokerId,
     /// `min.insync.replicas`.
     pub(super) min_isr: usize,
-    /// Whether coordinators keep their state in the topic.
+    /// Whether the topic is an internal one, such as `__consumer_offsets`.
     pub(super) is_internal: bool,
 }
 

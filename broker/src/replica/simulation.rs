@@ -1,9 +1,9 @@
 //! A randomized simulation of replication. It runs the production controller logic and replica state machine against
 //! simulated logs and a simulated network.
 //!
-//! Messages are late, lost and reordered. Brokers crash and are cut off. Disks fill, stall, lose unsynced
-//! records and are wiped. An operator reassigns the partition and changes configs. No acknowledged record may
-//! be lost, and a cluster whose disks are all full must serve every one.
+//! The simulation delays, drops and reorders messages, and crashes or isolates brokers. Disks fill, stall, lose
+//! unsynced records and are wiped. An operator reassigns the partition and changes configs. No acknowledged record
+//! may be lost, and all of them must stay readable even when every disk is full.
 //!
 //! To rerun one failing seed with a trace, use `SEED=n cargo nextest run -p broker --lib brokers_keep_what`.
 

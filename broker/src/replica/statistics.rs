@@ -45,6 +45,6 @@ pub(crate) struct FollowerLag {
     pub(crate) replica: BrokerId,
     /// The lag in offsets; `None` until the follower has fetched in this leader epoch.
     pub(crate) offsets: Option<i64>,
-    /// The time since it last had all of the leader's records.
+    /// The time since the follower last had all of the leader's records.
     pub(crate) time: Duration,
 }

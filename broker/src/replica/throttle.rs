@@ -95,7 +95,7 @@ impl Throttled {
     }
 }
 
-/// Whether a broker under disk pressure is moving its replica to this one.
+/// Whether a broker that is short of disk space is moving its replica of partition `name` to broker `me`.
 fn is_moving_here(image: &MetadataImage, name: &TopicPartition, me: BrokerId) -> bool {
     let Some(topic) = image.topic(name.topic.as_str()) else { return false };
     topic.partitions.get(&name.partition).is_some_and(|partition| partition.adding.contains(&me))

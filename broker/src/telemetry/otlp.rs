@@ -1,7 +1,7 @@
 //! Adds resource attributes to OTLP metrics without decoding the metrics.
 //!
-//! Protobuf merges repeated occurrences of a message field, so a second `resource` appended to each
-//! `ResourceMetrics` extends the client's own.
+//! The attributes are appended to each `ResourceMetrics` as a second `resource` field. Protobuf decoders merge
+//! repeated occurrences of a message field, so the receiver sees them together with the client's own attributes.
 
 use wire::records::schema::{get_uvarint, put_uvarint};
 

@@ -38,7 +38,8 @@ enum State {
 }
 
 impl Round {
-    /// Whether the next maintenance run is due. A run in progress is cancelled only if the policy's mode changes.
+    /// Whether the next maintenance run is due. While a run is in progress, this is true only if the topic's tiering
+    /// mode has changed, in which case the run is cancelled.
     fn is_over(&mut self, policy: &Policy, situation: &Situation, interval: Duration) -> bool {
         if let State::Running(task) = &mut self.state
             && let Some(result) = task.now_or_never()

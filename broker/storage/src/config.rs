@@ -62,6 +62,6 @@ pub enum BallastFailure {
     /// The broker refuses to start.
     #[default]
     Shutdown,
-    /// The directory starts saturated.
+    /// The broker starts, with the directory in the saturated (disk full) state.
     Saturate,
 }

@@ -110,7 +110,8 @@ impl Faults {
         self.shared.stays_off.store(true, Ordering::Release);
     }
 
-    /// Let rules name the mount's files by absolute paths below `root`.
+    /// Registers `root` as an absolute path of the mount, so that rules can refer to files by absolute paths below
+    /// it.
     pub(crate) fn add_root(&self, root: PathBuf) {
         let changing = self.shared.changing.lock();
         self.shared.rules.write().roots.push(root);
@@ -273,7 +274,7 @@ impl Faults {
         self.shared.has_outage.store(true, Ordering::Release);
     }
 
-    /// Whether a rule's power loss is in force for any process.
+    /// Whether an installed rule has triggered a simulated power loss, which blocks writes until the rule is removed.
     pub(crate) fn has_outage(&self) -> bool {
         self.shared.has_outage.load(Ordering::Acquire)
     }

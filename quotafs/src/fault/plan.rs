@@ -46,7 +46,8 @@ pub struct Plan {
     hits: Vec<(Arc<Active>, u64)>,
     call: Call,
     path: PathBuf,
-    /// Set when a hit triggers a power loss.
+    /// Set when one of the fired rules triggers a simulated power loss. The value says which unsynced changes
+    /// survive.
     power_loss: OnceLock<Survives>,
 }
 
@@ -150,7 +151,7 @@ impl Plan {
         })
     }
 
-    /// Each effect, with its rule's seed and hit number.
+    /// Returns the effect of each fired rule, with the rule's random seed and the number of times the rule had fired.
     fn effects(&self) -> impl Iterator<Item = (&Effect, u64, u64)> {
         self.hits.iter().map(|(active, hit)| (&active.rule.effect, active.seed, *hit))
     }

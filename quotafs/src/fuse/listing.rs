@@ -14,7 +14,8 @@ pub(super) fn names(volume: &Volume, open: HandleId, offset: u64, reply: &mut Re
     })
 }
 
-/// Lists names and attributes, for `readdirplus`. Each entry returned counts as a lookup.
+/// Lists names and attributes, for `readdirplus`. As FUSE requires, each entry returned increments its inode's lookup
+/// count.
 pub(super) fn entries(
     volume: &Volume,
     (id, open): (InodeId, HandleId),

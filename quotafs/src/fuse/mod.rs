@@ -1,7 +1,8 @@
 //! Serves FUSE requests from a [`Volume`].
 //!
-//! [`Server`] has one method per request, which only builds the [`Call`] and names the volume operation.
-//! `reply` sends the result. Every request goes through `Server::plan`, where faults are injected.
+//! [`Server`] has one method per request type. Each method only builds a [`Call`] and selects the volume operation to
+//! run, and the `reply` module sends the result. Every request goes through `Server::plan`, which decides the faults
+//! to inject.
 
 mod damage;
 mod kernel;
@@ -62,7 +63,7 @@ pub(crate) struct Server {
     workers: Workers,
     /// Notified at unmount.
     ended: Sender<()>,
-    /// Whether the kernel can map files that bypass its cache (since Linux 6.6).
+    /// Whether the kernel supports shared `mmap` of files that bypass the page cache (since Linux 6.6).
     maps_uncached_files: bool,
 }
 

@@ -17,8 +17,9 @@ const WRITES: [libc::c_long; 7] = [
     libc::SYS_sendfile,
 ];
 
-/// The maximum number of reads of `/proc/ID/syscall` while it says "running". The caller normally sleeps once its
-/// FUSE request is queued, but a signal may have woken it.
+/// The maximum number of times to read `/proc/ID/syscall` while it shows "running" instead of a system call. The
+/// calling thread normally sleeps once its FUSE request is queued, but the retries need a limit because a signal may
+/// have woken it.
 const READS_MAX: usize = 10_000;
 
 #[derive(Debug, PartialEq, Eq)]

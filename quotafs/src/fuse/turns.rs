@@ -1,4 +1,4 @@
-//! Chooses the session thread that reads the next request.
+//! Decides which of the FUSE server's threads reads the next request from `/dev/fuse`.
 //!
 //! Waking a thread that sleeps in `read(2)` takes longer than serving most requests, so a thread busy-polls briefly
 //! after each request. The kernel would still wake any other thread that sleeps in `read(2)`, so the remaining
@@ -16,8 +16,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// The busy-poll time: slightly longer than a program takes between a reply and its next call.
 const POLL: Duration = Duration::from_micros(30);
-/// The maximum busy-poll time. A poll is extended by the last request's duration, because a program needs
-/// about as long to prepare the next one.
+/// The upper limit on the busy-poll time. A thread polls for [`POLL`] plus the time it took to serve the last
+/// request, because a program needs about that long to prepare its next request.
 const POLL_MAX: Duration = Duration::from_micros(100);
 /// The number of spin-loop hints between two polls. They let the sibling hyperthread use the core.
 const PAUSES: usize = 16;
@@ -104,8 +104,9 @@ impl Turns {
         Turn { turns: self, began: Instant::now() }
     }
 
-    /// Called after each entry of a FUSE forget batch. The thread must not park, because more entries may follow.
-    /// Most batches have one entry, so it busy-polls only after the first.
+    /// Busy-polls for the next request after a FUSE forget, if polling has recently paid off. This is called for each
+    /// entry of a forget batch, so it never parks the thread: more entries may follow. It polls only after the first
+    /// entry, which in most batches is also the last.
     pub(super) fn after_forget(&self, request: u64) {
         let is_first = self.last_forget.swap(request, Ordering::Relaxed) != request;
         if is_first && self.poll_hits.count() >= POLL_HITS_MIN && self.readers.load(Ordering::Acquire) == 1 {
@@ -204,7 +205,8 @@ impl Drop for Turn<'_> {
     }
 }
 
-/// The last 32 outcomes. Concurrent updates may lose one, which only reduces precision.
+/// A bitmap of the last 32 boolean outcomes. Concurrent updates may lose an outcome, which is harmless because the
+/// history only drives heuristics.
 #[derive(Debug, Default)]
 struct History(AtomicU32);
 

@@ -41,8 +41,8 @@ pub(super) struct Explorer<'a, 'b> {
 }
 
 impl Explorer<'_, '_> {
-    /// Runs the workload with this point's fault. On failure, the job's directory holds the failing disk state and
-    /// the outputs.
+    /// Runs the workload until the power loss at `self.point`, then checks the disk states that could result. If a
+    /// check fails, the job's directory holds the failing disk state and the commands' output.
     pub(super) fn run(&mut self) -> Result<Trial, Error> {
         let (mut trial, crash) = self.job.run_until_power_loss(self.point)?;
         if !matches!(trial.workload, Exit::TimedOut(_)) {

@@ -56,7 +56,8 @@ impl Injector {
         Self { point, model, volume, output, state: Mutex::default() }
     }
 
-    /// Set the processes that a power loss kills.
+    /// Sets the process group to kill on a simulated power loss. Kills it immediately if the power loss has already
+    /// happened.
     pub(super) fn watch(&self, group: Option<Pid>) {
         let mut state = self.state.lock();
         state.group = group;

@@ -64,7 +64,7 @@ pub enum Error {
         /// The last part of the setup's output.
         output: String,
     },
-    /// The workload fails without a fault.
+    /// The workload failed even though no fault was injected.
     #[error("without any fault, the workload {exit}\n{output}")]
     Workload {
         /// How the step ended, such as its exit status.
@@ -72,7 +72,7 @@ pub enum Error {
         /// The last part of the workload's standard error.
         output: String,
     },
-    /// The check fails without a fault.
+    /// The check failed even though no fault was injected.
     #[error("without any fault, the check {exit}\n{output}")]
     Check {
         /// How the step ended, such as its exit status.
@@ -80,7 +80,7 @@ pub enum Error {
         /// The last part of the check's output.
         output: String,
     },
-    /// The workload does not use the disk.
+    /// The workload made no filesystem calls on the mount under test.
     #[error("the workload did not use the disk: its files belong in its working directory, $QUOTAFS_DIR")]
     NoCalls,
     /// The workload makes no call into which the selected faults, or the fault to replay, can be injected.

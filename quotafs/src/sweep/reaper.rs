@@ -38,7 +38,8 @@ pub(super) struct Reaper {
 }
 
 impl Reaper {
-    /// Starts the subreaper. Its commands inherit what `prepare` sets up.
+    /// Starts the subreaper process. `prepare` can configure it, for example with a seccomp filter, and every command
+    /// that it runs inherits that configuration.
     pub(super) fn start<T>(prepare: impl FnOnce(&mut Command) -> io::Result<T>) -> io::Result<(Self, T)> {
         // The program name is a placeholder: the child runs in `pre_exec` and never reaches `exec`.
         let mut command = Command::new("subreaper");

@@ -25,7 +25,8 @@ pub struct Report {
     pub calls: usize,
     /// The total number of fault points, including those that were not run.
     pub total_points: usize,
-    /// The number of check runs after a fault. A power loss needs one for each distinct crash state.
+    /// The number of times the check step ran after an injected fault. For a power loss, it runs once for each
+    /// distinct disk state that is tried.
     pub runs: usize,
     /// The number of post-crash disk states that were checked, including duplicates of an earlier state.
     pub crash_states: u64,
@@ -39,9 +40,9 @@ pub struct Report {
     pub points: Vec<PointResult>,
     /// The failures, grouped by cause.
     pub failures: Vec<Failure>,
-    /// Reasons to distrust this result.
+    /// Warnings that the result may be unreliable, for example because the workload's calls differ between runs.
     pub warnings: Vec<String>,
-    /// Limits of the simulation that can explain a failure.
+    /// Notes on limitations of the simulation that may have caused a reported failure.
     pub notes: Vec<String>,
 }
 
@@ -78,7 +79,7 @@ pub struct Failure {
     pub cause: String,
     /// The injected faults that led to this failure, in call order.
     pub points: Vec<Point>,
-    /// The fault, and the way in which the workload and the check ended.
+    /// A description of the injected fault and of how the workload and the check exited.
     pub detail: String,
     /// The end of the check's output.
     pub check_output: String,

@@ -41,8 +41,8 @@ fn free_name(directory: &Path, point: Point) -> io::Result<PathBuf> {
     Ok(saved)
 }
 
-/// Writes a replay script. Returns the command itself if it is one line that works in any directory, and
-/// otherwise the script's path.
+/// Writes a script that reruns the failing `command`, and returns the text to show the user. That is the command
+/// itself if it is a single line that works from any directory, and otherwise the script's path.
 fn write_script(saved: &Path, command: String) -> io::Result<String> {
     let path = saved.join("replay");
     let origin = quote(&std::env::current_dir()?.to_string_lossy());

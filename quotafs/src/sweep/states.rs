@@ -52,9 +52,10 @@ pub(super) fn choose(groups: &[ChangeGroup], seed: u64, limit: usize) -> Vec<Vec
 enum Variation {
     /// Only these changes are lost.
     Lose(Range<usize>),
-    /// This is the only directory change that survives.
+    /// All directory changes are lost except the one at this index.
     KeepName(usize),
-    /// This is the only write that survives, together with its file's length.
+    /// All changes to files are lost except the write at the first index, and the change to that file's length at the
+    /// second index.
     KeepWrite(usize, Option<usize>),
 }
 

@@ -56,9 +56,9 @@ impl Account {
 
 /// The quota usage of every inode in a mount.
 ///
-/// FUSE reports a close twice: a flush during `close(2)`, and a release later. A deleted file's space must be
-/// free when `close(2)` returns, so a request for space [waits](Accounts::wait_for_releases) for pending
-/// releases.
+/// FUSE reports a close in two steps: a flush during `close(2)`, and an asynchronous release afterwards. A deleted
+/// file's space is only freed at the release, but programs expect it to be free when `close(2)` returns. A request
+/// that needs the space therefore [waits](Accounts::wait_for_releases) for pending releases.
 #[derive(Debug, Default)]
 pub(super) struct Accounts {
     by_inode: RwLock<HashMap<InodeId, Arc<Account>>>,

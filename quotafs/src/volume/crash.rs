@@ -30,7 +30,7 @@ impl Volume {
         self.predict_crash(Survives::Nothing)
     }
 
-    /// The result that [`crash`](Self::crash) would have now.
+    /// Returns the changes that [`crash`](Self::crash) would discard if it were called now, without discarding them.
     pub fn predict_crash(&self, survives: Survives) -> std::result::Result<Loss, CrashError> {
         let _quiesced = self.running.write();
         let record = self.record.as_ref().ok_or(CrashError::NoRecord)?;
@@ -57,8 +57,8 @@ impl Volume {
         Ok(loss)
     }
 
-    /// Snapshots the disk and its unsynced changes into the empty `directory`. A [reload](Self::reload) must
-    /// follow.
+    /// Snapshots the disk and its unsynced changes into the empty `directory`. This consumes the record of unsynced
+    /// changes, so the caller must call [`reload`](Self::reload) before using the volume again.
     pub(crate) fn take_snapshot(&self, directory: &std::path::Path) -> std::io::Result<Snapshot> {
         let _quiesced = self.running.write();
         let record = self.record.as_ref().ok_or_else(|| std::io::Error::other(CrashError::NoRecord))?;
@@ -130,7 +130,7 @@ impl Volume {
         }
     }
 
-    /// Saves a byte range's durable content before it changes.
+    /// Saves a byte range's last synced content before it is modified, so that a simulated power loss can restore it.
     pub(super) fn before_change(
         &self,
         inode: &Inode,
@@ -148,7 +148,7 @@ impl Volume {
         record.files.change(inode.id, extents, bytes, open)
     }
 
-    /// Saves a file's durable content before it is resized.
+    /// Saves a file's last synced content before it is resized, so that a simulated power loss can restore it.
     pub(super) fn before_resize(&self, inode: &Inode, extents: &Extents, size: u64) -> Result<()> {
         self.before_change(inode, extents, size, u64::MAX)?;
         if let Some(record) = &self.record {

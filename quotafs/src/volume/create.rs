@@ -35,7 +35,7 @@ pub struct Owner {
 pub enum New {
     /// A directory with these permissions.
     Directory(u32),
-    /// A file, pipe, socket or device: type and permissions, and the device's number.
+    /// A regular file, FIFO, socket or device. The fields are the `mode` and `dev` arguments of `mknod(2)`.
     Node(u32, u64),
     /// A symbolic link to this target.
     Symlink(PathBuf),

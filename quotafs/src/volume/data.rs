@@ -185,7 +185,8 @@ impl Volume {
         Ok(self.copies_on_write || charge.extents.missing(blocks_of(offset, length)).next().is_some())
     }
 
-    /// Read at `offset` regardless of permissions, with zeros for holes.
+    /// Reads `length` bytes at `offset` without needing an open handle. Holes and bytes past the end of the file read
+    /// as zeros.
     pub fn peek(&self, id: InodeId, offset: u64, length: usize) -> Result<Vec<u8>> {
         let file = reopen(&*self.inode(id)?.descriptor(&self.backing)?, OFlags::RDONLY)?;
         let mut data = read_at(&file, offset, length)?;
@@ -304,7 +305,7 @@ impl Volume {
         if whole.end > beyond.start { free_beyond_end(file, charge, size, beyond) } else { Ok(()) }
     }
 
-    /// Make what was written durable.
+    /// Implements `fsync(2)`, or `fdatasync(2)` if `data_only` is set.
     pub fn sync(&self, handle: HandleId, data_only: bool) -> Result<()> {
         let handle = self.handles.get(handle)?;
         let sync = || self.sync_backing(&handle, data_only);

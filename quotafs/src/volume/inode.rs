@@ -1,9 +1,9 @@
 //! Inodes, and how each is reached on the backing filesystem.
 //!
-//! An inode is accessed through its own `O_PATH` descriptor. That is opened lazily, by name relative to the
-//! parent's descriptor, and closed again when descriptors run short. Paths from the root are never used, so
-//! neither a rename nor a symbolic link can escape the backing directory. An unlinked inode keeps its
-//! descriptor until the kernel forgets it, which also prevents reuse of its number.
+//! Each inode is accessed through its own `O_PATH` descriptor. The descriptor is opened lazily, by name relative to
+//! the parent's descriptor, and is closed again when too many are open. Full paths are never used, so neither a
+//! rename nor a symbolic link can escape the backing directory. An unlinked inode keeps its descriptor until the
+//! kernel sends a FUSE forget for it, which also prevents reuse of its inode number.
 
 use std::collections::hash_map::Entry;
 use std::ffi::{OsStr, OsString};

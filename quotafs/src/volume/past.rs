@@ -20,7 +20,8 @@ impl StaleData {
 }
 
 impl Volume {
-    /// Starts saving file contents before they change, or stops and discards them.
+    /// Turns the saving of old file contents on or off. Faults that return stale data need them. Turning it off
+    /// discards what was saved.
     pub fn keep_past(&self, keep: bool) {
         let mut files = self.past.files.write();
         if files.is_some() != keep {

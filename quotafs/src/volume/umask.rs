@@ -1,7 +1,7 @@
 //! Applies the calling program's umask when files are created.
 //!
-//! The backing filesystem must apply the umask, because only it knows whether a default ACL overrides it. The
-//! umask is shared by all threads, so a thread that creates files first unshares it.
+//! The backing filesystem must apply the umask, because only it knows whether a default ACL overrides it. A umask is
+//! normally shared by all threads, so each thread that creates files first calls `unshare(CLONE_FS)` to get its own.
 
 use std::cell::Cell;
 

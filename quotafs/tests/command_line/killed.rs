@@ -29,7 +29,7 @@ fn synced_data_and_exact_accounting_survive_a_kill() {
     serving.kill().unwrap();
     serving.wait().unwrap();
     if fixture.is_mounted() {
-        // This may race with fusermount3's auto-unmount, which is harmless.
+        // Ignore the exit status, because `fusermount3`'s auto-unmount may already have removed the mount.
         super::daemon::quotafs(["unmount", fixture.mountpoint().to_str().unwrap()]);
     }
     until("nothing is mounted", || !fixture.is_mounted());

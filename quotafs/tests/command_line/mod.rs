@@ -1,4 +1,4 @@
-//! The command `quotafs`, as scripts use it.
+//! Tests the `quotafs` command by running it as a script would.
 
 mod daemon;
 

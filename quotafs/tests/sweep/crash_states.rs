@@ -18,7 +18,8 @@ fn a_missing_barrier_is_caught_among_few_writes_and_many() {
                 "for n in $(seq {pages}); do printf D | dd of=db bs=4096 seek=$n conv=notrunc status=none; done"
             );
             let workload = format!("{write}; {barrier} printf M | dd of=db conv=notrunc,fsync status=none");
-            // The check tolerates the loss of all pages, so only a partial loss exposes the bug.
+            // With several pages, make the check accept the loss of all of them, so that the sweep must try a partial
+            // loss to expose the bug.
             let allowed = if pages == 1 { "1".to_owned() } else { format!("0|{pages}") };
             let check = format!("[ $(head -c1 db) != M ] || tr -cd D < db | wc -c | grep -Eqx '{allowed}'");
             power_loss("yes | head -c 40960 > db", &workload, &check)

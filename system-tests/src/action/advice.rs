@@ -26,8 +26,8 @@ pub(crate) const RISKS: [&str; 7] = [
     "whole_topic",
 ];
 
-/// Advice with these risks is followed only for topics that are not checked for data loss, because the checker
-/// cannot tell which records it deletes.
+/// The risk levels at which the data loss checker cannot tell which records a suggested remedy deletes. Remedies at
+/// these levels are applied only to topics that are not checked for data loss.
 const RISKS_FOR_UNCHECKED_TOPICS: [&str; 2] = ["removed_segments", "whole_topic"];
 
 #[derive(Deserialize)]
@@ -84,7 +84,8 @@ impl Injector<'_> {
         let before = segments::list(self.directory_at(id, path)?, &option.topic, Measure::DiskUsage)?;
         match &remedy {
             Remedy::Reassign(assignment) => self.reassign(assignment)?,
-            // Cancelling a move deletes no records, so the advised command can run as it is.
+            // Run the suggested command directly. Cancelling a move deletes no records, so the data loss checker need
+            // not know about it.
             Remedy::CancelMove(partition) => {
                 self.cluster.find(id)?.plimsoll(&["partition", "cancel"], &["--", partition])?;
             }

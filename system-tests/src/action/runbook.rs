@@ -36,7 +36,8 @@ struct Replica {
 type Selector = fn(Report) -> BTreeSet<String>;
 
 impl Injector<'_> {
-    /// Drops every damaged range that the node cannot repair.
+    /// Runs `log-dirs --drop-damaged` to discard the corrupt records of every partition that the node reports as
+    /// unrepairable.
     pub(super) fn drop_damaged(&mut self, id: i32) -> anyhow::Result<()> {
         self.follow_runbook(id, "--drop-damaged", |report| {
             let unrepairable = report.damaged.into_iter().filter(|replica| replica.state == "unrepairable");

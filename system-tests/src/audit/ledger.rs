@@ -82,7 +82,7 @@ pub(super) struct Ledger {
     /// once it has processed all input.
     pub(super) input_ends: Offsets,
     pub(super) counts: Counts,
-    /// The first reason why the topics cannot be compared.
+    /// The first error that made it impossible to compare the input and output topics.
     pub(super) error: Option<String>,
 }
 

@@ -10,7 +10,8 @@ use anyhow::Context as _;
 use super::local::{LocalHost, Network};
 use super::{Backend, Host};
 
-/// An unprivileged port that is bound as a lock on a subnet. Nothing is served on it.
+/// The port that a cluster binds to reserve its loopback subnet, so that no other cluster uses the same one. Nothing
+/// is served on it.
 const CLAIM_PORT: u16 = 29_009;
 
 /// Runs nodes as local processes, each with its own loopback address. Needs no privileges, but cannot

@@ -1,7 +1,7 @@
 //! Abstracts the machines, local or remote, on which a cluster's nodes run.
 //!
-//! A [`Backend`] creates one [`Host`] per node. The runner uses it for disks, files, commands, the server
-//! process and network faults. Only clients connect to a host's address directly.
+//! A [`Backend`] creates one [`Host`] per node. The test runner goes through the [`Host`] to manage disks, files,
+//! commands, the server process and network faults. Only Kafka clients connect to a host's address directly.
 
 mod controlled_mount;
 mod filesystems;
@@ -58,13 +58,13 @@ pub trait Host: fmt::Debug + Send + Sync {
     /// Makes an empty disk.
     ///
     /// # Errors
-    /// When it cannot be made or mounted.
+    /// When the disk cannot be created or mounted.
     fn disk(&self, name: &str, medium: Medium) -> anyhow::Result<Arc<dyn Volume>>;
 
     /// Creates an empty disk that the `quotafs` command can control, if the host supports that.
     ///
     /// # Errors
-    /// When it cannot be made or mounted.
+    /// When the disk cannot be created or mounted.
     fn disk_with_control_socket(&self, name: &str, medium: Medium) -> anyhow::Result<Arc<dyn Volume>> {
         self.disk(name, medium)
     }
@@ -72,7 +72,7 @@ pub trait Host: fmt::Debug + Send + Sync {
     /// Writes a file on the host, and returns its path there.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// When the file cannot be written.
     fn write(&self, name: &str, text: &str) -> anyhow::Result<PathBuf>;
 
     /// Runs a command to completion. The program's path refers to the runner's machine.
@@ -85,7 +85,7 @@ pub trait Host: fmt::Debug + Send + Sync {
     /// machine.
     ///
     /// # Errors
-    /// When it cannot be run.
+    /// When the server cannot be started.
     fn start(&self, command: Command, log: &Path) -> anyhow::Result<Box<dyn Process>>;
 
     /// How many seconds the host's clock is ahead of the runner's.

@@ -15,7 +15,8 @@ use super::local::enter;
 
 /// A process in its own process group.
 ///
-/// The kernel also kills it when the thread that started it exits (`PR_SET_PDEATHSIG`).
+/// The process is killed on drop. The kernel also kills it when the thread that started it exits
+/// (`PR_SET_PDEATHSIG`).
 #[derive(Debug)]
 pub(super) struct LocalProcess {
     child: Mutex<Child>,

@@ -53,7 +53,7 @@ pub(super) fn produce(
         .set("acks", "all")
         .set("linger.ms", "5")
         .set("batch.size", "1000000")
-        // The Java producer's default `buffer.memory`.
+        // Match the Java producer's default `buffer.memory` of 32 MiB.
         .set("queue.buffering.max.kbytes", "32768")
         .set("delivery.report.only.error", "true")
         .create_with_context(Failure::default())

@@ -1,4 +1,5 @@
-//! A server that only acknowledges requests, to measure the round-trip time that every latency includes.
+//! A stub server that only acknowledges requests. It measures the client and network round-trip time, as a baseline
+//! for the brokers' latencies.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};

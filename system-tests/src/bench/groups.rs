@@ -161,7 +161,8 @@ impl GroupClient {
             let response = self.connection.receive::<ConsumerGroupHeartbeatRequest>(HEARTBEAT_VERSION)?;
             let error = response.error_code.err();
             if member.epoch == 0 && error.is_some_and(|error| error.is_retriable()) {
-                // A new cluster's coordinator may still be loading. The next heartbeat retries.
+                // Ignore the error and retry with the next heartbeat, because a new cluster's group coordinator may
+                // still be loading.
                 continue;
             }
             ensure!(error.is_none(), "a member was refused: {error:?} {:?}", response.error_message);

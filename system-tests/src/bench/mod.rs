@@ -1,7 +1,8 @@
-//! Compares brokers under the same load. Their rounds are interleaved, so that noise affects all alike.
+//! Benchmarks broker implementations under the same load. They take turns round by round, so that background noise
+//! affects them equally.
 //!
-//! There are two clients: librdkafka, which is realistic but often the bottleneck, and a raw client that uses
-//! almost no CPU.
+//! The benchmarks use two clients. librdkafka is realistic, but is often the bottleneck. The "raw" client sends
+//! pre-encoded requests and uses almost no CPU.
 
 mod chart;
 mod client;

@@ -17,7 +17,8 @@ const TOPIC: &str = "stored";
 /// The topic that the benchmark writes to once the disk is full, so that the write fails and the broker marks the log
 /// directory as saturated.
 const TRIGGER: &str = "trigger";
-/// The names of the healthy rate, the saturated rate and their ratio, for librdkafka and for the raw client.
+/// The result names, first for librdkafka and then for the raw protocol client. Each has the consume rate from a
+/// healthy log directory, the rate from a saturated (full) one, and their ratio.
 const FIGURES: [[&str; 3]; 2] = [
     ["consumed when healthy, MiB/s", "consumed when saturated, MiB/s", "saturated / healthy"],
     ["raw: consumed when healthy, MiB/s", "raw: consumed when saturated, MiB/s", "raw: saturated / healthy"],

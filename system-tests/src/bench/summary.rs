@@ -51,7 +51,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// The medians of the first target and of `other`.
+    /// Returns the median of the metric `name` for the broker implementations `self.first` and `other`.
     pub(super) fn pair(&self, name: &str, nodes: Option<u8>, other: &str) -> Option<(f64, f64)> {
         let median = |target| {
             let mut figures = self.figures.iter();
@@ -79,7 +79,8 @@ pub(super) fn rounded(value: f64) -> String {
     format!("{value:.decimals$}")
 }
 
-/// Formats one row per figure and compared target, with three columns per cluster size.
+/// Formats the results as a Markdown table, with one row for each metric and pair of compared brokers, and three
+/// columns per cluster size.
 pub(crate) fn markdown(figures: &[Stored]) -> String {
     let comparison = Comparison::new(figures);
     let second = comparison.others.first().copied().unwrap_or_default();

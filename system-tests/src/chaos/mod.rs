@@ -1,7 +1,7 @@
 //! An interactive console for injecting faults into a running cluster. The session is saved as a scenario file.
 //!
-//! The steps run on the calling thread, which owns the nodes' processes. The terminal has a thread of its own,
-//! so it responds while a step waits.
+//! Fault injection steps run on the calling thread, which owns the nodes' processes. The terminal UI runs on a
+//! separate thread, so that it stays responsive while a step blocks.
 
 mod console;
 mod recording;

@@ -10,7 +10,8 @@ use crate::workload::{Fate, History, Key, RecordId, Sent};
 struct Latest {
     /// The offset and ID of the key's last record in the final read.
     present: Option<(i64, RecordId)>,
-    /// The sequence of the key's last tombstone that may have been written and since expired.
+    /// The sequence number of the key's latest tombstone that may have been written and then removed after
+    /// `delete.retention.ms`.
     expired: Option<u64>,
 }
 
@@ -57,7 +58,7 @@ impl Compaction {
         latest.present.is_some_and(is_later) || latest.expired.is_some_and(|expired| expired >= sequence)
     }
 
-    /// The keys that have a value at the end, although their deletion was acknowledged.
+    /// Finds keys that still have a value in the final read, although a tombstone for them was acknowledged.
     pub(super) fn returned_keys(&self, history: &History, rules: &Rules) -> Vec<Finding> {
         let tombstones = history.sent.iter().filter(|sent| {
             rules.keys.is_tombstone(sent.stamp.id) && history.fate(&sent.stamp) == Fate::Committed

@@ -46,7 +46,8 @@ pub(crate) struct Removals {
     clock_skew: Duration,
     /// Whether the topic has ever been compacted.
     pub(crate) is_compacted: bool,
-    /// Records sent up to this time may be lost, and their offsets reused.
+    /// The time up to which the scenario allows data loss. Records sent before then may be missing, and their offsets
+    /// may have been reused.
     pub(crate) lost_until: Option<Duration>,
 }
 

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use crate::operator::{Change, Effect, Entry};
 
-/// A topic's property and its default.
+/// A topic config, and the sources of its default value.
 pub(super) struct Property {
     key: &'static str,
     /// The broker properties that supply the default, in order of precedence, with unit conversion factors.

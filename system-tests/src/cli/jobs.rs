@@ -8,7 +8,7 @@ use crate::cluster::MIB;
 
 /// Concurrent scenarios per CPU. Scenarios spend most of their time waiting.
 const JOBS_PER_CPU: usize = 2;
-/// The memory for the nodes, clients and disks of one scenario.
+/// The estimated memory needed by the nodes, clients and disks of one scenario.
 const JOB_BYTES: u64 = 512 * MIB;
 
 /// The number of scenarios that this machine, or this container, can run at the same time.

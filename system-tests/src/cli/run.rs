@@ -223,8 +223,8 @@ impl Chosen {
 fn write_report(suite: &Suite) -> anyhow::Result<()> {
     let directory = match suite.report_directory() {
         Some(directory) => {
-            // The report is written whenever a scenario ends, so write it here only if the run was interrupted
-            // before any did.
+            // The report is already written each time a scenario ends. Write it here only if the run was interrupted
+            // before the first scenario ended.
             if suite.record().scenarios.is_empty() {
                 suite.write_report(directory)?;
             }

@@ -20,9 +20,11 @@ use crate::soak::{Coverage, Draw, Feature, KnownFailure, Selection};
 use crate::view::View;
 use crate::{report, soak, wait};
 
-/// Give up after the filters have rejected this many consecutive seeds.
+/// The number of consecutive random seeds that filters such as `--with` and `--without` may reject before the soak
+/// gives up.
 const SKIPPED_SEEDS_MAX: u64 = 20_000;
-/// The number of attempts to reproduce a known failure. A seed determines the steps but not the brokers' timing.
+/// The number of attempts to reproduce a known failure. Several are needed because a seed determines the steps but
+/// not the brokers' timing.
 const RECHECK_ATTEMPTS: u32 = 4;
 const EVENTS_MAX: u64 = 10_000;
 
@@ -83,7 +85,8 @@ pub(super) struct Arguments {
 }
 
 impl Arguments {
-    /// Runs seeds until the time is up or one fails. Returns whether all passed.
+    /// Runs randomly generated scenarios, one per seed, until the time is up or one fails. Returns whether all
+    /// passed.
     pub(super) fn run(self) -> anyhow::Result<bool> {
         let plan = self.steps.as_deref().map(files::read).transpose()?;
         let selection = self.selection()?;
@@ -139,8 +142,8 @@ impl Arguments {
             let plan = soak::schedule(&format!("seed-{seed}"), &draw);
             let passed = files::run(suite, &plan)?;
             let steps = suite.record().scenarios.last().map_or(&[][..], |scenario| &scenario.steps);
-            // Coverage counts the steps that succeeded and the step that failed the run, but not tolerated
-            // failures.
+            // Count a step toward feature coverage if it succeeded or if it made the run fail. Skip steps that failed
+            // but were allowed to.
             let performed = steps.iter().filter(|step| step.held).chain(steps.last().filter(|_| !passed));
             coverage.add(&draw.features_in(&Vec::from_iter(performed.map(|step| step.name.as_str()))));
 
@@ -205,8 +208,8 @@ fn next_draw(selection: &Selection, first: u64, events: usize) -> anyhow::Result
     })
 }
 
-/// Reruns the known failures, and returns whether all still fail. An entry without a seed is tried on the first
-/// seeds that generate its features.
+/// Reruns the known failures, and returns whether all of them still fail. If an entry lists features instead of a
+/// seed, it is run with the lowest seeds whose scenarios have those features.
 fn recheck(suite: &mut Suite, known: &[KnownFailure]) -> anyhow::Result<bool> {
     let mut stale = Vec::new();
     'entries: for entry in known {

@@ -41,7 +41,8 @@ pub(super) fn footer(run: &RunRecord) -> String {
     text
 }
 
-/// The reasons for failures and skips, and the steps that failed in scenarios that passed.
+/// Returns the notes printed below the result table: why each scenario failed or was skipped, and any tolerated step
+/// failures in scenarios that passed.
 pub(super) fn notes(run: &RunRecord) -> Vec<String> {
     let notes = run.scenarios.iter().flat_map(|scenario| {
         let reasons = match &scenario.verdict {

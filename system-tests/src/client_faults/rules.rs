@@ -10,7 +10,7 @@ use super::refusal;
 use super::request::{Request, topic_ids};
 use crate::operator::CLIENT_ID;
 
-/// The most topics that are remembered for one fetch session.
+/// The maximum number of topics tracked for one fetch session.
 const SESSION_TOPICS_MAX: usize = 10_000;
 
 /// The client faults of a cluster, in the order in which they were added.
@@ -114,8 +114,8 @@ impl Rules {
         }
     }
 
-    /// Decides which faults apply to a request. Delays are summed; of the other faults that trigger, only the
-    /// first added applies.
+    /// Decides which faults apply to a request. All matching delays are added together. If several faults of other
+    /// kinds trigger, only the one that was added first applies.
     pub(super) fn decide(&mut self, connection: &mut Connection, request: &Request<'_>) -> Decision {
         let mut decision = Decision::default();
         // Never inject faults into the test runner's own requests, which monitor the cluster and produce the test

@@ -67,7 +67,7 @@ impl Node {
         let originals: Vec<_> = self.disks().collect();
         let disks = self.copy_disks_to(host, &originals)?;
 
-        // The copy has no proxy, so it listens on the advertised ports.
+        // Make the cloned node listen directly on its advertised ports, because there is no proxy in front of it.
         let advertised = self.setting("advertised.listeners").unwrap_or_default();
         let listeners = self.setting("listeners").unwrap_or_default();
         let name = |listener: &str| listener.split(':').next().map(str::to_owned);

@@ -134,7 +134,7 @@ impl Disk {
     /// The current usage.
     ///
     /// # Errors
-    /// When the filesystem does not report it.
+    /// When the filesystem cannot be queried.
     pub fn usage(&self) -> anyhow::Result<Usage> {
         self.volume.usage().with_context(|| format!("asking how full {} is", self.name))
     }
@@ -241,7 +241,8 @@ impl Disk {
         let _suspension = self.suspend_blocking_faults()?;
         self.volume.lose_power().with_context(|| format!("cutting the power of {}", self.name))?;
         self.events.instant("power loss");
-        // The filler file is never synced, so the disk is no longer full after a power loss.
+        // Record that the disk is no longer full: the file that `fill` wrote was never synced, so the power loss
+        // discarded it.
         self.events.set(FILLED, false);
         Ok(())
     }
@@ -278,7 +279,7 @@ impl Disk {
     /// Removes files and directories. `names` is a shell pattern relative to the disk's root.
     ///
     /// # Errors
-    /// When one cannot be removed.
+    /// When a matching file or directory cannot be removed.
     pub fn remove(&self, names: &str) -> anyhow::Result<()> {
         if names != FILLER_FILE {
             self.events.instant("files deleted");
@@ -304,7 +305,7 @@ impl Disk {
     /// Runs a shell script in the disk's root directory.
     ///
     /// # Errors
-    /// When it fails.
+    /// When the script cannot be run, or exits with a non-zero status.
     pub fn shell(&self, script: &str) -> anyhow::Result<()> {
         self.output(script).map(drop)
     }

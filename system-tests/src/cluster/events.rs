@@ -26,7 +26,8 @@ pub(super) fn attach<'a>(nodes: impl Iterator<Item = &'a Node>, recorder: &Arc<R
     }
 }
 
-/// The events of one node or disk. They are discarded until a recorder is attached.
+/// Records the outages and faults of one node or disk for the test report. Events are discarded until a recorder is
+/// attached.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EventSource(Arc<Mutex<Option<Destination>>>);
 
@@ -66,8 +67,8 @@ impl EventSource {
         });
     }
 
-    /// Records a fault named `prefix` + suffix as active for each suffix, and ends all other faults with that
-    /// prefix.
+    /// Replaces the active faults whose names start with `prefix`. The new names are `prefix` followed by each of
+    /// `suffixes`.
     pub(crate) fn replace(&self, prefix: &str, suffixes: impl IntoIterator<Item = String>) {
         let names: Vec<_> = suffixes.into_iter().map(|suffix| format!("{prefix}{suffix}")).collect();
         self.update(|log, subject, now_s| {
@@ -174,7 +175,8 @@ impl Process for WatchedProcess {
 
 impl Drop for WatchedProcess {
     fn drop(&mut self) {
-        // Take the process away from the polling thread and drop it here, so that it is gone when this returns.
+        // Take the process out of the state shared with the polling thread and drop it here, so that it has exited by
+        // the time this `drop` returns.
         let state = self.shared.lock().take();
         drop(state);
     }

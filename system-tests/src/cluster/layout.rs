@@ -26,7 +26,8 @@ pub struct Layout {
     pub clocks: bool,
     /// Whether the disks can simulate a power loss.
     pub power_loss: bool,
-    /// The size of the ballast (a file that reserves space for a full disk), for brokers that support it.
+    /// The size of the ballast, a preallocated file that the broker deletes to regain working space when the disk
+    /// fills. Applies only to brokers that support it.
     pub ballast_bytes: u64,
     /// Properties for every node, on top of those that the runner sets.
     pub properties: BTreeMap<String, String>,

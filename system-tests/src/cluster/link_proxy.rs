@@ -27,7 +27,8 @@ const CHUNK_BYTES: usize = 64 << 10;
 #[derive(Debug)]
 pub(super) struct LinkProxies {
     isolated: watch::Sender<Vec<i32>>,
-    /// The isolated nodes, as seen by the proxy of each node's controller listener.
+    /// For each node, the IDs of the nodes that the proxy on its controller listener treats as isolated. This is
+    /// separate from `isolated` so that a controller port can be blocked on its own.
     controllers: Vec<(i32, watch::Sender<Vec<i32>>)>,
     _runtime: Runtime,
 }
@@ -90,8 +91,9 @@ impl Proxy {
     }
 
     async fn connect(self, inbound: TcpStream) -> io::Result<()> {
-        // Connect before the expensive lookup of the source node, because peers retry a stopped node many times a
-        // second. Connections to a stopped node therefore fail at once, even across a network partition.
+        // Connect to the destination before the expensive lookup of which node opened the connection. This skips the
+        // lookup for a stopped node, which its peers retry many times a second. As a side effect, connections to a
+        // stopped node fail immediately even across a network partition.
         let outbound = TcpStream::connect(self.back).await?;
         inbound.set_nodelay(true)?;
         outbound.set_nodelay(true)?;

@@ -114,7 +114,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Makes the disks, formats them and starts the nodes.
+    /// Creates and formats the disks, and starts the nodes.
     ///
     /// # Errors
     /// When a disk cannot be mounted, or a node does not start and respond.
@@ -235,10 +235,10 @@ impl Cluster {
         &mut self.nodes
     }
 
-    /// The node `id`.
+    /// Returns the node with the given ID.
     ///
     /// # Errors
-    /// When there is none.
+    /// When the cluster has no node with that ID.
     pub fn node(&mut self, id: i32) -> anyhow::Result<&mut Node> {
         self.nodes.iter_mut().find(|node| node.id == id).with_context(|| format!("there is no node {id}"))
     }
@@ -297,7 +297,7 @@ impl Cluster {
     /// Returns the log directory with index `directory` on broker `node`.
     ///
     /// # Errors
-    /// When there is none.
+    /// When the node or the directory does not exist.
     pub fn disk(&self, node: i32, directory: usize) -> anyhow::Result<&Disk> {
         let found = self.nodes.iter().find(|found| found.id == node);
         let disk = found.and_then(|node| node.directories.get(directory));

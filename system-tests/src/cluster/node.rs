@@ -297,7 +297,7 @@ impl Node {
     /// Deletes the node's configuration file.
     ///
     /// # Errors
-    /// When that is not possible.
+    /// When the file cannot be deleted.
     pub fn delete_configuration(&self) -> anyhow::Result<()> {
         let mut remove = Command::new("rm");
         remove.arg(&self.properties);

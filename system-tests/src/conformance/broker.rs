@@ -22,7 +22,7 @@ pub(super) struct Process {
 }
 
 impl Process {
-    /// Starts the nodes of `layout` with the properties in `files`, of which later ones take precedence.
+    /// Starts the nodes of `layout` with the properties in `files`. Later files override earlier ones.
     pub(super) fn start(spec: &ClusterSpec, layout: Layout, files: &[PathBuf]) -> anyhow::Result<Self> {
         let mut layout = Layout { plain: true, quick: false, ..layout };
         for file in files {

@@ -1,4 +1,5 @@
-//! Finds and reports differences that are not listed as intended or known.
+//! Finds and reports differences between Kafka's and Plimsoll's responses, other than those allowlisted as intended
+//! or as known bugs.
 
 use std::fmt::Write as _;
 

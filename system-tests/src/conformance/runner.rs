@@ -14,7 +14,7 @@ use super::script::{Listener, Scope, Sequence};
 use super::session::{self, Client};
 use crate::target::ClusterSpec;
 
-/// Apache Kafka or Plimsoll.
+/// One of the two broker implementations being compared: Apache Kafka or Plimsoll.
 pub(super) struct Implementation<'a> {
     /// A standalone broker shared by all test threads. `None` if no selected test needs it.
     pub(super) node: Option<Broker>,
@@ -31,7 +31,8 @@ pub(super) enum Source<'a> {
     Recorded(&'a Recordings),
 }
 
-/// Runs sequences for one thread. Its connection and cluster are reused, and replaced after an error.
+/// Runs test sequences on one thread. It reuses its connection and cluster from one sequence to the next, and
+/// replaces them after an error.
 pub(super) struct Runner<'a> {
     source: Source<'a>,
     client: Option<Client>,

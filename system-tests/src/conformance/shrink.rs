@@ -1,6 +1,7 @@
 //! Minimizes a failing test sequence to the steps needed to reproduce the failure.
 
-/// Removes ever smaller chunks of `items`, as long as the rest still `fails`. The last item is kept.
+/// Minimizes `items` by removing progressively smaller chunks, keeping each removal for which `fails` still returns
+/// true. The last item is never removed.
 pub(super) fn shrink<T: Clone>(
     mut items: Vec<T>,
     mut fails: impl FnMut(&[T]) -> anyhow::Result<bool>,

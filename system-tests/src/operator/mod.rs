@@ -57,7 +57,7 @@ pub enum OperatorError {
 }
 
 impl OperatorError {
-    /// Kafka's error code, where the cluster answered with one.
+    /// Returns the Kafka error code, if the operation failed because a broker returned one.
     #[must_use]
     pub const fn code(&self) -> Option<ResponseError> {
         match self {

@@ -53,7 +53,7 @@ pub(crate) struct ClusterShape {
     pub(crate) directory_bytes: u64,
     pub(crate) metadata_bytes: u64,
     pub(crate) separate_controller: bool,
-    /// Whether a node's log directories are on one filesystem of `directory_bytes`.
+    /// Whether all of a node's log directories share one filesystem of size `directory_bytes`.
     pub(crate) shared_filesystem: bool,
     pub(crate) remote_storage: bool,
     pub(crate) secure: bool,

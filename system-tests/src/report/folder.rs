@@ -39,7 +39,7 @@ pub(crate) fn write_with_events(directory: &Path, run: &RunRecord, events: &RunE
 /// Reads the `run.json` written by [`write()`].
 ///
 /// # Errors
-/// When there is none, or it is of another version.
+/// When the file cannot be read, or is not a run record in a format that this release understands.
 pub fn read(directory: &Path) -> anyhow::Result<RunRecord> {
     let path = directory.join(RECORD);
     let text = fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))?;

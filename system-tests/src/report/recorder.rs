@@ -59,8 +59,8 @@ struct Running {
 }
 
 impl Running {
-    /// Returns the total number of acknowledged records. Also drops the counters of finished producers, which
-    /// stops the sampling of their throughput.
+    /// Returns the total number of acknowledged records. Also drops the counters of finished producers, so that their
+    /// throughput is no longer sampled.
     fn count(&mut self) -> u64 {
         for counter in self.counters.extract_if(.., |counter| Arc::strong_count(counter) == 1) {
             self.finished += counter.load(Ordering::Relaxed);

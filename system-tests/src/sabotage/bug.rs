@@ -1,4 +1,4 @@
-//! The deliberate bugs.
+//! The broker bugs that the test runner can simulate to verify its own checks.
 
 use std::io;
 use std::sync::Arc;

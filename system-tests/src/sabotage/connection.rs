@@ -29,7 +29,7 @@ pub(super) enum Expected {
 
 type Alteration = Box<dyn FnOnce(&[u8]) -> Option<Vec<u8>> + Send>;
 
-/// Partitions whose directory has been full.
+/// The partitions whose log directory has been full at some point, as `(topic, partition index)` pairs.
 pub(super) type FullPartitions = Arc<Mutex<HashSet<(String, i32)>>>;
 
 /// Proxies connections to `broker` until the process exits.

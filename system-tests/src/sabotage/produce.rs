@@ -49,7 +49,7 @@ impl ProduceFilter {
         if !matches!(self.bug, Bug::Loses | Bug::Reorders | Bug::Repeats | Bug::LosesHead | Bug::LosesTail) {
             return vec![(frame, Expected::Produced(version))];
         }
-        // Leave it to the broker to refuse a malformed request.
+        // Forward a malformed request unchanged, so that the broker rejects it.
         let Some((header, request)) = decode::<ProduceRequest>(&frame, version) else {
             return vec![(frame, Expected::Unchanged)];
         };

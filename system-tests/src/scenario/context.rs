@@ -94,7 +94,7 @@ impl TestContext {
     /// Waits for a condition, and records the wait as a step.
     ///
     /// # Errors
-    /// When it does not come true in time.
+    /// When the condition does not become true before the timeout.
     pub fn until<T>(
         &self,
         condition: &str,
@@ -165,7 +165,7 @@ impl TestContext {
     /// Waits until every log directory uses less than `bytes`, counting the space reserved by its ballast file.
     ///
     /// # Errors
-    /// When one still holds more.
+    /// When a log directory still uses too much space at the timeout.
     pub fn space_is_back(&self, cluster: &Cluster, bytes: u64) -> anyhow::Result<()> {
         self.until("the space is back", || {
             if let Some(death) = cluster.death() {

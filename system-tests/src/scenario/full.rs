@@ -62,7 +62,7 @@ impl TestContext {
         Ok(producers)
     }
 
-    /// Kills a node, discards what it has not synced, and starts it again.
+    /// Simulates a power loss: kills a node, discards its unsynced writes, and restarts it.
     pub(crate) fn power_cycle(&self, cluster: &mut Cluster, node: i32) -> anyhow::Result<()> {
         self.step(&format!("node {node} loses its power and starts again"), || {
             cluster.node(node)?.kill();

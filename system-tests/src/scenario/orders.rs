@@ -6,7 +6,7 @@ use crate::cluster::Cluster;
 use crate::operator::NewTopic;
 use crate::workload::{Group, Load, Producers};
 
-/// The topic.
+/// The name of the topic that the [`Orders`] workload uses.
 pub const ORDERS: &str = "orders";
 
 /// The running producers and consumer group.
@@ -16,7 +16,7 @@ pub struct Orders {
 }
 
 impl Orders {
-    /// The default load.
+    /// The default producer workload: 300 records per second to a topic with three partitions.
     #[must_use]
     pub fn load() -> Load {
         Load { records_per_second: Some(300), ..Load::new(ORDERS, 3) }
@@ -30,7 +30,7 @@ impl Orders {
     /// Creates the topic and waits until records are written.
     ///
     /// # Errors
-    /// When the cluster does not accept them.
+    /// When the topic cannot be created, or the cluster does not accept records.
     pub fn start(
         context: &TestContext,
         cluster: &Cluster,

@@ -35,15 +35,15 @@ impl TestContext {
         self.recovers(cluster)
     }
 
-    /// Checks a cluster whose faults have ended and whose nodes all run: every replica rejoins its ISR, every
-    /// partition takes a write, every last stable offset reaches its high watermark, and all replicas of a
-    /// partition hold the same committed records.
+    /// Checks that a cluster has recovered. All faults must have been removed and all nodes must be running. Verifies
+    /// that every replica rejoins its ISR, every partition accepts a write, every last stable offset reaches its high
+    /// watermark, and all replicas of a partition hold the same committed records.
     ///
     /// Call this after [`Self::verify`], because it writes an extra record to every partition of every non-internal
     /// topic.
     ///
     /// # Errors
-    /// When any of that does not come true in time.
+    /// When one of the checks does not pass before the timeout.
     pub fn recovers(&self, cluster: &Cluster) -> anyhow::Result<()> {
         let views = self.until("every replica has rejoined", || rejoined(cluster))?;
         let operator = cluster.operator();

@@ -73,18 +73,18 @@ impl Suite {
     /// Runs a scenario. Returns whether it passed or was skipped.
     ///
     /// # Errors
-    /// When its directory cannot be made.
+    /// When the scenario's working directory cannot be created.
     pub fn run(&mut self, scenario: &Scenario) -> anyhow::Result<bool> {
         self.run_as(scenario.name, scenario.shows, |context| scenario.run(context))
     }
 
-    /// Runs a function as a scenario of this name.
+    /// Runs the function `play` as a scenario called `name`, with `shows` as its description.
     ///
     /// If the scenario or its teardown blocks past its deadline, the report is written and the process exits
     /// with code 1.
     ///
     /// # Errors
-    /// When its directory cannot be made.
+    /// When the scenario's working directory cannot be created.
     pub fn run_as(
         &mut self,
         name: &str,

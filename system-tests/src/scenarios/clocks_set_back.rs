@@ -47,7 +47,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.finish(&cluster)
 }
 
-/// Restarts the nodes with clocks further ahead than timestamp validation allows, then corrects them.
+/// Restarts the nodes with their clocks set further ahead than timestamp validation allows, then corrects the clocks.
 fn correct_after_start(context: &TestContext, cluster: &mut Cluster) -> anyhow::Result<()> {
     set(context, cluster, &[1, 2, 3], 3 * HOUR_S)?;
     context.kill_all(cluster)?;

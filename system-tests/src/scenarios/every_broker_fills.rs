@@ -1,4 +1,4 @@
-//! Every disk of every node fills up, those of the controllers too.
+//! Every disk of every node fills up, including the controllers' metadata disks.
 
 use crate::cluster::{Layout, MIB};
 use crate::operator::NewTopic;

@@ -1,4 +1,5 @@
-//! A pipeline that copies records exactly once while coordinators fill up, are killed and move.
+//! Tests that a consume-transform-produce pipeline copies each record exactly once while the coordinators run out of
+//! disk space, are killed and fail over.
 
 use std::time::Duration;
 

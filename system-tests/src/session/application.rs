@@ -30,7 +30,7 @@ const CHILDREN_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct Launcher {
     pub(super) bootstrap: String,
     pub(super) working_directory: PathBuf,
-    /// Holds a directory with an `output.log` for each program.
+    /// The directory for program output. Each program gets a subdirectory that contains its `output.log`.
     pub(super) outputs: PathBuf,
 }
 
@@ -94,7 +94,8 @@ impl Launcher {
 /// A process and its children, which are killed when this is dropped.
 pub(super) struct Program {
     child: Child,
-    /// The process group. It is cleared once it is empty, because its id may then be reused.
+    /// The ID of the program's process group. Set to `None` once all its processes have exited, because the kernel
+    /// may then reuse the ID.
     group: Option<Pid>,
     log: PathBuf,
     /// The length of the log before this process started.

@@ -54,7 +54,8 @@ impl Session<'_> {
         let plan = self.plan;
         self.finish_inputs()?;
 
-        // Wait first for applications that exit by themselves: such a batch job may be producing the input.
+        // First wait for the applications that exit by themselves, because one of them may be a batch job that
+        // produces the input for the others.
         let (early, late): (Vec<_>, Vec<_>) = plan
             .applications
             .iter()

@@ -48,7 +48,8 @@ pub fn run(context: &TestContext, script: &Script) -> anyhow::Result<()> {
     session::run(context, &script.plan())
 }
 
-/// Removes ever smaller chunks of a failing sequence while it still fails, until no single step can be removed.
+/// Minimizes a failing sequence of steps. Removes progressively smaller chunks, keeping each removal after which the
+/// sequence still fails, until no single step can be removed.
 ///
 /// # Errors
 /// When `fails`, which runs a sequence and returns whether it failed, returns an error.

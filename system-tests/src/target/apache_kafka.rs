@@ -1,4 +1,4 @@
-//! Apache Kafka, fetched by name from Maven Central.
+//! Runs Apache Kafka as the broker under test, using jars downloaded from Maven Central.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,8 @@ pub struct ApacheKafka {
 }
 
 impl ApacheKafka {
-    /// Uses the jars in `$APACHE_KAFKA_LIBS`, or those fetched before, or fetches them with Maven.
+    /// Locates Kafka's jars. Uses `$APACHE_KAFKA_LIBS` if it is set, and otherwise the cached jars, downloading them
+    /// with Maven if necessary.
     ///
     /// # Errors
     /// When Java is missing or the jars cannot be fetched.

@@ -22,7 +22,7 @@ pub use crate::deprecated::target::*;
 /// The broker implementation and the hosts of a cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterSpec {
-    /// The brokers.
+    /// The implementation that the broker nodes run.
     pub brokers: Arc<dyn Target>,
     /// The implementation to run on a dedicated controller node. If `None`, every node is a combined broker and
     /// controller.
@@ -70,7 +70,7 @@ impl ClusterSpec {
         if self.backend.has_links() { Arc::clone(&self.backend) } else { Arc::new(Namespaces) }
     }
 
-    /// The name in reports.
+    /// The name that identifies this combination of broker and controller implementations in reports.
     #[must_use]
     pub fn name(&self) -> String {
         let brokers = self.brokers.name();

@@ -39,7 +39,7 @@ impl Plimsoll {
     /// first), then an installed copy.
     ///
     /// # Errors
-    /// When there is none and cargo cannot build it.
+    /// When no binary is found and cargo cannot build one.
     pub fn prepare(progress: impl Fn(&str)) -> anyhow::Result<Self> {
         Self::prepare_build(Build::Complete, progress)
     }

@@ -60,7 +60,8 @@ impl View {
         }
     }
 
-    /// Takes the scenario's buffered output lines, which a run of many scenarios prints only on failure.
+    /// Removes and returns the scenario's buffered output lines. When several scenarios run, each one's output is
+    /// buffered and printed only if it fails.
     pub(crate) fn take_held_lines(&self) -> Vec<String> {
         if let Kind::Row(row) = &*self.0 { row.take_lines() } else { Vec::new() }
     }

@@ -33,7 +33,7 @@ pub enum GroupType {
     Classic,
     /// The coordinator assigns the partitions (KIP-848).
     Consumer,
-    /// Members acquire single records of any partition (KIP-932).
+    /// A share group, whose members acquire individual records instead of owning partitions (KIP-932).
     Share,
     /// The coordinator assigns the tasks of a topology (KIP-1071).
     Streams,

@@ -34,7 +34,7 @@ impl fmt::Display for Key {
     }
 }
 
-/// The pattern of a load's keys.
+/// How a producer workload chooses its record keys.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) enum Keys {
     /// The same keys are overwritten again and again.

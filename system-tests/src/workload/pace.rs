@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-/// The maximum delay that a producer catches up on, so that a long stall does not cause a large burst.
+/// The maximum amount of lost time that a producer makes up for by sending faster. The limit keeps a long stall from
+/// causing a large burst.
 const CATCH_UP: Duration = Duration::from_millis(250);
 
 /// A fixed-rate send schedule. Each record is due one interval after the previous record was due, regardless of when

@@ -92,7 +92,7 @@ impl Worker {
         }
     }
 
-    /// Copies until something goes wrong.
+    /// Creates new clients and copies records until an error occurs or the worker is stopped.
     fn run_until_error(&self) -> anyhow::Result<()> {
         let consumer: BaseConsumer<Assignments> = reader::client(&self.bootstrap)
             .set("group.id", format!("copiers-of-{}", self.from))

@@ -89,8 +89,8 @@ impl Fixture {
         Ok(())
     }
 
-    /// Writes segments of aborted and committed transactions, and copies the files when each segment is half
-    /// full.
+    /// Writes segments of aborted and committed transactions. Snapshots the node's files when each segment is half
+    /// written, so that tests can later replace a file with an outdated version.
     fn write_segments(&mut self, segments: Range<u8>) -> anyhow::Result<BaseProducer<Deliveries>> {
         let unrecovered = self.lead_from_node_1()?;
         anyhow::ensure!(unrecovered.is_empty(), "node 1 does not lead {unrecovered:?}");
@@ -181,7 +181,7 @@ impl Fixture {
         Ok(true)
     }
 
-    /// The partitions that node 1 does not lead with a full ISR.
+    /// Returns the partitions whose leader is not node 1, or whose ISR is incomplete.
     pub(crate) fn not_led_by_node_1(&self) -> anyhow::Result<BTreeSet<Partition>> {
         let mut left: BTreeSet<_> = self.expected.keys().cloned().collect();
         for topic in [CELLS, COMPACTED, LATE] {

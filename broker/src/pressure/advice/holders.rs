@@ -15,7 +15,7 @@ const NOTABLE_PART: u64 = 8;
 /// much space other programs' files use.
 const OWN_FILES_BYTES: u64 = 32 << 20;
 
-/// The state of one broker that explains what occupies its disks.
+/// Facts about one broker, used to explain what occupies its disks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Holders {
     /// All of the broker's logs, in all log directories.
@@ -61,7 +61,7 @@ pub(crate) struct Reassignment {
 pub(crate) struct Filesystem {
     pub(crate) directory: PathBuf,
     pub(crate) total_bytes: u64,
-    /// The space that all files take, without the ballast.
+    /// The space used by all files on the filesystem, excluding the ballast file (reserved disk space).
     pub(crate) files_bytes: u64,
 }
 

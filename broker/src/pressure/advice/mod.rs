@@ -34,13 +34,13 @@ pub(crate) struct Snapshot {
     /// The replicas of the topics under consideration, on all brokers that responded.
     pub(crate) replicas: Vec<ReplicaUsage>,
     pub(crate) assignments: HashMap<TopicPartition, Vec<BrokerId>>,
-    /// The directories that replicas could move to from the broker that the advice is for.
+    /// The log directories that could receive replicas from the broker that is short of space.
     pub(crate) targets: Targets,
     pub(crate) groups: GroupOffsets,
     pub(crate) holders: Holders,
 }
 
-/// The data that a way of freeing space would lose, ordered from least to most harmful.
+/// The kind of data that is lost by an action that frees space. The variants are ordered from least to most harmful.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Risk {
@@ -127,7 +127,7 @@ pub(crate) enum Note {
     },
     /// The replica leaves the directory when its reassignment completes.
     Leaving(TopicPartition),
-    /// The size of an internal topic that takes much of the directory.
+    /// An internal topic uses a large part of the directory. Holds the topic's name and its size in bytes.
     Internal(String, u64),
     /// The number of bytes on the filesystem that are used by files other than the broker's logs.
     OtherFiles(u64),
@@ -135,7 +135,7 @@ pub(crate) enum Note {
     RemoteStorageFails(String),
 }
 
-/// The advice for one directory.
+/// The suggested ways to free space in one log directory, with explanatory notes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Advice {
     pub(crate) remedies: Vec<Remedy>,

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// The minimum size of deleted records for which a saturated directory rewrites a segment to free their space.
+/// A saturated (full) directory rewrites a segment without its deleted records only if that frees at least this many
+/// bytes.
 const TRIM_BYTES_MIN: u64 = 1 << 20;
 /// A segment is rewritten only if that copies at most this many bytes for each byte freed.
 const TRIM_COPY_RATIO_MAX: u64 = 16;
@@ -90,7 +91,7 @@ pub(crate) struct CompactionGain {
     pub(crate) is_lower_bound: bool,
 }
 
-/// An amount of space.
+/// The bytes and inodes that an action would free.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Freed {
     pub(crate) bytes: u64,

@@ -1,4 +1,4 @@
-//! Gathers the replicas and targets for a move, and publishes the chosen one.
+//! Chooses a replica to move and a target directory, and publishes the planned move in the cluster metadata.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant, SystemTime};
@@ -17,7 +17,7 @@ use crate::pressure::publish::ChangeError;
 use crate::pressure::report::DirectoryPressure;
 use crate::pressure::trend::TopicGrowth;
 
-/// The pause after a search that found no move.
+/// The delay before searching again after no suitable replica move was found.
 const SEARCH_PAUSE: Duration = Duration::from_secs(5);
 
 impl Mover<'_> {

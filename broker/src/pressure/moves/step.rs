@@ -30,7 +30,7 @@ pub(super) enum Step {
     Wait,
     Begin,
     Complete,
-    /// Cancels the move for this reason.
+    /// Cancels the move. Holds the reason for cancelling.
     Cancel(&'static str),
 }
 

@@ -20,7 +20,7 @@ use super::session::{Key, Wanted};
 use crate::replica::remote::Source;
 use crate::replica::{Awaited, Partition, ReplicaError, ReplicaManager, Watcher};
 
-/// The kind of reader, which sets the highest readable offset.
+/// The kind of client that is fetching. It determines the highest offset that the fetch may read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reader {
     /// A follower, which reads up to the log end offset.

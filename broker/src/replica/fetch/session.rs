@@ -11,14 +11,15 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// `min.incremental.fetch.session.eviction.ms`: a session used within this time is not evicted.
+/// The minimum idle time before a session can be evicted, like Kafka's `min.incremental.fetch.session.eviction.ms`.
 const IDLE_MIN: Duration = Duration::from_secs(120);
 /// The session epoch of a request that is sessionless or closes its session.
 pub(super) const FINAL_EPOCH: i32 = -1;
 /// The session epoch of a request that opens a session.
 pub(super) const INITIAL_EPOCH: i32 = 0;
 
-/// A partition as a fetch names it: by topic id from version 13 on, by name before.
+/// Identifies a partition in a Fetch request. The topic is given by id from version 13 on, and by name in earlier
+/// versions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Key {
     pub(crate) topic: StrBytes,

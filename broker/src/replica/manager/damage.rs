@@ -13,12 +13,12 @@ use crate::replica::partition::Partition;
 /// How long a replica waits for remote storage after a power loss, before it becomes leader or follower.
 const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The roles that a replica's log is fit for.
+/// Whether a replica may lead or follow, given the damage to its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fitness {
     /// The replica may lead or follow: its log is intact, or no better replica is available.
     Any,
-    /// It may follow, but another replica must lead.
+    /// The replica may follow, but another replica must lead.
     Follower,
     /// The replica may neither lead nor follow. Its last records are lost, so fetching from its log end offset
     /// would acknowledge records that it lacks.

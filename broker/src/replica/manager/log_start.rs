@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The `ListOffsets` timestamp that requests the log start offset.
 const EARLIEST: i64 = -2;
 
-/// Replicas with the same leader, each with the leader's epoch, by topic and partition index.
+/// The local replicas that share one leader, indexed by topic and partition. Each comes with its leader epoch.
 type Followed = BTreeMap<String, BTreeMap<i32, (Arc<Partition>, LeaderEpoch)>>;
 
 impl ReplicaManager {

@@ -20,7 +20,7 @@ use crate::replica::repair_source::{Copies, OtherReplica};
 pub(super) const REPAIRS_MAX: usize = 2;
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
 
-/// The reason why damage remains after a request to drop it.
+/// The reason why an operator's request to drop damaged records failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DropError {
     #[error(

@@ -49,11 +49,11 @@ pub(super) struct Broker {
     /// Whether the broker may use the reserved space to replicate from the leader.
     pub(super) uses_reserve: bool,
     pub(super) directory: Uuid,
-    /// The directory ids that it has registered.
+    /// The directory ids that the broker has registered with the controller.
     pub(super) registered: HashSet<DirectoryId>,
     pub(super) incarnation: u128,
     pub(super) epoch: BrokerEpoch,
-    /// The version of the metadata that it has applied.
+    /// The metadata version that the broker has applied, as an index into `World::versions`.
     pub(super) version: usize,
     pub(super) role: Role,
     pub(super) log: Log,

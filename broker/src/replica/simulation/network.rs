@@ -41,7 +41,7 @@ pub(super) enum Message {
         change: IsrChange,
         result: PartitionData,
     },
-    /// A log report or a directory assignment.
+    /// A broker's report to the controller of its log's state, or of its replica's log directory.
     Report(AssignReplicasToDirsRequest),
 }
 

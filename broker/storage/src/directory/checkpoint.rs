@@ -99,7 +99,7 @@ impl Checkpoint {
     /// it too high. A recovery point that is too low only slows recovery.
     const ALL: [Self; 4] = [Self::RecoveryPoint, Self::Replication, Self::LogStart, Self::Cleaner];
 
-    /// The offset that this checkpoint keeps.
+    /// Returns the field of `offsets` that this checkpoint file stores.
     const fn offset(self, offsets: &mut Offsets) -> &mut Offset {
         match self {
             Self::RecoveryPoint => &mut offsets.recovery_point,

@@ -56,8 +56,8 @@ impl LogDirectory {
         }
     }
 
-    /// Runs a file operation. All of them go through here, so that every I/O error updates the directory's
-    /// state. `work` must undo its partial changes when it fails.
+    /// Runs a file operation, and updates the directory's state if it fails. Every file operation must go through
+    /// this method. `work` must undo its partial changes when it fails.
     pub(crate) fn attempt<T>(
         &self,
         access: Access,

@@ -15,9 +15,9 @@ const FILE: &str = "meta.properties";
 /// The identity of a formatted log directory, in Kafka's format version 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetaProperties {
-    /// The cluster that its data belongs to.
+    /// The id of the cluster that the directory belongs to.
     pub cluster_id: String,
-    /// The node that it belongs to.
+    /// The id of the node that the directory belongs to.
     pub node_id: BrokerId,
     /// The directory's id; `None` if it was formatted before Kafka 3.7.
     pub directory_id: Option<DirectoryId>,

@@ -29,7 +29,7 @@ pub enum RestoreError {
     File(#[from] FileError),
 }
 
-/// The state needed to recognize or recreate a directory's own files.
+/// The state needed to detect that a log directory was replaced, and to recreate its `meta.properties`.
 #[derive(Debug, Default)]
 pub(super) struct MetadataFiles {
     /// A descriptor for the log directory itself, kept open so that its inode number cannot be reused.

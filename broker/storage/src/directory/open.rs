@@ -240,7 +240,7 @@ impl MetaProperties {
     }
 }
 
-/// Writes the ballast. Returns why the directory starts saturated, if it does.
+/// Creates the ballast file. If the directory must start as saturated (full) instead, returns the reason.
 fn hold_ballast(
     config: &StorageConfig,
     path: &Path,

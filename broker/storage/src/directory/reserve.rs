@@ -189,8 +189,8 @@ impl LogDirectory {
             step_bytes == 0 || step_bytes + levels.share_bytes <= free_bytes,
             "a step takes the space that is left to deletion"
         );
-        // A directory that ran out of inodes may still have many free bytes, so allow half of those beyond the
-        // reserve.
+        // Allow a larger step if there is plenty of room: half of the free bytes outside the reserve. Even a
+        // saturated directory can have many free bytes, if it ran out of inodes.
         let kept_bytes = if self.state() == State::Online { 0 } else { self.ballast.size_bytes() };
         let step_bytes = step_bytes.max(free_bytes.saturating_sub(kept_bytes) / 2);
         crate::simulation::current()

@@ -106,8 +106,9 @@ impl LogDirectory {
 
     /// Updates the total size of the ballast released by other directories that share this directory's free space.
     pub(super) fn count_shared_reserve(&self) {
-        // Two full directories with separate quotas also report equal free space: one released ballast each. So
-        // assume shared space only after seeing more free space than this directory's own ballast.
+        // Assume shared space only after seeing more free space than this directory's own ballast could have
+        // released. Equal free space is not proof, because two full directories under separate quotas each have
+        // exactly one ballast's worth free.
         let has_seen_more = self.sharing.others_bytes.load(Ordering::Relaxed) > 0
             || self
                 .refresh_space()

@@ -106,7 +106,8 @@ impl Space {
         self.kind != BTRFS_SUPER_MAGIC
     }
 
-    /// Whether subvolumes or datasets with different device numbers may draw on the same space.
+    /// Whether `self` and `other` may share free space despite different device numbers, as Btrfs subvolumes and ZFS
+    /// datasets can.
     pub(super) fn may_share_pool_with(&self, other: &Self) -> bool {
         self.kind == other.kind && [BTRFS_SUPER_MAGIC, ZFS_SUPER_MAGIC].contains(&self.kind)
     }

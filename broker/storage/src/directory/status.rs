@@ -25,9 +25,9 @@ pub struct DirectoryStatus {
     /// The size of the ballast file, which reserves space for administrative operations on a full disk. It is 0 while
     /// the directory is saturated.
     pub ballast_bytes: u64,
-    /// The number of times it became saturated since start-up.
+    /// The number of times the directory has become saturated (full) since start-up.
     pub saturated_count: u64,
-    /// The number of times it came back online from saturation.
+    /// The number of times the directory has come back online after being saturated (full).
     pub relieved_count: u64,
     /// The number of logs whose files were deleted or replaced externally.
     pub detached_logs: usize,
@@ -88,9 +88,9 @@ impl DirectoryStatus {
 pub struct DirectoryUnavailable {
     /// The path as it is configured.
     pub path: PathBuf,
-    /// Its state at the time of the operation.
+    /// The directory's state at the time of the operation.
     pub state: State,
-    /// The cause of that state.
+    /// The reason why the directory is in `state`.
     pub reason: Arc<str>,
 }
 

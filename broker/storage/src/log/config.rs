@@ -34,7 +34,7 @@ pub struct LogConfig {
     pub preallocate: bool,
     /// `max.message.bytes`: the largest batch.
     pub max_message_bytes: usize,
-    /// `max.decompressed.message.bytes`: the largest record of a compressed batch.
+    /// `max.decompressed.message.bytes`: the maximum decompressed size of a record in a compressed batch.
     pub max_decompressed_message_bytes: usize,
     /// `message.timestamp.type`.
     pub message_timestamp_type: TimestampType,

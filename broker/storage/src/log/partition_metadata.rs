@@ -32,8 +32,8 @@ pub(crate) fn save(dir: &Path, topic_id: TopicId) -> Result<(), FileError> {
     io::replace(&dir.join(names::PARTITION_METADATA), content(topic_id).as_bytes())
 }
 
-/// Writes the topic id of a new directory. It is durable only after [`sync`], because thousands of partitions
-/// may be created at once and fsync is slow.
+/// Writes the topic id of a new partition directory without syncing it; [`sync`] does that later. The fsync is
+/// deferred because thousands of partitions may be created at once.
 pub(super) fn begin(dir: &Path, topic_id: TopicId) -> Result<(), FileError> {
     io::write_new(&dir.join(names::PARTITION_METADATA), content(topic_id).as_bytes())
 }

@@ -1,7 +1,7 @@
 //! A real filesystem with an adjustable size.
 //!
-//! Few filesystems can shrink, so each is created in a large sparse image, and spacer files outside the
-//! node's directory occupy the excess space.
+//! Most filesystems cannot shrink, so each is created in a large sparse image. Padding files ("spacers") outside the
+//! node's directory then occupy all space beyond the requested size.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The agent on a remote host.
+//! The agent that runs on a remote host and manages its disks and server processes for the test runner.
 
 use std::collections::HashMap;
 use std::fs::{self, File};

@@ -127,7 +127,7 @@ impl Inbox {
         }
         let mut state = self.state();
         state.is_lost = true;
-        // Fail the requests that are waiting.
+        // Fail all pending requests by dropping their response channels.
         state.pending.clear();
         self.ended.notify_all();
     }

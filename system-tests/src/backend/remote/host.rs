@@ -18,7 +18,8 @@ use super::ssh::Destination;
 use super::{CommandLine, CommandOutput, Request};
 use crate::backend::{Host, Medium, Process, Usage, Volume};
 
-/// The number of clock samples. The one with the shortest round trip is used.
+/// How many times to query the remote clock when measuring its offset. The sample with the shortest round trip is
+/// used.
 const CLOCK_ROUNDS: usize = 5;
 
 #[derive(Debug)]

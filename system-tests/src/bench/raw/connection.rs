@@ -63,7 +63,8 @@ impl Write for Buffered {
 pub(super) struct Connection {
     stream: Box<dyn Stream>,
     pub(super) socket: TcpStream,
-    /// Holds the latest response. It is reused, so that it need not be zeroed again.
+    /// The buffer that holds the latest response. It is reused to avoid allocating and zeroing a new one for each
+    /// response.
     buffer: Bytes,
 }
 

@@ -14,7 +14,8 @@ use tokio::sync::{mpsc, watch};
 
 /// The maximum number of queued lookups. Further connections wait until the queue has capacity.
 const QUEUE_LENGTH: usize = 1024;
-/// The number of lookup attempts. A read of `/proc/net/tcp` can miss a socket while other sockets open and close.
+/// The number of attempts to find a socket. Retries are needed because a read of `/proc/net/tcp` can miss a socket
+/// while other sockets open and close.
 const ATTEMPTS: usize = 3;
 /// The length of an IPv4 address and port in `/proc/net/tcp`, such as `0100007F:2384`.
 const ADDRESS_LENGTH: usize = 13;

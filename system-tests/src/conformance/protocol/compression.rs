@@ -7,7 +7,7 @@ use super::reader::Reader;
 /// The codecs' names, in the order of their ids.
 pub(crate) const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
-/// The start of the 16-byte header that Java's snappy streams have.
+/// The magic bytes that start the 16-byte header of a snappy-java (Xerial) stream.
 const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
 
 pub(super) fn compress(codec: &str, plain: &[u8]) -> anyhow::Result<Vec<u8>> {

@@ -1,4 +1,4 @@
-//! Boundary values for any field of any request.
+//! Mutates generated requests by replacing a field with a boundary value.
 
 use rand::Rng;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};

@@ -1,5 +1,5 @@
-//! One step: `[controller] [from ADDRESS] [on NAME] Api [vN] Field=value... [until Path=value] [ignore
-//! Field...] [-> x=Path...]`.
+//! Parses and formats one step of a test case. A request step has the syntax
+//! `[controller] [from ADDRESS] [on NAME] Api [vN] Field=value... [until Path=value] [ignore Field...] [-> x=Path...]`.
 
 use std::fmt;
 use std::net::Ipv4Addr;

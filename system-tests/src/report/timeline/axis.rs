@@ -28,7 +28,8 @@ impl Axis {
         self.percent(self.tick_s)
     }
 
-    /// Turns changes into intervals: each value holds until the next change, and the last to the end.
+    /// Converts `(time, value)` changes into `(start, end, value)` intervals. Each value lasts until the next change,
+    /// and the last value lasts until the end of the scenario.
     pub(super) fn intervals<T>(self, changes: &[(f64, T)]) -> impl Iterator<Item = (f64, f64, &T)> {
         let ends = changes.iter().skip(1).map(|(at_s, _)| *at_s).chain([self.duration_s]);
         changes.iter().zip(ends).map(|((from_s, value), to_s)| (*from_s, to_s, value))

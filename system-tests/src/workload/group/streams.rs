@@ -115,7 +115,7 @@ impl StreamsMember {
         if tasks == self.tasks { Ok(()) } else { self.assign(tasks) }
     }
 
-    /// Reads these partitions from their committed offsets.
+    /// Assigns the partitions in `tasks` to the consumer, starting each at its committed offset.
     fn assign(&mut self, tasks: Vec<i32>) -> anyhow::Result<()> {
         self.positions.clear();
         self.member.assignments.advance();

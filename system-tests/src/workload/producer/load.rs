@@ -21,7 +21,7 @@ pub struct Load {
     pub client: Vec<(String, String)>,
 }
 
-/// Further choices for a [`Load`].
+/// Additional options for a producer workload ([`Load`]).
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LoadOptions {
     pub(crate) has_tombstones: bool,

@@ -94,7 +94,7 @@ pub struct Producers {
 /// The results of stopped producers.
 #[derive(Clone)]
 pub struct Written {
-    /// The load.
+    /// The settings of the workload that the producers ran.
     pub load: Load,
     /// Every record that was sent.
     pub sent: Vec<Sent>,

@@ -11,7 +11,7 @@ use crate::log::io::{self, DiskFile};
 /// The number of inodes to reserve. A segment roll needs four, and so does a compaction step.
 const COUNT: u64 = 64;
 
-/// The operation name in the error for a lack of inodes.
+/// The `FileError::operation` that is reported when there are too few free inodes to reserve.
 pub(in crate::directory) const RESERVE_INODE: &str = "reserve an inode with";
 
 impl Ballast {

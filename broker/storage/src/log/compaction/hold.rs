@@ -1,5 +1,6 @@
-//! Stops compaction from removing tombstones and transaction markers while a log is being copied. The copy may
-//! already have the records that they apply to, and copying can take longer than `delete.retention.ms`.
+//! Stops compaction from removing tombstones and transaction markers while a log is being copied. Copying can take
+//! longer than `delete.retention.ms`, so the copy could otherwise receive a record but miss the tombstone or marker
+//! that applies to it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

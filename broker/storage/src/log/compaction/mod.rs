@@ -112,7 +112,8 @@ pub enum CompactionError {
     /// An I/O error, which may change the state of the log directory.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The log has a corrupt batch. Compaction would hide the damage or drop the records after it.
+    /// The log has a corrupt batch. Compaction stops, because continuing would hide the damage or drop the records
+    /// after it.
     #[error("{} is damaged at byte {position}: {reason}", path.display())]
     Damaged {
         /// The file.

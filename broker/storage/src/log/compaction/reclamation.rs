@@ -94,8 +94,8 @@ impl Log {
         policy: ReclamationPolicy,
         now_ms: i64,
     ) -> Result<Option<Reclamation>, FileError> {
-        // Do not wait for a whole segment to be committed: a replica that stopped fetching because its disk is
-        // full gets no more high watermark updates.
+        // Compact partly committed segments too. Waiting for the whole segment to be committed could take forever,
+        // because a replica that stopped fetching on a full disk gets no more high watermark updates.
         let extent = if policy.is_internal { Extent::PastOpenTransactions } else { Extent::UpToStable };
         let end_offset = self.compactable_end(extent);
         let plan = self.plan(extent, now_ms)?;

@@ -47,7 +47,7 @@ pub(crate) enum Step {
 #[derive(Debug)]
 pub(crate) struct Oversized {
     pub(crate) base_offset: Offset,
-    /// The size of the records that compaction would remove from it.
+    /// The size of the records that compaction would remove from the segment.
     pub(crate) gain_bytes: u64,
     next_offset: Offset,
     /// The transaction state at the end of the segment.

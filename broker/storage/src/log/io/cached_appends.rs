@@ -16,7 +16,8 @@ use super::page_cache::{is_cached, is_observable};
 
 /// The file size at which tracking of appends starts. A smaller file is not worth an inotify watch.
 const FILE_BYTES_MIN: u64 = 32 << 10;
-/// The distance up to which the kernel is assumed to read ahead. Appended pages themselves start no readahead.
+/// The assumed maximum size of the kernel's readahead. Only pages that were loaded from disk trigger readahead;
+/// appended pages do not.
 const READAHEAD_BYTES_MAX: u64 = 32 << 20;
 /// A page is assumed to stay cached for this long after a write, which spares busy logs a system call.
 const DIRTY_FOR: Duration = Duration::from_millis(200);

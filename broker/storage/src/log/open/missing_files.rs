@@ -142,7 +142,8 @@ impl Log {
         segment.transactions.inherit(&old.transactions)?;
         segment.latest_time()?;
         self.shared.write().exchange(old, segment.into());
-        // Invalidate the old segment's slices, because later truncations update only the new segment.
+        // Invalidate the byte ranges that readers hold in the old `Segment`, because later truncations update only
+        // the new one.
         old.withdraw(old.size_bytes());
         Ok(())
     }

@@ -39,9 +39,9 @@ pub struct Restored {
 
 /// The result of restoring one segment's file.
 pub(crate) enum SegmentOutcome {
-    /// Its file was not missing.
+    /// The segment's file was not missing.
     InPlace,
-    /// Its file was restored.
+    /// The segment's file was restored.
     Back,
     /// The segment's file cannot be restored, because it was not open when it was deleted.
     Gone,
@@ -278,7 +278,8 @@ fn move_pieces(
     copy: &DiskFile,
     size_bytes: u64,
 ) -> Result<(), FileError> {
-    // Invalidate readers' slices before holes are punched.
+    // Invalidate the byte ranges that readers hold in this segment, because they read as zeros once holes are
+    // punched.
     segment.withdraw(size_bytes);
     while segment.moved_bytes() < size_bytes {
         let position = segment.moved_bytes();
