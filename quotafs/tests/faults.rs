@@ -1,15 +1,16 @@
 //! Each fault effect and condition, as seen through system calls.
 
 use std::collections::BTreeMap;
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::io::{ErrorKind, Read, Write};
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use quotafs::fault::{AttributeOverride, Corruption, Effect, Kind, Only, Operation, Rule};
 use quotafs::{KIB, MIB, QuotaDir};
+use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 
 fn disk() -> QuotaDir {
     QuotaDir::builder().quota(MIB).seed(7).build().unwrap()
@@ -58,6 +59,23 @@ fn lost_torn_misdirected_and_corrupt_writes_report_success() {
     let (reported, flipped) = written_under(Effect::Corrupt(Corruption::Bit));
     assert_eq!(reported, 2048);
     assert_eq!(flipped.iter().map(|byte| (byte ^ 2).count_ones()).sum::<u32>(), 1);
+}
+
+#[test]
+fn a_write_only_file_can_be_torn_without_privileges() {
+    // The mount's threads inherit the capabilities of this thread.
+    let mut sets = capabilities(None).unwrap();
+    sets.effective -= CapabilitySet::DAC_OVERRIDE | CapabilitySet::DAC_READ_SEARCH;
+    set_capabilities(None, sets).unwrap();
+    let disk = disk();
+    let path = file(&disk, "file", b"old");
+    std::fs::set_permissions(&path, Permissions::from_mode(0o200)).unwrap();
+
+    disk.faults().add(Rule::new("torn", Effect::TornBytes(1)).on([Operation::Write])).unwrap();
+    File::options().write(true).open(&path).unwrap().write_all(b"NEW").unwrap();
+
+    std::fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
+    assert_eq!(std::fs::read(path).unwrap(), b"Nld");
 }
 
 #[test]

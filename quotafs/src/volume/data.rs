@@ -188,7 +188,7 @@ impl Volume {
     /// Reads `length` bytes at `offset` without needing an open handle. Holes and bytes past the end of the file read
     /// as zeros.
     pub fn peek(&self, id: InodeId, offset: u64, length: usize) -> Result<Vec<u8>> {
-        let file = reopen(&*self.inode(id)?.descriptor(&self.backing)?, OFlags::RDONLY)?;
+        let file = reopen_as_owner(&*self.inode(id)?.descriptor(&self.backing)?, OFlags::RDONLY)?;
         let mut data = read_at(&file, offset, length)?;
         data.resize(length, 0);
         Ok(data)
