@@ -77,7 +77,8 @@ impl Log {
         let next_offsets = segments.iter().skip(1).map(|segment| segment.base_offset).chain([end_offset]);
         let mut changed_from = None;
         for (segment, next_offset) in segments.iter().zip(next_offsets) {
-            match reconcile(segment, next_offset == end_offset, &mut restored)? {
+            let is_active = segments.last().is_some_and(|last| Arc::ptr_eq(last, segment));
+            match reconcile(segment, is_active, &mut restored)? {
                 SegmentOutcome::InPlace => continue,
                 SegmentOutcome::Back => {
                     restored.bytes += segment.size_bytes();

@@ -116,6 +116,25 @@ fn foreign_files_with_segment_names_are_moved_aside() {
 }
 
 #[test]
+fn a_longer_file_does_not_replace_the_segment_before_an_empty_active_one() {
+    let other_dir = in_memory();
+    let mut other = create(&other_dir, config());
+    append(&mut other, &["foreign"]);
+    append(&mut other, &["foreign"]);
+
+    let dir = in_memory();
+    let mut log = create(&dir, config());
+    append(&mut log, &["own"]);
+    log.roll(NOW_MS).unwrap();
+    log.hold_records(usize::MAX).unwrap();
+    let expected = records(&log, 0);
+    std::fs::rename(&segments(&other)[0], &segments(&log)[0]).unwrap();
+
+    assert_eq!(log.restore(NOW_MS).unwrap().put_aside.len(), 1);
+    check(log, expected);
+}
+
+#[test]
 fn unopened_segments_are_reported_lost_and_the_rest_is_served() {
     let dir = in_memory();
     let mut log = create(&dir, config());
