@@ -104,7 +104,8 @@ async fn a_killed_rebalance_is_resumed_and_a_broker_is_drained() {
     until("the leaders are even", async || of_brokers(&cluster, "leaders").await == [2, 2, 2]).await;
     check_no_throttle(&cluster, "broker/1,broker/2,broker/3,topic/a,topic/b,topic/e,topic/f").await;
 
-    // A rate that the operator has set is restored after the moves.
+    // Set a replication throttle as an operator would. The drain applies its own throttle, and must restore this
+    // value afterwards.
     cluster.configure((4, "1"), "leader.replication.throttled.rate", "77777777").await;
     run(&cluster, "broker drain 2 --yes").await.unwrap();
     assert_eq!(of_brokers(&cluster, "replicas").await, [6, 0, 6]);

@@ -210,8 +210,9 @@ async fn a_damaged_leader_stays_if_its_successors_disk_has_failed() {
         cluster.produce_until_accepted("t", key, VALUE_BYTES).await;
     }
 
-    // Fail the follower's disk writes, so that it drops out of the ISR. The new record is never committed, so the
-    // follower stays eligible for election.
+    // Fail the follower's disk writes and produce a record, so that the follower drops out of the ISR. The ISR is
+    // then below `min.insync.replicas`, so the record is never committed and the follower remains an eligible leader
+    // replica (ELR).
     let failure = Rule::new("dead", Effect::Errno(ErrorNumber(rustix::io::Errno::IO)));
     disks[0].faults().replace(vec![failure.on([Operation::Write])]).unwrap();
     tokio::select! {
@@ -222,7 +223,8 @@ async fn a_damaged_leader_stays_if_its_successors_disk_has_failed() {
     let client = cluster.client(1).await;
     until("the damage is met", async || fetch(&client, "t", 0).await.error_code != 0).await;
 
-    // Wait for a later metadata change: if the replica were going to resign as leader, it would have by then.
+    // Check that the damaged leader does not resign. Create and write to another topic first, so that a resignation
+    // would have had time to reach the metadata.
     cluster.create_topic_on("later", &[1]).await;
     cluster.produce_until_accepted("later", "a", 1).await;
     assert_eq!(cluster.partition("t", 1).await.unwrap().leader_id.0, 1);

@@ -16,7 +16,8 @@ async fn leadership_goes_back_to_the_preferred_replica_by_itself() {
     cluster.stop().await;
 }
 
-/// After an unclean election, the former leader truncates its longer log when it restarts.
+/// An out-of-sync replica is elected only once unclean leader election is enabled. When the former leader restarts,
+/// it must truncate the records that the new leader lacks.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_lacks_records_leads_only_once_that_is_allowed() {
     let mut cluster = Cluster::start(3).await;
@@ -56,7 +57,8 @@ async fn a_last_leader_that_returns_without_its_log_does_not_lead() {
     for directory in ["one-0", "two-0"] {
         std::fs::remove_dir_all(cluster.member(2).disk.path().join(directory)).unwrap();
     }
-    // Start broker 2 twice, so that the second start finds empty logs instead of missing logs.
+    // Start broker 2 twice. The first start recreates the deleted logs as empty ones, so the second finds nothing
+    // missing. Broker 2 must still not be elected, or the records would be lost.
     cluster.start_member(2).await;
     cluster.stop_member(2).await;
     cluster.start_member(2).await;

@@ -239,7 +239,8 @@ async fn the_metrics_reference_is_current() {
         let (name, help) = lines.next().unwrap().split_once(' ').unwrap();
         let kind = lines.next().unwrap().rsplit(' ').next().unwrap();
         let sample = lines.find(|line| !line.starts_with('#')).unwrap_or_default();
-        // Take the label names from the help text if it quotes any, because such a metric may have no samples.
+        // Take the label names from the help text if it lists them in backticks, and otherwise from the first sample.
+        // Metrics that may have no samples name their labels in the help text.
         let (pattern, source) = if quoted.is_match(help) { (&quoted, help) } else { (&label, sample) };
         let labels = pattern.captures_iter(source).map(|found| found.get(1).unwrap().as_str());
         let suffix = if kind == "counter" { "_total" } else { "" };

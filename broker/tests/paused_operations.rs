@@ -41,7 +41,8 @@ async fn nothing_new_is_placed_where_that_is_held_or_cordoned() {
     let mut cluster = Cluster::start(2).await;
     assert_eq!(set(&cluster, "", "movements.held", "everything").await, Some(ResponseError::InvalidConfig));
     assert_eq!(set(&cluster, "", "movements.held", "placement@2100-01-01T00:00:00Z").await, None);
-    // Restart both nodes, because the controller gets a new port when it restarts.
+    // Restart the controller, to check that the `movements.held` setting survives. Broker 2 must restart too, because
+    // the controller comes back on a different port.
     for id in [2, 1] {
         cluster.stop_member(id).await;
     }

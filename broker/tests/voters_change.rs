@@ -55,7 +55,8 @@ async fn add(cluster: &Cluster, request: &AddRaftVoterRequest) -> Option<Respons
 async fn remove(cluster: &Cluster, id: i32) -> Option<ResponseError> {
     let request = RemoveRaftVoterRequest::default().with_voter_id(id);
     let mut error = None;
-    // Retry as Kafka's admin client does, because a leader that is being removed resigns first.
+    // Retry on `NOT_CONTROLLER`, as Kafka's admin client does. If the voter to remove is the leader, it resigns
+    // first, and the next leader must handle the request.
     until("a controller decides", async || {
         let response = cluster.client(VIA).await.call(request.clone()).await.unwrap();
         error = ResponseError::try_from_code(response.error_code);
@@ -65,8 +66,8 @@ async fn remove(cluster: &Cluster, id: i32) -> Option<ResponseError> {
     error
 }
 
-/// AddRaftVoter must reject an unreachable second voter: the quorum could never commit again, not even that
-/// voter's removal.
+/// `AddRaftVoter` must reject an unreachable second voter. A quorum of two needs both voters to commit, so it could
+/// never commit again, not even to remove that voter.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_controller_that_is_named_and_runs_is_added() {
     let cluster = Cluster::start(2).await;

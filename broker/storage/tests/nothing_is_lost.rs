@@ -213,7 +213,8 @@ fn runs(cases: u32, rng_seed: RngSeed) {
     TestRunner::new(config).run(&steps(), run).unwrap();
 }
 
-/// The disk fails after the rename, so the records are gone although the deletion reported an error.
+/// A log deletion that reports an error may still have taken effect. Here the disk fails after the partition
+/// directory was renamed for deletion, so the records are gone.
 #[test]
 fn a_deletion_that_fails_half_way_may_have_deleted() {
     let fault = Step::Fault { operation: Operation::Truncate, errno: Errno::IO };

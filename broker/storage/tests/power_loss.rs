@@ -52,7 +52,8 @@ struct Run {
     written: Vec<u64>,
     /// The number of records that must survive.
     synced: usize,
-    /// Records truncated since the last sync. They may come back, and a follower truncates them again.
+    /// The records truncated since the last sync. The test allows them to reappear after a power loss, because a real
+    /// follower would truncate them again.
     cut_off: BTreeMap<usize, Vec<u64>>,
     checkpointed: Offsets,
     next: u64,

@@ -70,8 +70,8 @@ async fn fills_and_returns(path: &Path, sizes_bytes: &[usize]) {
             create(&manager, "victim", LogConfig { segment_bytes: 16 * MIB, ..LogConfig::default() }).await;
         append(&kept, round as u64, 1000).await.unwrap();
         known.push(round as u64);
-        // Fill the disk with large batches, then with batches of `size_bytes`. The disk counts as full even if
-        // smaller batches would still fit.
+        // Fill the disk with large batches, then append batches of `size_bytes` until one fails. The log directory
+        // must then be saturated (full), even if the disk still has room for a smaller batch.
         let mut count = fill(&victim, 0).await;
         while append(&victim, count, size_bytes).await.is_ok() {
             count += 1;

@@ -286,7 +286,8 @@ impl Cluster {
         }
     }
 
-    /// As [`produce`](Self::produce), after a restart or an election: waits for the new leader to take its role.
+    /// Like [`produce`](Self::produce), but waits until the partition's new leader is ready to serve. Use it after a
+    /// restart or an election.
     pub(crate) async fn produce_to_new_leader(
         &self,
         topic: &str,

@@ -123,8 +123,9 @@ fn note_losses(option: &Value, topics: &mut [Topic]) {
     }
 }
 
-/// Polls `--advise` for the next suggested way to free space; `None` once the directory is online. Keeps polling
-/// while no action is needed, or the `last` one is still taking effect.
+/// Polls `plimsoll log-dirs --advise` for the next suggested way to free space, and returns `None` once the directory
+/// is online. Keeps polling while the advice needs no action, or while the previous suggestion, `last`, is still
+/// taking effect.
 async fn next_option(cluster: &Cluster, last: &Value) -> Option<Value> {
     let mut next = None;
     until(&format!("the directory is online, or there is other advice than {last}"), async || {
@@ -147,7 +148,8 @@ async fn next_option(cluster: &Cluster, last: &Value) -> Option<Value> {
 }
 
 async fn assert_losses_were_announced(cluster: &Cluster, topic: &Topic) {
-    // Start after any remaining damaged record: it is unreadable, but not because of the advice.
+    // If the record that this test corrupted is still in the log, start reading after it. Only losses caused by the
+    // commands that `log-dirs --advise` suggested count here.
     let from = topic.damaged.filter(|offset| !topic.given_up.contains(offset)).map_or(0, |offset| offset + 1);
     let arguments = [
         "-C",

@@ -90,7 +90,8 @@ async fn commits_continue_behind_an_open_transaction_and_leave_it_room_to_end() 
     let abort = open_transaction(&client).await;
     saturate(&cluster, 1, "t").await;
 
-    // Commit twice the ballast's size in offsets, which fits only if the offsets topic is compacted.
+    // Commit far more offset data than the full directory has reserved space for. This succeeds only if
+    // `__consumer_offsets` keeps being compacted despite the open transaction.
     for _ in 0..1000 {
         until("the offset is committed", async || try_commit(&client, "group".to_owned(), 4000).await).await;
     }
@@ -98,7 +99,8 @@ async fn commits_continue_behind_an_open_transaction_and_leave_it_room_to_end() 
     until("the transaction has an age", async || age().await >= 1.0).await;
     assert_eq!(metric(&metrics, "producer_ids").await, Some(1.0));
 
-    // Use up the reserved space by committing offsets for ever new groups, which compaction cannot remove.
+    // Use up the reserved space by committing each offset for a different group. Every record then has a unique key,
+    // so compaction cannot remove any.
     let mut groups = 0..;
     for metadata_bytes in [4000, 0] {
         while try_commit(&client, groups.next().unwrap().to_string(), metadata_bytes).await {}

@@ -21,7 +21,8 @@ async fn only_topics_that_allow_it_lose_their_oldest_segments_and_only_as_many_a
     until_directory(&cluster, 1, 0, "watermark_level", "low").await;
     assert_eq!(consume(&cluster, "older").await.len(), 16);
 
-    // Clearing the high disk watermark needs 28.8 MiB of free space, so eight segments must be deleted.
+    // Leave 21.75 MiB free, which crosses the high disk watermark at 24 MiB. That level clears only at 28.8 MiB free,
+    // so the broker must delete eight segments of about 1 MB each.
     leave_free(disk(&cluster, 1), HIGH - MIB / 4);
     until("segments are deleted", async || segments(disk(&cluster, 1).path(), "newer").len() < 12).await;
     let is_relieved = async || {

@@ -59,7 +59,8 @@ fn copy_of(node: &Process, is_running: bool) -> Process {
 async fn back_up(nodes: &[Process; 3]) -> [Process; 3] {
     let copies = nodes.each_ref().map(|node| copy_of(node, true));
 
-    // The pause may cause an election, so wait until the quorum commits again.
+    // Each node was paused while it was copied, which may have caused an election. Create a topic to wait until the
+    // quorum can commit again.
     create_topic(&nodes[0], "only-original", 3).await;
     until_healthy(nodes).await;
     copies
@@ -151,7 +152,8 @@ async fn a_backup_starts_beside_its_cluster() {
 async fn a_backup_starts_although_an_election_fell_between_its_snapshots() {
     let mut nodes = started().await;
     let [first, second] = [0, 1].map(|index| copy_of(&nodes[index], true));
-    // One of the three is the leader, so this causes an election.
+    // Force an election before the third node is copied, by restarting each node in turn. One of them must be the
+    // leader.
     for index in 0..3 {
         nodes[index].stop(Signal::TERM).await;
         create_topic(&nodes[(index + 1) % 3], &format!("only-original-{index}"), 1).await;
@@ -168,7 +170,8 @@ async fn a_backup_starts_although_an_election_fell_between_its_snapshots() {
     start_together_with(&mut restored[2..], &servers);
     restored[2].until_response("/health/ready", 200, "").await;
 
-    // Without the first node, a commit needs the controller that had the newest snapshot.
+    // Stop the first node, so that a commit needs the third. This checks that the third node has joined the restored
+    // quorum, even though its disk was copied after the election.
     restored[0].stop(Signal::TERM).await;
     create_topic(&restored[2], "without-first", 1).await;
     restored[2]

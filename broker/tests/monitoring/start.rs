@@ -41,7 +41,8 @@ async fn commit_transaction(client: &Client) {
 #[tokio::test(flavor = "multi_thread")]
 async fn dev_takes_overrides_and_an_advertised_address_that_it_cannot_reach_itself() {
     let mut node = Process::new();
-    // Nothing listens on `mapped`, like a host port as seen from inside a container.
+    // Advertise an address, `mapped`, on which nothing listens. This simulates a container that advertises a host
+    // port which it cannot reach itself.
     let (listen, mapped) = (node.address(), format!("{}:19092", node.host));
     let overrides = ["num.partitions=3", "transaction.state.log.num.partitions=1", "num.partition=4"];
     let mut arguments = vec!["dev", "--data-dir", "data", "--listen", &listen, "--advertise", &mapped];

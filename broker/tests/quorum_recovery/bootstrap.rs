@@ -108,8 +108,8 @@ async fn older_metadata_is_refused_by_the_controller_and_by_a_running_broker() {
 
     fs::remove_file(Checkpoint::beside(&controller.quorum()).path()).unwrap();
     controller.start();
-    // Grow the restored metadata log past the broker's fetch offset. The epoch is unchanged too, so the broker must
-    // detect the rollback without help from either value.
+    // Grow the restored, older metadata log past the broker's fetch offset. The broker's next fetch then has a valid
+    // offset and a matching leader epoch, but the broker must still detect that the log was rolled back.
     for number in 0..10 {
         controller.create(&format!("second-{number}")).await;
     }

@@ -86,7 +86,8 @@ async fn records_in_files_are_sent_through_tls() {
 #[tokio::test]
 async fn commands_connect_with_a_command_config() {
     let authority = Authority::new("ca");
-    // Without a listener prefix, ssl.client.auth applies to the controller's SSL but not to SASL_SSL.
+    // `ssl.client.auth` has no listener prefix here, so it applies only to the controller's SSL listener. As in
+    // Kafka, clients of the `SASL_SSL` listener then need no certificate.
     let map = "listener.security.protocol.map=CLIENTS:SASL_SSL,CONTROLLER:SSL\nssl.client.auth=required";
     let server = Server::started(&authority, &format!("{PLAIN}{map}")).await;
     let address = server.address("CLIENTS").await;

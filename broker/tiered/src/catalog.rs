@@ -107,7 +107,8 @@ impl Catalog {
         holding.into_iter()
     }
 
-    /// The segments whose manifests must still be read to determine how much of them matches `history`.
+    /// Returns the remote segments that may match the local log's `history` only in part, and whose leader epochs are
+    /// not loaded yet. The caller must read their manifests to find where each diverges.
     pub(crate) fn doubtful(&self, history: &History) -> Vec<Segment> {
         let is_doubtful = |segment: &&Segment| {
             segment.base < history.end
@@ -133,8 +134,9 @@ impl Catalog {
         differing.min().unwrap_or(end)
     }
 
-    /// The remote spans that start at `offset` and match the leader epochs in `history`. Spans of intact segments
-    /// come first, then longer spans before shorter.
+    /// Finds the remote copies of the records at `offset`. For each segment that holds it, returns the span from
+    /// `offset` to where the segment ends or diverges from the local log's `history`. Intact segments come first, and
+    /// then longer spans before shorter ones.
     pub(crate) fn copies(&self, offset: Offset, history: &History) -> Vec<Span> {
         let span =
             |segment: &Segment| Span { segment: *segment, offsets: offset..self.valid_end(segment, history) };
@@ -190,8 +192,8 @@ impl Catalog {
         self.contiguous(from, history).last().map_or(from, |span| span.offsets.end)
     }
 
-    /// Whether an intact remote segment ends within the local log, so that a new follower can start fetching
-    /// there.
+    /// Whether an intact remote segment ends at an offset within the local log. A new follower needs such a segment:
+    /// it loads the producer state stored with the segment, and fetches the later records from the leader.
     pub(crate) fn has_restart_point(&self, history: &History) -> bool {
         self.ending_from(history.local_start)
             .any(|segment| history.ends_with(segment.end, segment.last_epoch) && !self.is_broken(segment))

@@ -68,8 +68,8 @@ impl Watches {
         while let Ok(event) = events.next() {
             let name = event.file_name().and_then(|name| name.to_str().ok());
             match (self.by_number.get(&event.wd()), name) {
-                // Ignore the marker file that every roll renames, since each event triggers a check of all the
-                // log's segments.
+                // Ignore the `plimsoll.rolled.N` marker file, which the broker itself renames at every segment roll.
+                // Otherwise each roll would trigger a check of all the log's segments.
                 (Some(Some(_)), Some(name)) if name.starts_with(ROLLED) => {}
                 (Some(Some(log)), _) => drop(changed_paths.logs.insert(log.clone())),
                 (Some(None), Some(name)) => match DirectoryKind::of(Path::new(name)) {

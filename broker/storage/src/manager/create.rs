@@ -168,8 +168,9 @@ impl LogManager {
                     .directories
                     .iter()
                     .filter(|directory| directory.admit(access).is_ok() && !directory.is_stalled());
-                // Cordoned directories remain candidates of last resort, so that an explicit assignment succeeds
-                // even if all directories are cordoned.
+                // Rank cordoned directories last instead of excluding them. An operator can explicitly assign a
+                // replica to this broker even if all its directories are cordoned, and the log must then be created
+                // somewhere.
                 let steering = self.moves.steering.lock();
                 let emptiest = online.min_by_key(|directory| {
                     let is_reserved = steering.reserved.get(name) == directory.id.as_ref();

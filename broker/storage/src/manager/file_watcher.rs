@@ -100,8 +100,8 @@ impl FileWatcher {
         }
         let current = self.logs.current.within(&self.directory);
         if changed_paths.all {
-            // Recompute the per-log limit of open segments. A log that has not been counted yet is treated as
-            // unbounded.
+            // Recompute how many segment files each log may keep open, by dividing the directory's descriptor budget
+            // among the logs. A log whose segments have not been counted yet is assumed to need its full share.
             let counts = std::mem::take(&mut state.segment_counts);
             let count = |log: &PartitionLog| counts.get(log.topic_partition()).copied().unwrap_or(usize::MAX);
             state.segments_max = retained_per_log(current.iter().map(count).collect());
@@ -184,7 +184,8 @@ impl FileWatcher {
                 state.given_up.insert(log.topic_partition().clone(), missing.others);
             }
         }
-        // Keep the newest segment files open. Ignore errors, since the next check reports a missing file.
+        // Keep the newest segment files open, so that they can be restored from their descriptors if they are deleted
+        // externally. Ignore errors, since the next check reports a missing file.
         if let Ok(count) = self.directory.stall.activity.track(|| writer.hold_records(state.segments_max)) {
             state.segment_counts.insert(log.topic_partition().clone(), count);
         }

@@ -47,8 +47,8 @@ pub(super) struct Unopened {
 
 /// The interval between progress messages.
 const PROGRESS: Duration = Duration::from_secs(10);
-/// The number of attempts to open a log on a full disk. The first failure frees the space held by the ballast file,
-/// so a retry may succeed.
+/// The number of attempts to open a log on a full disk. The first failure releases the ballast file (space set aside
+/// for when the disk fills), so a retry may succeed.
 const TRIES: usize = 2;
 
 /// Opens all logs in a log directory. If the disk fails, the directory goes offline and no logs are returned.
@@ -121,8 +121,8 @@ fn open_all(found: Vec<Unopened>, loaded: Loaded, defaults: &LogConfig, threads:
             let log = (0..TRIES).find_map(|_| unopened.open(defaults));
             let mut guard = loaded.lock();
             let (loaded, last_report) = &mut *guard;
-            // A log that ends before its recovery point may have lost records, so report an unclean shutdown to
-            // the controller.
+            // A log that ends before its recovery point may have lost records. Forget the previous broker epoch, so
+            // that the controller treats this restart as unclean (KIP-966).
             if log.as_ref().is_some_and(|log| log.end_offset() < unopened.last_stop.offsets.recovery_point) {
                 tracing::warn!(partition = %unopened.partition, "the log ends before its checkpointed recovery point");
                 loaded.broker_epoch = None;

@@ -87,7 +87,8 @@ impl LogManager {
     /// Whether this broker has a log for `partition`, even one that could not be opened.
     #[must_use]
     pub fn contains(&self, partition: &TopicPartition) -> bool {
-        // Check the unopened logs first, so that a log that is opened concurrently is not missed.
+        // Check the unopened logs first. A log that is being opened moves from that list to the current logs, so the
+        // opposite order could miss it in both.
         let is_unopened = self.logs.unopened().iter().any(|log| log.partition == *partition);
         is_unopened || self.logs.current.read().contains_key(partition)
     }
@@ -157,8 +158,9 @@ impl LogManager {
         self.directory(directory)?.inodes()
     }
 
-    /// Marks the log directories that share disk space with `path` as saturated, after a write to `path` ran out
-    /// of space. Blocks on disk I/O. Returns whether any of them was online.
+    /// Frees disk space after a write to `path` ran out of it. The log directories that share space with `path` are
+    /// marked as saturated (full), which releases their ballast files (space set aside for this case). Blocks on disk
+    /// I/O. Returns whether any of those directories was online.
     pub fn release_ballast_for(&self, path: &Path, cause: &str) -> bool {
         let online = self.directories.iter().filter(|directory| directory.state() == State::Online);
         online

@@ -147,7 +147,8 @@ impl LogManager {
         self.moves.paces.set(partition, pace)
     }
 
-    /// The partitions that are being moved but have no future log in [`futures`](Self::futures).
+    /// The partitions that are being moved between log directories but are not listed in [`futures`](Self::futures),
+    /// typically because the move has not created its future log yet.
     #[must_use]
     pub fn relocations_without_future(&self) -> Vec<TopicPartition> {
         let mut moving = self.moves.paces.partitions();
@@ -359,7 +360,8 @@ impl Relocation {
             if until == Until::Near {
                 crate::simulation::pause();
                 self.wait_for_pace(source, batches.len(), began)?;
-                // A short read may only mean the end of a segment, so check the end offset too.
+                // End the catch-up phase after a short read, which suggests that few records are left. A read is also
+                // short at the end of any segment, so check that the copy has reached the source's end offset too.
                 if batches.len() < CHUNK_BYTES / 2 && copy.reader().end_offset() >= end {
                     return Ok(());
                 }
@@ -396,8 +398,8 @@ impl Relocation {
         self.is_renamed.set(true);
         self.target.attempt(Access::Append, || io::sync_dir(&self.target.path))?;
         let known = source.reader().offsets();
-        // Reset the first dirty offset to 0, because some batches may have been copied before the source log was last
-        // compacted.
+        // Reset the first dirty offset to 0, so that the cleaner compacts the whole copy again. Some batches may have
+        // been copied before the source log was last compacted.
         let offsets = Offsets { recovery_point, first_dirty: Offset(0), ..known };
         let last_stop = LastStop { clean: false, offsets };
         let open = || Log::open(&dir, config.clone(), last_stop, now_ms()).map_err(FileError::from);
@@ -463,8 +465,9 @@ fn agree(source: &Partition, copy: &Partition) -> Result<Offset, PartitionError>
     }
 }
 
-/// The offset at which `copy` diverges from `log`. Only epoch end offsets are compared, because in the copy of a
-/// compacted log an epoch starts at its first surviving record.
+/// Returns the offset at which the future log `copy` diverges from the source `log`, by comparing where the copy's
+/// latest leader epoch ends in each. Epoch start offsets can differ without divergence: if compaction removed an
+/// epoch's first records, the copy sees the epoch start at its first surviving record.
 fn divergence(copy: &LogReader, log: &LogReader) -> Offset {
     let end = copy.end_offset().min(log.end_offset());
     match copy.latest_epoch().and_then(|epoch| log.end_offset_for_epoch(epoch)) {

@@ -70,8 +70,9 @@ fn restore(directory: &Arc<LogDirectory>, logs: Vec<PartitionLog>) -> RestoredDi
     result
 }
 
-/// Restores a log that has lost files. It is taken out of use meanwhile, so that requests do not block on a
-/// long restore.
+/// Restores a log whose segment files were deleted externally, or returns `None` if there is nothing to restore. The
+/// log's writer is taken out of its mutex meanwhile, so that requests fail at once instead of waiting for a long
+/// restore.
 fn restore_log(log: &PartitionLog) -> Option<Result<Restored, OpenError>> {
     let place = log.place();
     let mut writer = {

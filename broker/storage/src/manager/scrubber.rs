@@ -62,7 +62,8 @@ impl LogManager {
 struct Debt(u64);
 
 impl Debt {
-    /// Subtracts one tick's worth of bytes, if that many are owed. True means that the scrubber must sleep.
+    /// Returns true if the scrubber must sleep for one tick to stay within `bytes_per_second`. This is the case once
+    /// it has read a tick's worth of bytes, which are then deducted from the count.
     fn take_tick(&mut self, bytes_per_second: u64) -> bool {
         let per_tick = (bytes_per_second as f64 * TICK.as_secs_f64()).ceil() as u64;
         self.0.checked_sub(per_tick).map(|rest| self.0 = rest).is_some()
@@ -127,8 +128,9 @@ impl Scrubber {
                 self.logs.scrubbing.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
                 self.pace(debt, bytes)
             });
-            // Pass only the result to the directory's error handling. Running the whole scrub there would make its
-            // throttling sleeps look like a stalled disk.
+            // Pass the finished scrub's result through `attempt`, so that the log directory handles any I/O error.
+            // The scrub itself runs outside `attempt`, because the stall detector would mistake its throttling sleeps
+            // for a hung disk.
             let mut result = Some(scrubbed).filter(|_| !place.is_closed());
             let mut scrubbed =
                 self.directory.attempt(Access::Append, || result.take().unwrap_or(Ok(None))).ok()??;

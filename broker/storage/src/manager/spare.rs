@@ -1,4 +1,5 @@
-//! Finds expendable files before the broker starts, in a full log directory that has no ballast file to release.
+//! Finds files that can be deleted without losing records. This frees space before the broker starts, in a full log
+//! directory that has no ballast file (space set aside for when the disk fills) to release.
 
 use std::path::Path;
 

@@ -159,8 +159,10 @@ impl LogManager {
     }
 }
 
-/// Whether the duplicate log `double` is known to be superseded by `used`. Logs that do not overlap may be
-/// unrelated, because a partition restarts at offset 0 while its log directory is missing.
+/// Whether `double`, a second log of the same partition in another log directory, can safely be deleted in favour of
+/// `used`. It must be empty, or `used` must be undamaged and contain its last offset in the same leader epoch. A
+/// higher end offset alone proves nothing: the partition may have restarted at offset 0 while the directory of
+/// `double` was missing.
 fn is_redundant(double: &PartitionLog, used: &PartitionLog) -> bool {
     let History { start, end, .. } = double.history();
     let last_epoch = double.epoch_at(end.plus(-1));
@@ -168,7 +170,8 @@ fn is_redundant(double: &PartitionLog, used: &PartitionLog) -> bool {
     double.topic_id() == used.topic_id() && (start == end || is_continued && !used.has_holes())
 }
 
-/// Removes the duplicate of a log in another directory, if it has no records that `used` lacks.
+/// Disposes of `double`, a second log of the same partition as `used`. It is deleted if it has no records that `used`
+/// lacks, and is otherwise kept as a stray log.
 fn give_up(double: &PartitionLog, used: &PartitionLog, maintenance: &MaintenanceWorker, logs: &Logs) {
     let place = double.place();
     let dir = place.directory.path.join(double.topic_partition().to_string());

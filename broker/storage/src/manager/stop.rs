@@ -63,7 +63,8 @@ fn close_all(logs: &[PartitionLog]) -> bool {
         while let Some(partition) = logs.get(next.fetch_add(1, Ordering::Relaxed)) {
             let place = partition.place();
             let mut log = place.close();
-            // Closing consumes the log, so it is not retried.
+            // `Log::close` consumes the log, so a failed close cannot be retried. If `attempt` calls the closure
+            // again, it returns `None`, which counts as an unclean close.
             let close = || log.take().map(Log::close).transpose();
             is_clean &= matches!(place.directory.attempt(Access::Administer, close), Ok(Some(_)));
         }

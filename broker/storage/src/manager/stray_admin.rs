@@ -60,7 +60,8 @@ impl LogManager {
         &self,
         partition: &TopicPartition,
     ) -> Result<Option<LogIdentity>, DirectoryUnavailable> {
-        // Check the unopened logs first, so that a log that is opened concurrently is not missed.
+        // Check the unopened logs first. A log that is being opened moves from that list to the current logs, so the
+        // opposite order could miss it in both.
         let unopened = self.logs.unopened_log(partition);
         if let Some(log) = self.get(partition) {
             return Ok(Some((&log).into()));
@@ -139,7 +140,8 @@ impl LogManager {
         };
         self.with_stray(stray, assign).await??;
         self.logs.strays.insert(Stray { topic_id: Some(topic_id), ..stray.clone() });
-        // Notify the directory's watchers: a replica may be waiting for this stray to be resolved.
+        // Notify the subscribers to log directory changes. A replica may be waiting for an operator to resolve this
+        // stray log, and should check it again now that its topic id has changed.
         stray.directory.announce();
         Ok(())
     }
@@ -216,7 +218,8 @@ impl LogManager {
         stray: &Stray,
         work: impl Fn(&Stray) -> Result<T, FileError> + Send + 'static,
     ) -> Result<T, StrayError> {
-        // Claim the stray by its path, so as not to conflict with a live replica of the same partition.
+        // Exclude other operations on this stray log. Use its path instead of its partition name as the key, so that
+        // a live replica of the same partition can still be created or moved meanwhile.
         let claim = self.in_progress.claim(&TopicPartition::new(stray.path.to_string_lossy(), 0));
         let claim = claim.ok_or_else(|| StrayError::InProgress(stray.partition.clone()))?;
         let mut claim = Some(claim);

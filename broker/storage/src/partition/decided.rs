@@ -54,8 +54,9 @@ impl PartitionLog {
         upto: &mut Offset,
     ) -> Result<Option<Vec<AbortedTransaction>>, PartitionError> {
         match self.aborted_among(records, from, *upto).await {
-            // Retry up to the affected transaction, but only if a record precedes it. After compaction there may
-            // be none, and an empty response would hide the error.
+            // A transaction's outcome is unknown because its marker may be damaged. Have the caller read again,
+            // stopping before that transaction, provided that this yields a record. If compaction has removed all the
+            // earlier records, return the error instead, or the consumer would get empty responses forever.
             Err(PartitionError::Read(ReadError::Damaged(damage)))
                 if (from.plus(1)..*upto).contains(&damage.offsets.start)
                     && !self.read(from, 1, damage.offsets.start, true).await?.0.is_empty() =>

@@ -57,9 +57,11 @@ struct Handle {
     name: TopicPartition,
     topic_id: RwLock<TopicId>,
     place: RwLock<Arc<Partition>>,
-    /// Held for reading by every in-flight write. The last step of a move holds it for writing.
+    /// Lets a move between log directories block writes during its last step. Every in-flight write holds this lock
+    /// in shared mode, and the move takes it exclusively.
     gate: Arc<Gate<()>>,
-    /// Whether the topic's config is known. Retention must never run with the defaults.
+    /// Whether the topic's config has been applied. Retention does not run until then, because the broker's defaults
+    /// could delete records that the topic is configured to keep.
     is_configured: AtomicBool,
     /// The topic's latest config, kept here even while it cannot be applied to the log.
     config: RwLock<Option<LogConfig>>,
@@ -327,7 +329,8 @@ impl PartitionLog {
         .await
     }
 
-    /// As [`read`](Self::read), but large results stay in the file, to be [sent](Transfer) from there.
+    /// Like [`read`](Self::read), but returns a large result as a range of the segment file instead of loading it
+    /// into memory, so that a [`Transfer`] can send it with `sendfile`.
     ///
     /// # Errors
     /// As [`read`](Self::read).

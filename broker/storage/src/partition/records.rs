@@ -53,8 +53,8 @@ impl StoredRecords {
     pub(super) fn transactional_end(&self, upto: Offset) -> Option<Offset> {
         match self {
             Self::Slice(slice, _) => slice.transactional_end,
-            // Batches from the tail cache may span buffers, so skip parsing and assume that they are
-            // transactional.
+            // Records from the in-memory cache can be split across buffers in the middle of a batch. Instead of
+            // parsing them, assume that they are transactional, which only costs a lookup of aborted transactions.
             Self::Read(pieces) if pieces.len() > 1 => Some(upto),
             Self::Read(pieces) => {
                 let headers = Batches::new(pieces.first()?.clone()).flatten().map(|batch| batch.header);

@@ -112,9 +112,9 @@ impl PartitionLog {
         Ok(truncated)
     }
 
-    /// Fully truncates a follower's log if it ends at `leader_start` with uncommitted records from an earlier
-    /// epoch. Those records cannot be checked for divergence, and a transaction that they open may never get a
-    /// marker.
+    /// Empties a follower's log if it ends exactly at the leader's log start offset, `leader_start`, with uncommitted
+    /// records from an earlier leader epoch. The leader no longer has those offsets, so the records cannot be checked
+    /// for divergence. If they did diverge, a transaction that they open would never get a marker.
     ///
     /// # Errors
     /// When the log cannot be truncated.

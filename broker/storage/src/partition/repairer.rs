@@ -125,8 +125,9 @@ impl<'a, S: Sources> Repairer<'a, S> {
     /// When the log cannot be written, or a source fails before its records are known to fit this log.
     pub async fn prepare(&mut self, offsets: &Range<Offset>) -> Result<Option<Prepared>, RepairError> {
         let Some(repair) = self.log.begin_repair(offsets.clone()).await? else { return Ok(None) };
-        // Restore the producer snapshot from remote storage, because it may have been removed with the first
-        // segment.
+        // If the damage is at the start of a tiered log's local records, the producer snapshot there may have been
+        // lost with the first segment. Fetch it from remote storage, because the earlier records are not on disk to
+        // rebuild it from.
         let local_start = self.log.local_start_offset();
         if (self.log.start_offset().plus(1)..=local_start).contains(&repair.wanted().start)
             && let Some(producers) = self.sources.producers_at(local_start).await
@@ -208,7 +209,8 @@ impl<'a, S: Sources> Repairer<'a, S> {
         Ok(false)
     }
 
-    /// Copies the next missing batch from a source whose log start offset, `offset`, is inside that batch.
+    /// Copies the next missing batch from a source whose log start offset, `offset`, is inside that batch. Such a
+    /// source rejects a fetch at the batch's base offset, but returns the whole batch for a fetch at `offset`.
     async fn copy_whole_batch(
         &mut self,
         prepared: &mut Prepared,

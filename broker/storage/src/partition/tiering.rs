@@ -88,10 +88,11 @@ impl PartitionLog {
             return Ok(());
         }
 
-        // Sync the records up front, which does not block appends.
+        // Sync the records first, on a read thread. `Log::offload` flushes the log while appends are blocked, and
+        // this leaves that flush little to write.
         self.sync_records().await?;
-        // Leave the deletion to the maintenance thread if the directory is saturated, since it can delete without
-        // first rolling a segment.
+        // If the log directory is full, leave the segment deletion to the maintenance thread. Deleting here may need
+        // space to roll a new segment first, whereas that thread can delete before it rolls.
         let reclaims = !self.is_saturated();
         let offload = move |log: &mut Log| {
             log.offload(offset, epoch)?;
@@ -125,7 +126,8 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// The offset at which the remote-only records end, if the log may lack a producer snapshot for it.
+    /// Returns the local log start offset of a tiered log if the producer snapshot at that offset may be missing. The
+    /// snapshot can then be fetched from remote storage and passed to [`restore_snapshot`](Self::restore_snapshot).
     #[must_use]
     pub fn offset_without_snapshot(&self) -> Option<Offset> {
         self.at().reader.offset_without_snapshot()

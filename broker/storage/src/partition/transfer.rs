@@ -140,8 +140,8 @@ impl Transfer {
             let sent = match piece {
                 Piece::Memory(bytes) => Some(write(socket, bytes, self.cursor.sent_bytes)),
                 Piece::Stored(slice, log) => match send_stored(slice, log, self.cursor.sent_bytes) {
-                    // Report the bytes already sent, or they would be sent twice. The next call gets the
-                    // error.
+                    // If this call has already sent some bytes, return success so that the caller records the
+                    // progress and does not send them again. The next call retries this slice and reports the error.
                     Err(_) if self.cursor != before => break,
                     sent => sent?,
                 },
@@ -161,7 +161,8 @@ impl Transfer {
 }
 
 impl PartitionLog {
-    /// Verifies the next batches while the consumer receives `sent`, so that its next fetch need not wait.
+    /// Checks the CRCs of the batches that follow `sent` in the background, while the consumer is still receiving
+    /// `sent`. Its next fetch can then skip the check.
     pub(super) fn read_ahead(&self, sent: &Slice) {
         let Some((from, max_bytes, upto)) = sent.claim_read_ahead() else { return };
         let place = self.place();

@@ -51,8 +51,9 @@ pub(crate) struct Patch {
     /// The new segment's base offset: that of the old segment, or the first damaged offset if whole segments are
     /// missing.
     base_offset: Offset,
-    /// The base offset of the first intact batch after the damage. Offsets that compaction removed just before
-    /// that batch may belong to an earlier leader epoch.
+    /// The base offset of the first intact batch after the damage. The repair compares leader epochs with the source
+    /// replica here rather than at the end of the damaged range, because offsets that compaction removed between the
+    /// two may belong to an earlier epoch.
     gap_end: Offset,
     file: DiskFile,
     position: u64,
@@ -88,8 +89,9 @@ fn retain(batch: &Batch, keeps: impl Fn(KeyedRecord<'_>) -> bool) -> Option<Byte
 }
 
 impl Patch {
-    /// The offsets that still have to be fetched for this repair. If the damage is at the end of a file, the range is
-    /// empty once the patch reaches its size limit, and a later patch repairs the rest.
+    /// The offsets that still have to be fetched for this repair. Damage at the end of a file can be repaired in
+    /// several steps. In that case the range becomes empty once the new segment file reaches its size limit, and a
+    /// later patch repairs the rest.
     pub(crate) fn wanted(&self) -> Range<Offset> {
         let from = self.next_offset.max(self.shared.read().start_offset);
         let has_many_keys = self.old.may_be_compacted && self.records >= RECORDS_MAX;
@@ -97,8 +99,9 @@ impl Patch {
         from..if is_full { from } else { self.hole.offsets.end }
     }
 
-    /// Whether the patch has enough batches to be installed. It must cover the whole damaged range, unless that range
-    /// is at the end of a file, where the remaining offsets are still detected as missing.
+    /// Whether the patch has enough batches to replace the old segment. Normally it must cover the whole damaged
+    /// range. If that range is at the end of the file, a partial repair is enough: the new file then ends early, so
+    /// the unrepaired offsets are still detected as missing.
     pub(crate) fn is_installable(&self) -> bool {
         self.next_offset == self.hole.offsets.end
             || self.next_offset > self.hole.offsets.start && self.hole.bytes.end == self.old.bounds.size_bytes
@@ -122,8 +125,9 @@ impl Patch {
             }
             self.has_compacted_batch |= filler::is_compacted(header);
             if filler::is_dropped(header) {
-                // Write the known abort markers here, because the source replica has no marker for a transaction
-                // whose records it compacted away.
+                // The source replica has dropped damaged records at these offsets. It wrote no replacement marker for
+                // a transaction whose records it had already compacted away, but this log may still hold those
+                // records. Write the abort markers that this log knows of, so that those transactions stay aborted.
                 let mut markers = self.plan_markers(header.next_offset())?;
                 markers.by_offset.retain(|_, (it, _)| matches!(it.outcome, outcome::Outcome::Aborted(_)));
                 self.write_markers(markers)?;
@@ -148,9 +152,9 @@ impl Patch {
         Ok(())
     }
 
-    /// Whether to accept offset gaps in the source replica's batches as left by compaction. Gaps are also accepted
-    /// when repairing a power loss: the topic may once have been compacted, and a Kafka follower would replicate
-    /// them too.
+    /// Whether to accept offset gaps in the source replica's batches. Gaps are expected if the local segment may have
+    /// been compacted. They are also accepted when records lost in a power loss are fetched from a replica with the
+    /// same history: the topic may once have been compacted, and a Kafka follower would replicate the gaps too.
     fn accepts_gaps(&self) -> bool {
         let was_unsynced =
             || self.shared.read().damage.find(&self.hole.offsets).is_some_and(Damage::was_unsynced);
@@ -170,8 +174,9 @@ impl Patch {
         if self.hole.bytes.is_empty() { 0 } else { self.old.bounds.size_bytes }
     }
 
-    /// The first intact offset after the damage, and its leader epoch. A replica with the same epoch at that
-    /// offset has the same earlier records.
+    /// Returns the first intact offset after the damage, and its leader epoch. The caller uses them to check that
+    /// another replica is a safe source for the repair: a replica with the same epoch at that offset has the same
+    /// earlier records.
     pub(crate) fn anchor(&self) -> Option<(Offset, LeaderEpoch)> {
         let view = self.shared.read();
         let offset = self.next_intact(&view);
@@ -188,9 +193,11 @@ impl Patch {
         self.is_source_confirmed = is_confirmed;
     }
 
-    /// Whether a fetched batch is consistent with this log: its leader epoch matches ours at that offset or just
-    /// after the damage, or it is committed and follows committed records. After a power loss, this log may not
-    /// know its high watermark or the epochs within the damaged range.
+    /// Whether a batch fetched for the repair belongs to this log's history. It does if its leader epoch matches this
+    /// log's at the same offset. A power loss may have destroyed that information, so a batch whose epoch lies
+    /// between those on either side of the damage is also accepted in three cases: it has the epoch of the first
+    /// intact batch after the damage, both it and the local records before the damage are committed, or the source
+    /// replica is [confirmed](Self::confirm_source) to have the same history.
     fn is_ours(&self, header: &BatchHeader, committed: Offset) -> bool {
         let view = self.shared.read();
         let epoch_at = |offset| view.epochs.epoch_at(offset);
@@ -214,7 +221,8 @@ impl Patch {
             Ok(())
         })?;
         let mut aborts = aborted::recorded(&self.shared, &self.old)?;
-        // If whole segments are missing, this segment's transaction index does not cover their aborts.
+        // A damaged range with no bytes may stand for whole missing segments. This segment's transaction index does
+        // not list their aborts, so treat the list of aborted transactions as incomplete.
         aborts.is_complete &= !self.hole.bytes.is_empty();
         let open = outcome::interrupted(&self.shared, &self.old, &dropped, &state.producers, &aborts)?;
         Ok(Markers::plan(open, &self.open_at_end(), &dropped))
@@ -258,8 +266,9 @@ impl Patch {
                 tracing::warn!(%directory, %producer_id, %first_offset, "aborting a transaction whose outcome is lost");
             }
             if !commits {
-                // Use 0, since other transactions may be open: too high a last stable offset would end a scan of
-                // the index early.
+                // Record 0 as the last stable offset, which is a safe lower bound when other transactions may be
+                // open. Readers stop scanning the transaction index once an entry's last stable offset passes their
+                // fetch range, so too high a value could hide later aborts.
                 let last_stable_offset = Offset(0);
                 self.aborted.push(AbortedTransaction {
                     producer_id,
@@ -272,8 +281,9 @@ impl Patch {
         Ok(())
     }
 
-    /// Whether the patch has the same size as the damaged bytes. Compaction only removes records, so equal size
-    /// implies the same records.
+    /// Whether the fetched batches are exactly the ones that the damage destroyed. Replicas differ only in the
+    /// records that compaction has removed, so batches that cover the same offsets with the same number of bytes are
+    /// taken to be identical.
     pub(crate) fn is_exact(&self) -> bool {
         !self.hole.bytes.is_empty()
             && self.position == self.hole.bytes.end

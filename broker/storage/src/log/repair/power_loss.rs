@@ -36,8 +36,9 @@ pub struct Truncated {
 }
 
 impl Damage {
-    /// Whether a power loss explains this damage in a log that ends at `end_offset` and is synced after every
-    /// `flush_messages` records.
+    /// Whether a power loss explains this damage in a log that ends at `end_offset`. The records must have been
+    /// unsynced when the broker stopped. Fewer than `flush_messages` records may follow them, or else
+    /// `flush.messages` would have forced a sync.
     pub(crate) fn is_power_loss(&self, end_offset: Offset, flush_messages: i64) -> bool {
         self.was_unsynced() && end_offset.0 - self.offsets.end.0 < flush_messages
     }
@@ -75,7 +76,8 @@ impl Log {
         let start = self.shared.read().start_offset;
         let mut end = self.truncate_to(offset, now_ms)?;
         if end < start {
-            // Restart at the checkpointed log start offset, because new records below it would be unreadable.
+            // The truncation left the log end offset below the previous log start offset, where new records would be
+            // unreadable. Empty the log and restart it at the log start offset.
             self.truncate_fully_and_start_at(start, now_ms)?;
             end = start;
         }

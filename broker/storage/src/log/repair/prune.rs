@@ -41,7 +41,8 @@ impl Remaining {
         if header.record_count == 0 && header.attributes.is_transactional() {
             self.emptied.insert(header.base_offset);
         }
-        // All records are decoded first, because a batch with a malformed one is kept whole.
+        // For a compacted batch, keep only the offsets of its surviving records. The first `for_each` checks that all
+        // records decode before any is marked. If one is malformed, the batch's whole offset range is kept instead.
         if filler::is_compacted(header)
             && let Ok(records) = batch.scan_keys(INFLATED_BYTES_MAX)
             && records.for_each(|_| {}).is_ok()
@@ -77,7 +78,9 @@ impl Remaining {
         }
         let is_gone = !(header.base_offset.0..header.next_offset().0).any(|offset| self.has(Offset(offset)));
         if is_gone && is_transactional && !self.emptied.contains(&header.base_offset) {
-            // Use a non-transactional placeholder: even an empty transactional batch would open a transaction.
+            // The other replica has compacted this batch away entirely, and may have removed its transaction's marker
+            // too. Replace it with a non-transactional placeholder, because even an empty transactional batch would
+            // open a transaction that might never end.
             return Some(filler::compacted(header));
         }
         retain(batch, |record| self.has(record.offset) || record.value_bytes.is_none() && !is_transactional)
@@ -100,8 +103,8 @@ impl Log {
     /// Starts to rewrite the closed segment that holds `offset`.
     pub(crate) fn begin_pruning(&mut self, offset: Offset) -> Result<Option<Patch>, FileError> {
         self.check_writable()?;
-        // Persist the damage list first: the rebuilt indexes will no longer show that the segment's end is
-        // missing.
+        // Persist the list of damaged ranges first. If the segment file has lost its last batches, the index entries
+        // that point past its end may be the only evidence on disk, and the rewrite replaces those indexes.
         self.save_damage()?;
         let old = {
             let view = self.shared.read();

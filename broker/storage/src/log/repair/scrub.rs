@@ -31,8 +31,8 @@ impl Scrubbed {
 }
 
 impl LogReader {
-    /// Scrubs the segment that holds `offset`; `None` at the log's end. `pace` gets each batch's size, and
-    /// may sleep or end the scrub.
+    /// Verifies the batches and indexes of the segment that holds `offset`. Returns `None` at the end of the log.
+    /// `pace` is called with each batch's size, and may sleep to throttle the scrub or return `Break` to end it.
     pub(crate) fn scrub(
         &self,
         offset: Offset,
@@ -57,8 +57,8 @@ impl LogReader {
             pace(batch.bytes.len())
         })?;
 
-        // Broker restarts change which batches are indexed, so treat the index as truncated only if over a quarter
-        // of its entries are missing.
+        // A healthy offset index can have fewer entries than the one just rebuilt, because broker restarts change
+        // which batches get an entry. Treat the index on disk as truncated only if it is more than a quarter shorter.
         let is_wrong = !check.wrong(is_closed).is_empty() || offsets.len() < indexer.entries() * 3 / 4;
         let producers = state.map(|state| state.producers);
         Ok(Some(Scrubbed { indexer: is_wrong.then_some(indexer), producers, view }))

@@ -138,7 +138,9 @@ impl Patch {
                 return None;
             }
             match found.decided.get(&header.base_offset) {
-                // Use a non-transactional placeholder: even an empty transactional batch would open a transaction.
+                // This log has compacted away the transaction's marker. Replace the batch with a non-transactional
+                // placeholder, because even an empty transactional batch would open a transaction that no marker
+                // ends.
                 Some((marker, _)) if patch.lacks_marker(*marker, found) => {
                     return Some(filler::compacted(header));
                 }

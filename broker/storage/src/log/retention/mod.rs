@@ -28,9 +28,10 @@ impl Log {
         self.save_start_offset(start_offset).map(drop)
     }
 
-    /// Advances the log start offset past all expired segments, committed or not. A replica in a full
-    /// directory neither leads nor follows, so its high watermark stalls, usually in the last segment, which
-    /// could then never be deleted. The last leader epoch is kept so that divergence can still be detected.
+    /// Advances the log start offset past all expired segments, even those above the high watermark. This is needed
+    /// in a full log directory: its replicas neither lead nor follow, so their high watermarks stall, and normal
+    /// retention could never delete the segment that holds the high watermark. The last leader epoch is kept so that
+    /// divergence can still be detected.
     ///
     /// # Errors
     /// When a segment's time cannot be read.
@@ -125,7 +126,9 @@ impl Log {
         let Some(retention_ms) = self.config.retention_ms.filter(|_| self.config.delete) else {
             return Ok(false);
         };
-        // Do not expire a local segment while remote records precede it: they may have later timestamps.
+        // Do not expire a local segment while earlier records exist only in remote storage. Expiry would advance the
+        // log start offset past those records too, and they may have later timestamps that are still within
+        // retention.
         if self.shared.read().offloaded_end().is_some() {
             return Ok(false);
         }

@@ -36,7 +36,8 @@ impl Missing {
 }
 
 impl Log {
-    /// Applies retention to a log with missing files. Unexpired segments stay restorable.
+    /// Applies retention to a log whose files were deleted externally. Segments that have not expired are left alone,
+    /// so that they can still be restored from their open descriptors.
     pub(crate) fn reclaim_detached(
         &mut self,
         missing: &Missing,
@@ -135,7 +136,8 @@ impl Log {
             let view = self.shared.read();
             (view.older.first().unwrap_or(&view.active).clone(), view.end_offset)
         };
-        // Missing leading segments were already dropped, so if the first segment is missing, it is the log's only
+        // Determine whether the log has lost all its segments. Unless `keeps_start` is set, the caller has already
+        // dropped the missing closed segments at the start of the log, so a missing first segment must be the active
         // one.
         let is_emptied = !keeps_start && missing.contains(&first);
         io::create_dir(&self.dir)?;

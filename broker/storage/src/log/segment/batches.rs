@@ -206,8 +206,10 @@ impl<'a> BatchIter<'a> {
         }
     }
 
-    /// Whether the apparent batch at `position` is really part of a record value in the `damaged` batch. It is a
-    /// real batch only if the damaged batch ends before it.
+    /// Whether the apparent batch at `position` is really part of a record value in the `damaged` batch. This is
+    /// assumed if `position` lies within the damaged batch's declared length, unless the bytes before `position`
+    /// match its CRC. A match shows that only the length field is corrupt, and that the damaged batch really ends
+    /// there.
     fn is_payload_of(&mut self, damaged: Option<BatchHeader>, position: u64) -> Result<bool, FileError> {
         match damaged {
             Some(header) if position < self.position + header.size_bytes() as u64 => {

@@ -204,8 +204,9 @@ impl Slot {
         self.replacements.load(Ordering::Acquire)
     }
 
-    /// Increments the replacement counter if the reopened file's inode, size or mtime has changed since it was
-    /// closed.
+    /// Checks whether the file was modified or replaced while it was closed, by comparing its inode, size and mtime.
+    /// If so, increments the replacement counter, which tells readers that the file positions they looked up earlier
+    /// are invalid.
     pub(super) fn compare(&self, opened: &DiskFile) {
         let Some(closed_as) = self.state.lock().closed_as else { return };
         let stamp = Stamp::of(opened);

@@ -26,8 +26,8 @@ impl SegmentFile {
         Self { dir, offset, kind, slot: OnceLock::new() }
     }
 
-    /// Creates or empties the file. It is closed again, because thousands of partitions may be created
-    /// at once.
+    /// Creates or empties the file, but does not keep it open. Creating thousands of partitions at once could
+    /// otherwise exhaust the file descriptors.
     pub(crate) fn create(dir: Arc<Path>, offset: Offset, kind: Kind) -> Result<Self, FileError> {
         let this = Self::new(dir, offset, kind);
         DiskFile::create(this.path())?;
@@ -121,8 +121,9 @@ impl SegmentFile {
         Ok(Arc::new(opened))
     }
 
-    /// Guards against the writer having replaced the file while the caller accessed it by path. Returns the original
-    /// file if it is open, for the caller to use instead. Fails if the original was removed from the log and closed.
+    /// Call this after accessing the file by path, because the log's writer may have put another file at that path in
+    /// the meantime. The writer opens the original before doing so. If the original is open, this returns it, and the
+    /// caller must use it instead. Fails if the original has since been removed from the log and closed.
     fn after_rename(&self) -> Result<Option<Arc<DiskFile>>, FileError> {
         let file = self.opened();
         if file.is_none() && self.is_removed() {
@@ -170,7 +171,8 @@ impl SegmentFile {
         self.slot.get().map_or(0, |slot| slot.replacements())
     }
 
-    /// Keeps the file open so that it can be restored after a deletion, if the budget allows.
+    /// Pins the file open, so that it can be restored from its descriptor if it is deleted externally. The file is
+    /// not pinned if the log directory has reached its limit of pinned descriptors.
     pub(crate) fn retain(&self) -> Result<(), FileError> {
         let slot = self.slot();
         let file = slot.may_retain().then(|| self.get()).transpose()?;

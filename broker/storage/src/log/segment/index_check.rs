@@ -55,7 +55,8 @@ impl IndexCheck {
     /// timestamp.
     pub(crate) fn wrong(&self, is_closed: bool) -> Vec<Kind> {
         let offsets = !self.positions.is_empty() || !self.offsets.is_empty();
-        // Treat timestamp 0 as no timestamp, because its entry at the first offset looks like preallocated zeros.
+        // Treat timestamp 0 like no timestamp (-1) in this comparison. A time index entry for timestamp 0 at the
+        // segment's first offset is all zeros, so it cannot be told from the unused space in a preallocated index.
         let times = !self.times.is_empty() || is_closed && self.indexed_ms.max(0) != self.latest_ms.max(0);
         offsets.then_some(Kind::OffsetIndex).into_iter().chain(times.then_some(Kind::TimeIndex)).collect()
     }

@@ -44,8 +44,9 @@ impl Listing {
             listing = Self::read(dir)?;
         }
         for name in &listing.others {
-            // A restore of a deleted segment was interrupted, and its source was lost when the process exited.
-            // Keep the part that was copied.
+            // A partial file means that the broker stopped while copying an externally deleted segment back from its
+            // open descriptor. The uncopied rest was lost when the process exited, so use the partial copy as the
+            // segment.
             if let Some((offset, Kind::Log)) = name.strip_suffix(PARTIAL).and_then(Kind::parse)
                 && listing.segments.insert(offset)
             {
@@ -110,8 +111,8 @@ impl Listing {
         Ok(())
     }
 
-    /// Removes orphaned indexes, then temporary files. The latter go last because they show that the segments were
-    /// deleted on purpose.
+    /// Removes indexes that have no `.log` file, and then temporary files. The order matters after a crash: an index
+    /// with neither a `.log` nor a `.log.deleted` file would be taken as evidence of a lost segment.
     pub(crate) fn remove_leftovers(&self, dir: &Path) -> Result<(), FileError> {
         for (offset, kind) in self.indexes.iter().filter(|(offset, _)| !self.segments.contains(offset)) {
             io::remove(&kind.path(dir, *offset))?;

@@ -18,7 +18,8 @@ impl Segment {
         Bounds::new(self.base_offset, None, self.size_bytes())
     }
 
-    /// Walks from an intact batch at or before `offset`, or from the start of the segment.
+    /// Returns an iterator over the segment's batches. It starts at an intact batch at or before `offset` if the
+    /// offset index leads to one, and otherwise at the start of the segment.
     pub(crate) fn batches_from<'a>(
         &self,
         file: &'a DiskFile,
@@ -65,7 +66,8 @@ impl Segment {
         self.base_offset.plus(relative_offset.into())
     }
 
-    /// The position and the offset after the last intact batch that ends before `offset`.
+    /// Finds the last intact batch that ends before `offset`, and returns the file position and the offset that
+    /// follow it. Returns the start of the segment if there is no such batch.
     pub(crate) fn intact_end_before(&self, offset: Offset) -> Result<(u64, Offset), FileError> {
         let bounds = self.bounds();
         let mut end = (0, self.base_offset);
@@ -127,8 +129,8 @@ impl Segment {
         })
     }
 
-    /// Whether an index entry points into `hole`. Compaction rewrites the indexes, so such an entry proves that a
-    /// batch was lost.
+    /// Whether an index entry points into the missing range `hole`. This distinguishes data loss from a gap left by
+    /// compaction, because compaction also removes the index entries of the batches that it removes.
     pub(crate) fn is_indexed(&self, hole: &Hole) -> Result<bool, FileError> {
         Ok(names_batch_in(hole, self.base_offset, self.offsets.last()?, self.times.last()?))
     }

@@ -149,7 +149,8 @@ impl Segment {
         self.size_bytes.store(size_bytes, Ordering::Release);
     }
 
-    /// Limits readers to `size_bytes` and invalidates their slices, before the file is truncated.
+    /// Prepares for truncating the file to `size_bytes`: hides the later bytes from readers, invalidates the file
+    /// positions that readers have already looked up, and waits for reads in progress.
     pub(super) fn withdraw(&self, size_bytes: u64) {
         self.publish(size_bytes);
         self.cuts.fetch_add(1, Ordering::AcqRel);

@@ -36,7 +36,8 @@ impl<'a> ReadBuffer<'a> {
             return Ok(Bytes::new());
         }
         if position < self.position || position + length as u64 > self.position + self.bytes.len() as u64 {
-            // Read the next header too, so that large batches are read only once.
+            // Also read the next batch's header. Reading it separately would refill the whole buffer, and if that
+            // batch is larger than the buffer, the same bytes would be read again when it is loaded.
             let wanted = (length + HEADER_BYTES).max(self.read_bytes).min(available);
             (self.bytes, self.position) = (self.file.read_at(position, wanted)?.into(), position);
             self.read_bytes = (self.read_bytes * 2).min(READ_BYTES_MAX);

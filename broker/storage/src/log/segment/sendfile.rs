@@ -1,8 +1,8 @@
 //! Tracks whether sockets may still reference a segment's page cache pages after a `sendfile`.
 //!
-//! `sendfile` queues references to page cache pages in a socket, and truncating a file zeroes the rest of its last
-//! page. So a segment with committed records is truncated only after `sendfile` has been disabled long enough for
-//! sockets to drain.
+//! `sendfile` does not copy data: it queues references to page cache pages in the socket. Truncating a file zeroes
+//! the rest of its last page, which would corrupt a fetch response that is still queued. A segment with committed
+//! records is therefore truncated only after `sendfile` has been disabled long enough for sockets to drain.
 
 use std::time::{Duration, Instant};
 

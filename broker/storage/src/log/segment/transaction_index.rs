@@ -137,8 +137,8 @@ impl TransactionIndex {
         }
     }
 
-    /// The first range overlapping `offsets` whose transaction outcome is unknown, because the marker may be in
-    /// the damage that follows.
+    /// Returns the first offset range that overlaps `offsets` and belongs to a transaction of unknown outcome. Each
+    /// such range runs from the transaction's first record to the damaged range that may have held its marker.
     pub(crate) fn undecided_among(&self, offsets: &Range<Offset>) -> Option<Range<Offset>> {
         let known = self.known();
         known.undecided.iter().filter(|it| overlap(it, offsets)).min_by_key(|it| it.start).cloned()
@@ -303,8 +303,9 @@ pub(crate) fn merge(
     let mut all: BTreeMap<_, Vec<AbortedTransaction>> = BTreeMap::new();
     for entry in stored.into_iter().chain(derived) {
         let same_marker = all.entry(entry.last_offset).or_default();
-        // A marker that a repair inserted can split a transaction in two. Consumers need an entry for the second
-        // part too.
+        // Keep a second entry for the same abort marker if it has a later first offset. This happens when a repair
+        // has inserted a marker in the middle of a transaction. Consumers stop skipping the producer's records at the
+        // inserted marker, so they need another entry to skip the rest.
         if same_marker.iter().all(|known| known.first_offset < entry.first_offset) {
             for known in &mut *same_marker {
                 known.last_stable_offset = known.last_stable_offset.min(entry.first_offset);

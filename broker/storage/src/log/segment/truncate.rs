@@ -9,7 +9,8 @@ use super::batches::Entry;
 use crate::FileError;
 use crate::log::io;
 
-/// Completes an interrupted split: removes the batches from `offset` on from the segment at `base_offset`.
+/// Completes a segment split that a crash interrupted. The batches from `offset` onward were already copied to a new
+/// segment, so this truncates them from the old segment at `base_offset`.
 pub(crate) fn finish_split(dir: &Path, base_offset: Offset, offset: Offset) -> Result<(), FileError> {
     let segment = Segment::open(&dir.into(), base_offset, true)?;
     position_from(&segment, offset)?.map_or(Ok(()), |position| truncate_segment(&segment, position, offset))
@@ -35,8 +36,8 @@ fn position_from(segment: &Segment, offset: Offset) -> Result<Option<u64>, FileE
     Ok(None)
 }
 
-/// Truncates a closed segment at `position`, where `end_offset` begins. The removed batches must already be in a
-/// `.swap` file.
+/// Truncates a closed segment at the file `position` of `end_offset`, as part of splitting it. The caller must
+/// already have copied the later batches to the new segment's `.swap` file, so that a crash cannot lose them.
 pub(crate) fn truncate_segment(
     segment: &Segment,
     position: u64,

@@ -10,8 +10,8 @@ use crate::FileError;
 use crate::log::io::DiskFile;
 
 impl Segment {
-    /// Whether a batch without a max timestamp may hold a record that is not `is_old`. Skips the scan if the
-    /// file's modification time is old.
+    /// Whether the segment may hold an unexpired record in a batch whose header has no max timestamp. `is_old` tells
+    /// whether a timestamp has expired. Returns false without scanning if the file's modification time has expired.
     pub(crate) fn has_young_untimed(&self, is_old: impl Fn(i64) -> bool) -> Result<bool, FileError> {
         self.log.with(|file| {
             if is_old(file.modified_ms()?) {
@@ -30,8 +30,8 @@ impl Segment {
     }
 }
 
-/// Whether the batch has a record that is not `is_old`. True if it cannot be decoded, so that it expires by the
-/// file's mtime.
+/// Whether the batch has a record whose timestamp has not expired according to `is_old`. Returns true for a batch
+/// that cannot be decoded, so that the segment is kept until the file's modification time expires.
 fn is_young(file: &DiskFile, found: LocatedHeader, is_old: impl Fn(i64) -> bool) -> Result<bool, FileError> {
     let batch = Batch {
         header: found.header,

@@ -35,7 +35,8 @@ pub struct Damage {
     pub(in crate::log) batch_error: Option<BatchError>,
     /// Whether the last attempt at a repair found no replica with these records.
     pub is_unrepairable: bool,
-    /// Whether the producer state was computed without these records, and must be recomputed after a repair.
+    /// Whether the producer state was computed without these damaged records. If so, it must be recomputed once they
+    /// are repaired.
     pub(in crate::log) taints_producers: bool,
 }
 

@@ -196,7 +196,8 @@ impl Model {
             Step::Truncate { back } => {
                 // Never truncate acknowledged records, since a real leader would not ask for that.
                 let offset = end.plus(-back).max(self.acknowledged).max(self.start);
-                // The offset may be inside a batch, in which case a few earlier records are truncated too.
+                // If the truncation fails partway, the records from `uncertain` onward may or may not survive. Allow
+                // a margin of four records, because `offset` may be inside a batch, which is then removed whole.
                 self.uncertain = offset.plus(-4);
                 let found = self.log().truncate_to(offset, NOW_MS)?;
                 assert!(found <= offset, "{found} {offset}");
@@ -263,8 +264,8 @@ impl Model {
         let mut log = Log::open_replica(&self.dir.path().join("t-0"), config(), last_stop, NOW_MS)
             .map_err(file_error)?;
         log.reader().set_high_watermark(self.acknowledged);
-        // Set the log start offset again: the test does not persist the leader epochs that recovery needs to
-        // confirm it.
+        // Set the log start offset again. Recovery trusts a checkpointed log start offset only if the leader epoch
+        // checkpoint confirms it, and this test advances the offset without writing that file.
         log.set_start_offset(self.start);
         assert_eq!(log.reader().damage(), [], "an interrupted operation is no damage");
         self.log = Some(log);

@@ -97,8 +97,8 @@ fn stored_bytes(log: &Log) -> u64 {
     logs.map(|name| std::fs::metadata(log.folder().join(name)).unwrap().len()).sum()
 }
 
-/// Fails each system call of `reclaim_space` once. The log is then recovered as after a crash, and checked before and
-/// after the work is completed.
+/// Runs `reclaim_space` repeatedly, failing a different system call each time. After each failure, recovers the log
+/// as after a crash, and calls `check` both before and after finishing the interrupted work.
 fn sweep(prepare: impl Fn(&TempDir) -> Log, check: impl Fn(&Log, bool)) {
     for fail_at in 0.. {
         let dir = in_memory();

@@ -191,7 +191,8 @@ fn a_restore_needs_no_space_for_a_second_copy() {
         append(&mut log, &[&value]);
     }
     std::fs::remove_dir_all(log.folder()).unwrap();
-    // Without room for even one chunk the restore fails, but a retry loses nothing.
+    // Fill the disk, so that the restore cannot copy anything and fails. It must not lose records: a retry must
+    // restore them all, even though the free space is less than half the log's size.
     std::fs::write(disk.path().join("filler"), vec![1; 32 * MIB as usize]).unwrap_err();
     log.restore(NOW_MS).unwrap_err();
     std::fs::remove_file(disk.path().join("filler")).unwrap();

@@ -18,8 +18,8 @@ const END: Offset = Offset(12);
 fn backlog(dir: &TempDir) -> (Log, Instant) {
     let mut log = create(dir, LogConfig::default());
     (0..END.0).for_each(|_| _ = append(&mut log, &[&"a".repeat(100_000)]));
-    // Open the segment file externally to force CRC checks, which reads otherwise skip for appends still in the
-    // page cache.
+    // Reads skip the CRC check for appended batches that are still in the page cache, unless something other than the
+    // log has opened the file. Open it here to force the checks.
     std::fs::File::open(Kind::Log.path(log.folder(), Offset(0))).unwrap();
     (log, Instant::now() + TRUSTED)
 }

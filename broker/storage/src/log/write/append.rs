@@ -196,7 +196,9 @@ impl Log {
             && first.header.leader_epoch <= epoch
         {
             // The log end offset is inside the leader's batch. Either this log was restarted at the leader's log
-            // start offset, or one of the two replicas has dropped damaged records.
+            // start offset, or one of the two replicas has replaced damaged records with an empty batch. Align the
+            // two logs: if the leader's batch is empty, trim it to start at the log end offset. Otherwise truncate
+            // this log to the start of the batch.
             first.verify_crc()?;
             let base_offset = first.header.base_offset;
             if first.header.record_count == 0 {

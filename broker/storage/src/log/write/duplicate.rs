@@ -10,7 +10,7 @@ impl Log {
     /// The result of the earlier append that `incoming` repeats, if the log remembers one.
     pub(crate) fn find_duplicate(&self, incoming: &Incoming) -> Option<Appended> {
         let header = BatchHeader::parse(&incoming.batches).ok()?;
-        // Only a single batch can be reported as a duplicate.
+        // Do not report a duplicate if `incoming` holds several batches, because only the first is checked here.
         if header.size_bytes() != incoming.batches.len() {
             return None;
         }

@@ -23,8 +23,9 @@ impl Log {
         Ok(())
     }
 
-    /// Persists the damage list if it has ranges lost in a power loss, and fails rather than postponing the write.
-    /// Once the recovery point passes those ranges, only the list records their cause.
+    /// Persists the list of damaged ranges if it includes unsynced records lost in a power loss. Unlike
+    /// `save_damage`, this fails on a full disk: once the recovery point passes such a range, recovery needs the list
+    /// to tell it from corruption of flushed data.
     pub(in crate::log) fn save_unsynced_damage(&mut self) -> Result<(), FileError> {
         let damage = self.shared.read().current_damage();
         if damage != self.saved_damage && damage.0.iter().any(Damage::was_unsynced) {
@@ -65,8 +66,10 @@ impl Log {
         io::replace(&self.dir.join(HOLES), offset.to_string().as_bytes())
     }
 
-    /// Records a roll in the name of the empty `plimsoll.rolled.N` file, before the segment at `base_offset` is
-    /// created. Allocates no block, and only the first call allocates an inode.
+    /// Records that this broker is about to roll a segment at `base_offset`, by renaming the empty
+    /// `plimsoll.rolled.N` file. Recovery uses N to tell this broker's segments from those written by Apache Kafka,
+    /// which may have harmless offset gaps between them. Storing N in the name needs no disk block, and only the
+    /// first call needs an inode.
     pub(in crate::log) fn note_roll(&mut self, base_offset: Offset) -> Result<(), FileError> {
         let path = |offset: Offset| self.dir.join(format!("{ROLLED}{offset}"));
         match self.rolled.map(|old| io::rename(&path(old), &path(base_offset))) {
@@ -78,8 +81,8 @@ impl Log {
         Ok(())
     }
 
-    /// Notes a truncation below the checkpointed recovery point, so that recovery does not take it for a
-    /// loss.
+    /// Writes a marker file if the log is being truncated below its checkpointed recovery point. Without the file,
+    /// recovery would find the log shorter than the checkpoint says, and report the truncated records as lost.
     pub(in crate::log) fn note_truncation(&mut self, offset: Offset) -> Result<(), FileError> {
         if offset >= self.checkpointed {
             return Ok(());
@@ -89,8 +92,8 @@ impl Log {
         io::unless_full(io::replace(&self.dir.join(TRUNCATED), offset.to_string().as_bytes()))
     }
 
-    /// Removes the file that records a truncation, once the recovery point has caught up with the checkpointed
-    /// one.
+    /// Removes the marker file written by `note_truncation`. This waits until the log has been flushed up to the
+    /// checkpointed recovery point again, when recovery can no longer mistake the truncation for data loss.
     pub(in crate::log) fn forget_truncation(&mut self) -> Result<(), FileError> {
         if self.is_truncation_noted && self.recovery_point() >= self.checkpointed {
             io::remove(&self.dir.join(TRUNCATED))?;

@@ -33,8 +33,8 @@ pub(crate) fn is_dropped(header: &BatchHeader) -> bool {
     header.record_count == 0 && !header.has_producer() && header.max_timestamp_ms == NO_TIMESTAMP
 }
 
-/// The batches before the first placeholder for dropped records. With `takes_first`, a placeholder at the very
-/// start is included.
+/// Returns the leading `batches`, stopping before the first empty placeholder that stands for damaged records that
+/// were dropped. With `takes_first`, the first batch is included even if it is such a placeholder.
 pub(crate) fn without_dropped(mut batches: Bytes, takes_first: bool) -> Bytes {
     let headers = Batches::new(batches.clone()).map_while(Result::ok).map(|batch| batch.header);
     let kept =

@@ -15,7 +15,7 @@ impl Log {
     #[must_use]
     pub fn is_flush_due(&self, now_ms: i64) -> bool {
         let unsynced = self.unsynced_records();
-        // A clock that was set back must not postpone the flush.
+        // Treat a negative elapsed time as overdue, so that setting the clock back does not postpone the flush.
         let is_late = !(0..self.config.flush_ms).contains(&now_ms.saturating_sub(self.unsynced_ms));
         unsynced >= self.config.flush_messages || self.has_timed_flush() && is_late
     }

@@ -59,7 +59,7 @@ impl Incoming {
         self
     }
 
-    /// Stores the records at fault in `rejected` if validation fails because of them.
+    /// Sets where to report invalid records. If validation rejects individual records, it lists them in `rejected`.
     #[must_use]
     pub fn reporting_to(mut self, rejected: &RejectedRecords) -> Self {
         self.rejected = Some(Arc::clone(rejected));

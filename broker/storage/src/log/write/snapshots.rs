@@ -45,8 +45,9 @@ impl Log {
         let state = replay(&self.dir, &segments, &snapshots, end, &mut damage)?;
         for damage in damage.0 {
             if damage.taints_producers {
-                // Invalidate the cached aborts, so that readers examine the damaged range: a transaction whose
-                // marker is in it now looks open.
+                // The damaged range may have held a commit or abort marker, which the replay could not read. Clear
+                // the segment's cached aborted transactions, so that the next reader rescans it and finds any
+                // transaction whose outcome is unknown.
                 self.shared.read().segment_at(damage.offsets.start).0.transactions.invalidate();
             }
             self.shared.report(damage);

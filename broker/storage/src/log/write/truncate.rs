@@ -31,7 +31,9 @@ impl Log {
             (view.end_offset, view.segments().next().map(|segment| segment.base_offset))
         };
         if offset >= end_offset {
-            // Drop the epoch of a leader that was replaced before it wrote anything. No other replica has it.
+            // There are no records to remove, but the leader epoch cache may have an entry at the log end offset, if
+            // this replica was leader and was replaced before it wrote anything. Drop that entry, because no other
+            // replica has it.
             self.epochs_changed |= self.shared.write().epochs.truncate(end_offset);
             return Ok(end_offset);
         }
@@ -41,8 +43,9 @@ impl Log {
         self.cut_behind_damage(offset, now_ms).inspect_err(|error| self.poison_after(error))
     }
 
-    /// Truncates to `offset`, but keeps damaged committed records just before it listed as damage. Otherwise this
-    /// replica would stay in the ISR without those records, and could be elected.
+    /// Truncates the log to `offset`. If the records just before `offset` are damaged, the file is cut back further,
+    /// to the last intact batch. Committed offsets removed in this way stay in the log as a damaged range. Otherwise
+    /// this replica would look healthy without those records, and could stay in the ISR and be elected leader.
     fn cut_behind_damage(&mut self, offset: Offset, now_ms: i64) -> Result<Offset, FileError> {
         let (committed, start_offset, mut epochs) = {
             let view = self.shared.read();
@@ -192,8 +195,8 @@ impl Log {
         if offset < active.base_offset {
             io::truncate(&Kind::Log.path(&self.dir, active.base_offset))?;
         }
-        // Rename the `.log` file first. After a crash its name gives the new base offset, and recovery drops
-        // the older batches in it.
+        // Rename the `.log` file before emptying it. If the broker crashes between the two steps, the file name
+        // already gives the new base offset, and recovery discards the old batches because they lie below it.
         if offset != active.base_offset {
             io::rename(&Kind::Log.path(&self.dir, active.base_offset), &log)?;
         }

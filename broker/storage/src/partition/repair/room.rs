@@ -8,8 +8,9 @@ use crate::directory::{Access, LogDirectory, ReserveUse, State};
 use crate::log::Patch;
 use crate::partition::{Partition, PartitionError};
 
-/// How much a repair may grow a segment without a space check, to allow for placeholder batches. Larger growth is
-/// charged to the space reserved for follower catch-up.
+/// The number of bytes by which a repair may grow a segment without checking for free space. This allows for the
+/// empty batches that replace dropped records. In a full log directory, larger growth must fit into the space
+/// reserved for followers that are catching up.
 const GROWTH_BYTES_MAX: u64 = 64 << 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 

@@ -14,7 +14,8 @@ use crate::partition::Repair;
 
 /// The next part of a source's log.
 enum Part {
-    /// Intact batches that do not diverge from this log. The source has no other records up to their end offset.
+    /// Intact batches from the source replica that do not diverge from this log. Any offsets that they skip have no
+    /// records at the source.
     Batches(Vec<Batch>),
     /// Offsets whose state at the source is unknown.
     Unknown(Range<Offset>),
@@ -26,8 +27,9 @@ impl<S: Sources> Repairer<'_, S> {
         if prepared.suppliers.is_empty() || patch.is_exact() || !patch.is_installable() {
             return Ok(());
         }
-        // Remove the earlier records that the sources have compacted away. If that rewrites the damaged segment
-        // itself, the patch becomes stale and the repair starts over.
+        // Remove the local records before the damaged range that the source replicas have compacted away, because the
+        // fetched batches may lack their tombstones. If that rewrites the damaged segment itself, the prepared
+        // replacement becomes stale and the repair starts over.
         let earlier = if patch.needs_pruning() { patch.earlier_segments() } else { Vec::new() };
         for offsets in earlier {
             for source in &prepared.suppliers {

@@ -8,8 +8,8 @@ use wire::ids::Offset;
 
 use crate::ProducerSnapshot;
 
-/// Sets the step size when probing a source for a readable offset: the distance covered so far divided by this
-/// value, and at least 1.
+/// Controls how fast the search for a repair source's next readable offset speeds up. Each probe advances by the
+/// distance searched so far divided by this value, and by at least one offset.
 const STEP_DIVISOR: i64 = 64;
 
 /// The result of fetching from a repair source (another replica or remote storage).
