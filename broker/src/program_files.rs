@@ -42,7 +42,8 @@ pub fn watch(configuration: &Path) {
     }
 }
 
-/// The files that were deleted. A replaced file counts as an update, and is not listed.
+/// Returns the paths of the watched files (the executable and the config file) that have been deleted. A file that
+/// was replaced by a new one at the same path is not listed.
 #[must_use]
 pub fn missing() -> Vec<PathBuf> {
     deleted().map(|file| file.path.clone()).collect()

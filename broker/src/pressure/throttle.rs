@@ -8,7 +8,8 @@ use wire::ids::{BrokerId, DirectoryId};
 /// Identifies a log directory anywhere in the cluster.
 pub(super) type Location = (BrokerId, DirectoryId);
 
-/// The longest delay of a Produce request. Five pipelined requests must fit in a producer's 30-second timeout.
+/// The longest time for which a Produce request is delayed. A producer can have five requests in flight, and their
+/// delays must add up to less than its default request timeout of 30 seconds.
 pub(super) const DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// The throttle's decision on a write to one partition.

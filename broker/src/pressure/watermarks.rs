@@ -43,7 +43,8 @@ impl Watermarks {
         (self.entry_bytes(level) as f64 * (1.0 + self.hysteresis_ratio)).round() as u64
     }
 
-    /// The pressure level for `usable_bytes` of free space, with hysteresis relative to the `previous` level.
+    /// Returns the pressure level for `usable_bytes` of free space. Dropping below the `previous` level takes more
+    /// free space than the threshold for entering it, so that the level does not flap around a watermark.
     pub(super) fn level(&self, previous: Level, usable_bytes: u64) -> Level {
         let limit = |level| if level <= previous { self.exit_bytes(level) } else { self.entry_bytes(level) };
         Level::ALL.into_iter().rfind(|level| usable_bytes < limit(*level)).unwrap_or_default()

@@ -94,8 +94,8 @@ impl Meter {
         let applicable = self.table.of_client(quota, user, client_id)?;
         let key = (quota, applicable.shared_by);
         let burst = self.usage.burst;
-        // Byte rate and request time buckets start with one second of tokens, so that short-lived clients are
-        // throttled too.
+        // Start the byte rate and request time buckets with only one second of tokens (`WINDOW`). With a full bucket,
+        // a short-lived client could exceed its quota and finish before it is ever throttled.
         Some(match quota {
             Quota::Mutations => {
                 let burst = self.usage.mutation_burst;

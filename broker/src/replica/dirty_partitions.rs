@@ -38,8 +38,9 @@ impl DirtyPartitions {
         Arc::new(Subscription { dirty_partitions: Arc::clone(self), slot, is_queued: AtomicBool::new(false) })
     }
 
-    /// Takes the slots of the partitions that changed since the last call. Read the partitions after this
-    /// call, not before, or a change can be missed.
+    /// Returns the slots (ids within the fetch session) of the partitions that changed since the last call, and
+    /// clears their changed flags. The caller must read the partitions after this call: a change between an earlier
+    /// read and this call would be missed.
     pub(crate) fn take(&self) -> Vec<u64> {
         let changed = std::mem::take(&mut *self.changed());
         let slot = |subscription: Arc<Subscription>| {

@@ -44,8 +44,8 @@ impl FetchSession {
         self.established.contains_key(&key)
     }
 
-    /// Resets the session when the leader's session state is unknown. The next fetch is full and closes the old
-    /// session.
+    /// Resets the session, for use when this follower cannot be sure which partitions the leader has in it. The
+    /// session id is kept, so that the next fetch, which is a full one, makes the leader close the old session.
     pub(super) fn restart(&mut self) {
         *self = Self { id: self.id, ..Self::default() };
     }

@@ -125,9 +125,9 @@ impl PartitionFetchState {
             Some(ResponseError::OffsetMovedToTieredStorage) => {
                 let end = partition.log().end_offset();
                 partition.restart_from_remote(*following, self.leader_offsets(leader));
-                // Reset the backoff if the log end offset has moved since the last `OFFSET_MOVED_TO_TIERED_STORAGE`
-                // error. During a long backoff the leader could delete its next local segment, and the follower would
-                // never catch up.
+                // If the log end offset has moved since the last `OFFSET_MOVED_TO_TIERED_STORAGE` error, the follower
+                // is making progress, so reset the backoff. With a growing backoff, the leader could delete another
+                // local segment during every wait, and the follower would get this error forever.
                 if self.remote_from.replace(end) != Some(end) {
                     self.backoff.reset();
                 }

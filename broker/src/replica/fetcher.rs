@@ -104,8 +104,8 @@ pub(super) struct Fetcher {
     /// This fetcher's share of the response memory, held while it has partitions.
     share: Option<Share>,
     blocked_directories: BlockedDirectories,
-    /// Appends that wait for a blocked disk. Their partitions are left out of the session until they
-    /// complete.
+    /// The appends that are waiting for a slow or hung disk. A partition is left out of the fetch session until its
+    /// append completes, so that the other partitions keep replicating.
     blocked: JoinSet<(PartitionFetchState, bool)>,
 }
 
@@ -219,7 +219,8 @@ impl Fetcher {
             self.add(partition);
         }
         while let Some(Ok((fetch_state, is_applied))) = self.blocked.try_join_next() {
-            // Discard this fetch state if the partition has meanwhile been added again, in a newer leader epoch.
+            // This partition is no longer waiting for the disk, so resume fetching it. If it was added to this
+            // fetcher again meanwhile, in a newer leader epoch, keep the newer fetch state and discard this one.
             if !self.fetch_states.contains_key(&fetch_state.key()) {
                 self.reschedule(fetch_state, is_applied);
             }

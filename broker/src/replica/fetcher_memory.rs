@@ -55,8 +55,9 @@ impl Drop for Share {
 /// fetch response in memory, so the fetcher submits no more records to that directory until the blocked appends
 /// finish.
 ///
-/// Each blocked append holds a receiver of its directory's channel, so the channel closes when the last append
-/// ends. The channel's value accounts for the response's memory.
+/// Each directory maps to a `watch` channel that serves as a reference count: every blocked append holds a receiver,
+/// so the channel closes when the last one ends. The channel stores a `Share` of the fetchers' memory budget, which
+/// accounts for the response that those appends keep in memory.
 #[derive(Debug, Default)]
 pub(super) struct BlockedDirectories(HashMap<DirectoryId, watch::Sender<Share>>);
 

@@ -319,8 +319,8 @@ impl Partition {
             }
             drop(in_flight);
         };
-        // Pin the future and pass a reference, because each async function that takes it by value stores another
-        // copy.
+        // Pin the future here and pass it by reference, to keep this function's own future small. Each async function
+        // that took it by value would store another copy of it.
         let queued = pin!(self.log.queue_leader(batches, epoch, origin, on_written));
         let appended = self.log.unless_stalled(queued).await??;
         let leader = Arc::clone(self);

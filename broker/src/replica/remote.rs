@@ -101,8 +101,8 @@ impl Partition {
         self.used_remote_log()?.copied_end()
     }
 
-    /// Returns whether the record at `offset` exists only in remote storage. If so, the result of a local read at
-    /// that offset cannot be trusted, because the read may have failed or been incomplete.
+    /// Returns whether the record at `offset` exists only in remote storage. Callers check this after a local read
+    /// and discard the result if it is true, because the local segment may have been deleted during the read.
     pub(super) fn is_offloaded(&self, offset: Offset) -> bool {
         offset < self.log().local_start_offset() && offset >= self.log().start_offset()
     }
@@ -209,8 +209,8 @@ impl Partition {
         Ok(self.search_remote(timeout, search).await?.or(local))
     }
 
-    /// Searches remote storage. Call this after the local search, so that it covers records that were
-    /// offloaded during that search.
+    /// Runs `search` on the part of the log that is in remote storage. Search the local log first: in the opposite
+    /// order, a segment that is offloaded between the two searches would be missed by both.
     async fn search_remote<F: Future<Output = Result<Option<TimedOffset>, RemoteError>>>(
         &self,
         timeout: Option<Duration>,

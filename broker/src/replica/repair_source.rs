@@ -68,7 +68,8 @@ impl Sources for Copies {
 impl Copies {
     async fn listed_remote(&mut self) -> Option<&RemoteLog> {
         let remote = self.remote.as_deref()?;
-        // Ignore the error: the remote store reports its own failures.
+        // List the remote segments, unless this repair attempt has already done so. The error is not logged here,
+        // because the remote store reports its own failures.
         self.is_remote_listed = self.is_remote_listed || remote.refresh().await.is_ok();
         self.is_remote_listed.then_some(remote)
     }

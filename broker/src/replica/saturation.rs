@@ -3,8 +3,9 @@
 //! A replica in a saturated directory is either *serving* or *withdrawn*. A serving replica is assigned to the
 //! directory's reserve id, a second id that the controller sees as online, and leads or follows under the usual ISR
 //! rules. A withdrawn replica is assigned to the directory's regular id, which the controller sees as offline, and
-//! neither leads nor follows. Both are ordinary KIP-858 directory assignments, so even a decision based on stale
-//! metadata cannot cause the election of a replica that lacks committed records.
+//! neither leads nor follows. Both are ordinary KIP-858 directory assignments, so the controller's usual election
+//! rules still apply. Even if this module decides on stale metadata, it cannot cause the election of a replica that
+//! lacks committed records.
 
 use metadata::{BrokerImage, MetadataImage, PartitionImage};
 use wire::ids::{BrokerId, DirectoryId};
@@ -24,11 +25,13 @@ pub(super) struct ReplicaView<'a> {
 }
 
 impl ReplicaView<'_> {
-    /// The directory id to assign to a replica whose log is in the directory `own`.
+    /// Returns the directory id to report to the controller for a replica whose log is in the directory `own`. This
+    /// is either `own` or its reserve id, a second id under which a replica stays online while the directory is full.
     pub(super) fn directory(&self, own: DirectoryId, is_saturated: bool) -> DirectoryId {
         let is_registered = |id| self.image.broker(self.me).is_some_and(|it| it.directories.contains(&id));
-        // Choose between the directory's own id and its reserve id (used while it is full). Switch only to an id
-        // that the broker has registered, or the replica would drop out of the ISR.
+        // While the directory is full, a replica that its partition needs uses the reserve id, a second directory id
+        // that the controller sees as online. Once there is space again, the replica keeps that id until the broker
+        // has registered the regular one, because a replica assigned to an unregistered id drops out of the ISR.
         let wants_reserve = if is_saturated {
             self.is_needed()
         } else {
@@ -37,8 +40,9 @@ impl ReplicaView<'_> {
         if wants_reserve && is_registered(own.reserve()) { own.reserve() } else { own }
     }
 
-    /// Whether a replica on a full disk may lead or follow, given its target `directory` id. A leader keeps
-    /// leading until its successor is elected, so that reads continue.
+    /// Whether a replica on a full disk may lead or follow. It may if `directory`, the id chosen for it, is a reserve
+    /// id, which the controller sees as online. A leader also keeps leading until its successor is elected, so that
+    /// reads continue.
     pub(super) fn has_role(&self, directory: DirectoryId) -> bool {
         directory.is_reserve() || self.partition.leader == Some(self.me)
     }
@@ -52,8 +56,10 @@ impl ReplicaView<'_> {
         if healthy >= min_isr {
             return false;
         }
-        // A leader on a full disk goes offline so that a healthy replica takes over. No other saturated replica
-        // joins the ISR meanwhile, since the controller might elect that replica instead.
+        // If the leader's disk is full and a healthy in-sync replica exists, that replica should take over. So if
+        // this replica is the leader, it goes offline to force an election. If it is outside the ISR, it stays
+        // offline until the election is over, because it could otherwise join the ISR and be elected instead of the
+        // healthy replica.
         let is_handing_over = healthy > 0
             && partition.leader.is_some_and(|leader| {
                 leader == me || !is_healthy(image, partition, leader) && !partition.isr.contains(&me)

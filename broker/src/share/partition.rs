@@ -18,7 +18,8 @@ use super::found::Found;
 use super::settings::OffsetReset;
 use crate::replica::{Awaited, Partition, Purgatory, Watcher};
 
-/// A share partition that is idle for this long is closed. Its state is already persisted.
+/// The idle time after which a share partition is closed. Closing it loses nothing, because the share coordinator has
+/// persisted its state.
 const IDLE_MAX: Duration = Duration::from_secs(600);
 
 /// A member's fetch limits.

@@ -8,7 +8,8 @@ use wire::ids::BrokerId;
 
 use crate::config::{BrokerConfig, GroupOverrides, duration_of};
 
-/// The lowest `share.version` at which all brokers understand the record state that dead-letter queues persist.
+/// The lowest `share.version` that enables dead-letter queues. They persist an additional record state, which brokers
+/// that support only lower versions cannot read.
 const DEAD_LETTER_SHARE_VERSION: i16 = 2;
 
 /// `share.auto.offset.reset`.

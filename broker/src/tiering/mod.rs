@@ -98,8 +98,8 @@ impl Tiering {
         &self.storage.tier
     }
 
-    /// Sets the directories that are short of space. They delete every local segment that has a remote copy,
-    /// regardless of local retention.
+    /// Sets the log directories that are short of disk space. Replicas in them delete every local segment that has a
+    /// remote copy, regardless of the local retention settings.
     pub(crate) fn set_short_of_space(&self, directories: HashSet<DirectoryId>) {
         *self.short_of_space.lock() = directories;
     }

@@ -146,8 +146,8 @@ impl Tiering {
         situation: Situation,
         permits: Arc<Semaphore>,
     ) -> bool {
-        // Keep applying retention while waiting for a permit, because tasks stuck on a hung store may hold all
-        // permits.
+        // Wait for one of the permits that limit concurrent maintenance. Tasks that are stuck on a hung remote store
+        // may hold all permits indefinitely, so keep applying this replica's retention while waiting.
         let acquire = permits.acquire();
         tokio::pin!(acquire);
         let _permit = loop {
@@ -174,7 +174,9 @@ fn has_remote_records(partition: &Partition) -> bool {
     log.start_offset() < log.local_start_offset()
 }
 
-/// This replica's position in the order of uploaders: the leader first, then the others in assignment order.
+/// Returns this replica's position in the order in which replicas may upload a segment: the leader first, then the
+/// followers in assignment order. A replica with a later position waits longer before it uploads, which avoids
+/// duplicate uploads.
 fn rank(partition: &PartitionImage, me: BrokerId) -> u32 {
     let followers = partition.replicas.iter().filter(|replica| Some(**replica) != partition.leader);
     partition.leader.iter().chain(followers).take_while(|replica| **replica != me).count() as u32

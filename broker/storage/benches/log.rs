@@ -96,8 +96,9 @@ fn drained_socket() -> std::net::TcpStream {
 /// Measures sending all records as a fetch does, 1 MiB at a time, against a plain `sendfile` of the same bytes.
 fn read(folder: &Path) {
     let mut log = log(folder, "read");
-    // Open the segment file before appending. Opening it afterwards would look like access by another program, and
-    // the log would verify the appended batches again.
+    // Open the segment file for the baseline before appending. The log skips CRC checks for batches that it has just
+    // appended, but only until something else opens the file, so a later `open` would add those checks to the
+    // measurement.
     let file = std::fs::File::open(log.folder().join(format!("{:020}.log", 0))).unwrap();
     let batch = batch(64 << 10);
     let records = i64::from(BatchHeader::parse(&batch).unwrap().record_count);

@@ -18,8 +18,9 @@ struct Incoming {
     has_begun: bool,
 }
 
-/// Reserves space for the moves that fit, and returns them. A move may begin if the directory stays below its
-/// low disk watermark, and continue while it stays below the high one.
+/// Reserves space in `directory` for the incoming replica moves that fit, and returns their partitions. A new move
+/// fits if disk usage would stay below the low watermark. A move that has already begun only has to keep it below the
+/// high watermark.
 fn accept(directory: &mut DirectoryPressure, mut incoming: Vec<Incoming>) -> Vec<TopicPartition> {
     incoming.sort_by_key(|incoming| !incoming.has_begun);
     let mut accepted = Vec::new();
@@ -73,8 +74,8 @@ mod tests {
     use super::*;
     use crate::pressure::report::Watermarks;
 
-    /// Returns the indexes of the accepted `moves`. The low and high disk watermarks are at 150 and 100 free
-    /// bytes.
+    /// Runs `accept` on a directory with `usable_bytes` free, and returns the indexes of the accepted `moves`. Each
+    /// move is `(remaining_bytes, has_begun)`. The low and high disk watermarks are at 150 and 100 free bytes.
     fn accepted(usable_bytes: u64, moves: &[(u64, bool)]) -> Vec<i32> {
         let watermarks = Watermarks::new(&PressureConfig::read(&[].into()).unwrap(), 1000);
         let mut directory = DirectoryPressure { usable_bytes, watermarks, ..DirectoryPressure::default() };

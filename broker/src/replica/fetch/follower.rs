@@ -65,8 +65,8 @@ enum Progress {
     Behind,
     /// The follower is caught up, but not in the ISR.
     OutOfIsr,
-    /// The follower is caught up, and in the ISR or in a pending ISR expansion. The partition is marked as changed
-    /// when that expansion succeeds or fails.
+    /// The follower is caught up, and is in the ISR or has been proposed for it. The session need not poll for the
+    /// outcome of a proposal, because the partition is marked as changed when the controller accepts or rejects it.
     InIsr,
 }
 
@@ -217,8 +217,9 @@ impl State {
                 .into_iter()
                 .for_each(|slot| self.mark_pending(slot));
         }
-        // Record progress only if the fetch has the registered broker epoch. Another process, such as a restored
-        // copy of the broker, may have a different log.
+        // Record the follower's progress only if the fetch carries the broker epoch that is registered for it. A
+        // fetch with another epoch comes from a different process with the same broker id, such as one restored from
+        // a backup, and says nothing about the registered broker's log.
         let is_registered = replicas.is_registered(follower.id, follower.epoch);
         for slot in &self.pending {
             if let Some(wanted) = self.wanted.get_mut(slot) {
@@ -338,7 +339,8 @@ impl Wanted {
     ) -> Result<(PartitionData, StoredRecords), ResponseError> {
         let Some(Watched { partition, .. }) = &self.replica else {
             let found = replicas.find(&self.key.topic, self.key.topic_id, self.requested.partition);
-            // Return an error, because the replica does not exist or was created only after this request arrived.
+            // The replica was not found when this request arrived, so return the lookup's error. If the replica has
+            // been created since then, return `NOT_LEADER_OR_FOLLOWER` so that the follower retries.
             return Err(
                 found.map_or_else(|error| error.response_error(), |_| ResponseError::NotLeaderOrFollower)
             );

@@ -118,7 +118,8 @@ impl Fetch {
         wanted: &[Wanted],
     ) -> Responses {
         let responses = self.read_all(replicas, found, wanted).await;
-        // As in Kafka, a remote fetch waits for its first records, and ignores `min_bytes`.
+        // If any partition must be read from remote storage, extend the deadline to give that read time to finish. As
+        // in Kafka, the fetch then ignores `min_bytes` and completes as soon as it has any records.
         let remote_wait = found.iter().zip(wanted).find_map(|(found, (_, requested))| {
             found.as_ref().ok()?.remote_wait(Offset(requested.fetch_offset))
         });
@@ -277,8 +278,9 @@ impl Fetch {
             return Ok((response, StoredRecords::default()));
         }
         let Some((records, aborted)) = self.find(partition, from..upto, bytes_max, total == 0).await? else {
-            // Return an error to a replica that is repairing its log: it would take an empty response for the log
-            // end.
+            // The records exist, but the disk or remote storage was too slow to return them. Most readers get an
+            // empty response and fetch again. A replica that is repairing its log (`Reader::Debugging`) gets an
+            // error, because it would conclude from an empty response that this log ends here.
             return if self.reader == Reader::Debugging {
                 Err(ResponseError::KafkaStorageError)
             } else {

@@ -164,7 +164,8 @@ impl Sessions {
     }
 }
 
-/// Removes duplicate partitions. The last entry wins, at the position of the first.
+/// Removes duplicate partitions from a fetch request. A partition that is listed more than once keeps the position of
+/// its first entry and the parameters of its last.
 fn distinct(all: impl Iterator<Item = Wanted>) -> Vec<Wanted> {
     let mut slots = HashMap::new();
     let mut wanted = Vec::<Wanted>::new();

@@ -10,7 +10,8 @@ use wire::ids::{BrokerId, DirectoryId, TopicIdPartition};
 use super::ReplicaManager;
 use crate::replica::partition::Partition;
 
-/// How long a replica waits for remote storage after a power loss, before it becomes leader or follower.
+/// How long a partition's only replica waits, after a power loss, to learn whether remote storage has the records
+/// that it lost. The replica cannot become leader while it waits.
 const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether a replica may lead or follow, given the damage to its log.
@@ -20,8 +21,8 @@ pub(super) enum Fitness {
     Any,
     /// The replica may follow, but another replica must lead.
     Follower,
-    /// The replica may neither lead nor follow. Its last records are lost, so fetching from its log end offset
-    /// would acknowledge records that it lacks.
+    /// The replica may neither lead nor follow, because the records just below its log end offset are lost. A fetch
+    /// from that offset would tell the leader that this replica has them.
     None,
 }
 
@@ -66,8 +67,9 @@ impl ReplicaManager {
             let Some((broker, directory)) = image.broker(id).zip(wanted.directory_of(id)) else {
                 return false;
             };
-            // If this log has lost its last records, count a replica on a fenced broker as a possible leader, because
-            // it may still have them. Never count a replica on a failed disk.
+            // Decide whether replica `id` could lead instead of this damaged one. Normally its broker must be active.
+            // If the damage is at the end of this log, a fenced broker is also worth waiting for, because it may
+            // still have the lost records. A replica on a failed disk never counts.
             let is_available =
                 is_tail(&damage) && broker.fenced || broker.is_active() && broker.has_directory(directory);
             id != me && directory != DirectoryId::LOST && is_available
@@ -102,8 +104,9 @@ impl ReplicaManager {
         self.assign_directory(id, assigned, DirectoryId::LOST);
     }
 
-    /// Restores the offsets of a replica whose directory was missing at start-up, so that it does not become
-    /// leader and start again at offset 0.
+    /// Handles a replica whose partition directory was missing at start-up. If the replica could be elected, the
+    /// offsets that the checkpoint files list for it are marked as damaged in its new, empty `log`. Otherwise it
+    /// could become leader and reuse offsets from 0.
     pub(super) async fn note_lost_directory(&self, log: &PartitionLog, wanted: &PartitionImage) {
         let may_lead = wanted.leader.is_none() || electable(wanted).any(|it| it == self.config.node_id);
         let is_starting = !*self.ready.borrow();

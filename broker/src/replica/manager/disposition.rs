@@ -43,7 +43,9 @@ pub(super) fn decide(
     match log.topic_id {
         Some(id) if id == topic.id => Disposition::Keep,
         Some(id) if is_damaged_copy(id, topic.id) => Disposition::RepairTopicId(topic.id),
-        // Without a topic id, match the log by name, but only if no deleted topic had that name.
+        // The log has no topic id, so only its name links it to this topic. Give it the topic's id, unless it may
+        // belong to another topic: a deleted topic had the same name, or the log has a leader epoch that this
+        // partition has not reached.
         None if !removals.was_deleted(&name.topic) && log.latest_epoch <= Some(partition.leader_epoch) => {
             Disposition::RepairTopicId(topic.id)
         }

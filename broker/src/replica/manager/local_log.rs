@@ -73,8 +73,8 @@ impl ReplicaManager {
 
     /// Puts the replica's log back into use if it was set aside as a stray earlier.
     ///
-    /// Returns false if the replica must stay offline. That happens when a stray log may hold its records, which
-    /// creating a new, empty log would hide.
+    /// Returns false if the replica must stay offline, because a stray log that could not be adopted may hold its
+    /// records. Starting with a new, empty log would make those records appear lost.
     pub(super) async fn adopt_stray(
         &self,
         id: &TopicIdPartition,

@@ -107,8 +107,8 @@ impl<'a> StoredLogs<'a> {
         self.manager.own_stray(id, Some(assigned)).is_some()
     }
 
-    /// Whether a missing log may be in a directory that cannot be listed. If so, no empty log is created in its
-    /// place.
+    /// Whether a log that was not found may be in an offline log directory, given the directory id that the metadata
+    /// assigns to it. If so, no empty log is created in its place.
     fn may_be_offline(&self, assigned: DirectoryId) -> bool {
         let is_offline = |directory: &DirectoryStatus| directory.state == State::Offline;
         match assigned {
@@ -129,8 +129,8 @@ impl LocalLogs for StoredLogs<'_> {
         if replica.is_some_and(|replica| replica.following().is_some() || replica.leading(|_| ()).is_some()) {
             return None;
         }
-        // Check for existence before the lookup, so that a log that is opened concurrently is not reported
-        // missing.
+        // `contains` also counts logs that are not open yet, whereas `get` returns only open ones. Call `contains`
+        // first, so that a log that is being opened concurrently is not reported as missing.
         let exists = self.manager.logs.contains(name);
         Some(match self.manager.logs.get(name) {
             Some(log) if self.is_replica(&log) => LogState::Open(log_end(&log)),
@@ -177,9 +177,9 @@ impl LogReporter {
     /// Waits until the metadata shows this process's registration, then reports missing logs; `None` on
     /// shutdown.
     ///
-    /// This must finish before any replica becomes leader or follower and before any log is created. Older
-    /// metadata may still name this broker as the leader of a log that it has lost, and an empty log in place of a
-    /// missing one would look intact after another restart.
+    /// This must finish before any replica becomes leader or follower, because older metadata may still name this
+    /// broker as the leader of a log that it has lost. It must also finish before any log is created: if the broker
+    /// replaced a missing log with an empty one and then restarted, it would never report the loss.
     pub(super) async fn report_start(&mut self) -> Option<()> {
         let epoch =
             self.broker_status.wait_for(|broker_status| broker_status.epoch.is_some()).await.ok()?.epoch?;

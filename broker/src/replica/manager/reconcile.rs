@@ -46,8 +46,9 @@ impl ReplicaManager {
                 }
             }
         }
-        // Whether a replica on a full disk keeps serving depends on the other brokers, so reconcile every topic
-        // when a registration changes.
+        // A replica on a full disk keeps serving only if the other brokers have too few healthy replicas of its
+        // partition. So while any broker has a full directory (`has_reserve`), reconcile every topic whenever a
+        // broker's registration changes.
         if old.brokers().chain(new.brokers()).any(has_reserve) && !old.brokers().eq(new.brokers()) {
             new.topics().for_each(|topic| self.reconcile_topic(topic));
         }
@@ -267,8 +268,9 @@ impl ReplicaManager {
         }
     }
 
-    /// Chooses the directory for a new log. If no directory has the `assigned` id, its disk is assumed to have
-    /// been replaced, unless some directory's id cannot be read.
+    /// Chooses the directory for a new log, normally the one that the metadata has `assigned` to it. If no directory
+    /// has that id, its disk is assumed to have been replaced, and any directory may be used. That is not assumed
+    /// while some directory's id cannot be read, because that directory may be the assigned one.
     fn placement(&self, assigned: Option<DirectoryId>) -> Placement {
         let Some(assigned) = assigned else { return Placement::Any };
         let directories = self.logs.directories();

@@ -97,7 +97,8 @@ impl ReplicaManager {
             let mut backoff = Backoff::up_to(BACKOFF_MAX);
             while manager.needs_repair(&partition) {
                 let result = manager.repair(&partition).await;
-                // Reconcile again, because the replica that was to lead instead of this one may have failed.
+                // Re-evaluate this replica's role after each repair attempt. A damaged replica leaves leadership to
+                // another replica only while one is available, and that replica may have failed in the meantime.
                 manager.reconcile(partition.name().clone());
                 backoff.wait().await;
                 match result {

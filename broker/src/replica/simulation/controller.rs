@@ -172,8 +172,8 @@ impl World {
         }
     }
 
-    /// Sends a directory assignment to the controller. A move to or from the reserve id (the second id of a full
-    /// directory) may be delayed.
+    /// Sends a directory assignment to the controller. If the broker's disk is full, half of these requests are
+    /// queued in the simulated network instead of being delivered at once.
     pub(super) fn assign_directory(&mut self, id: i32, directory: DirectoryId) {
         let placed = Placed { topic_id: self.topic, partition: 0, directory };
         let message =

@@ -100,8 +100,9 @@ impl World {
         }
     }
 
-    /// Simulates a power loss, which drops unsynced records. KIP-966 tolerates this on `min.insync.replicas` - 1
-    /// replicas at a time.
+    /// Simulates a power loss on the stopped broker `id` by dropping some of its unsynced records. Does nothing if
+    /// the cluster is not required to survive that: KIP-966 tolerates such a loss on at most `min.insync.replicas` -
+    /// 1 replicas at a time.
     fn lose_unsynced(&mut self, id: i32) {
         let partition = self.partition();
         let image = &self.versions.last().unwrap().0;

@@ -34,8 +34,8 @@ impl World {
         let is_kept = partition.replicas.iter().any(|id| self.has_all(id.0));
         assert!(is_kept, "no replica has every acknowledged record");
         assert!(partition.leader.is_none_or(|leader| partition.isr.contains(&leader)));
-        // Check only brokers that are ready: the controller learns of lost records only after their broker
-        // restarts.
+        // Every ISR and ELR member must have all acknowledged records. Skip brokers that are down or still starting:
+        // they may have lost records, but the controller cannot know that until they have restarted.
         for (set, members) in [("ISR", &partition.isr), ("ELR", &partition.eligible)] {
             for BrokerId(id) in members.iter().filter(|id| self.brokers[&id.0].is_ready) {
                 assert!(self.has_all(*id), "broker {id} is in the {set}, and lacks acknowledged records");

@@ -111,7 +111,8 @@ impl World {
                 }
                 let result = self.alter(from, broker_epoch, &change);
                 if self.random.random_bool(0.1) {
-                    // The response is lost, so the leader retries.
+                    // Simulate a lost response: the controller has handled the request, but the leader sends it
+                    // again.
                     self.messages.push(Message::Alter { from, incarnation, broker_epoch, change });
                 } else {
                     self.messages.push(Message::Altered { to: from, incarnation, change, result });

@@ -40,7 +40,8 @@ impl World {
             }
             6 | 7 if !self.has_hidden_loss() => self.reassign(None),
             // Do not change configs while a replica is recovering from a power loss. That fault was injected only
-            // because the current `min.insync.replicas` tolerates it.
+            // because the current `min.insync.replicas` tolerates it, and under other settings Kafka's protocol could
+            // legitimately lose records.
             _ if self.lost_power.is_some() => {}
             8..11 => self.alter_min_isr(&ConfigResource::Topic(TOPIC.into())),
             11 | 12 => self.alter_min_isr(&ConfigResource::Broker(None)),

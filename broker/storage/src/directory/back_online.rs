@@ -55,9 +55,9 @@ impl ReturnBackoff {
     }
 }
 
-/// The free space that a directory needs in addition to its ballast file to come back online, so that it does not
-/// fill up again immediately. It is larger than the margin at which a directory [counts as full](Space::lacks), so
-/// releasing the ballast is never enough to bring it back online.
+/// Returns the free space that a full directory needs, in addition to room for its ballast file (reserved disk
+/// space), to come back online without filling up again immediately. This exceeds the free space that a directory can
+/// still have when it [counts as full](Space::lacks), so releasing the ballast is never enough by itself.
 fn return_margin_bytes(ballast_bytes: u64) -> u64 {
     (ballast_bytes / 4).max(4 * MARGIN_BYTES)
 }

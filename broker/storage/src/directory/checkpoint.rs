@@ -95,8 +95,9 @@ enum CheckpointError {
 const VERSION: &str = "0";
 
 impl Checkpoint {
-    /// All checkpoint files, in write order. The recovery point comes first, so that a crash midway cannot leave
-    /// it too high. A recovery point that is too low only slows recovery.
+    /// All checkpoint files, in the order in which they are written. The recovery point comes first, because its old
+    /// value is the dangerous one to leave behind in a crash: after a truncation it can be too high, and recovery
+    /// would skip records that were never synced.
     const ALL: [Self; 4] = [Self::RecoveryPoint, Self::Replication, Self::LogStart, Self::Cleaner];
 
     /// Returns the field of `offsets` that this checkpoint file stores.

@@ -23,7 +23,7 @@ pub(crate) enum Access {
     Reserve(ReserveUse, u64),
 }
 
-/// The number of attempts for an operation that gets ENOSPC although there is space.
+/// The number of attempts for an operation that fails with ENOSPC although the filesystem reports free space.
 const ATTEMPTS: usize = 3;
 
 /// Whether an error may indicate a full or failed disk. A deleted file or a lack of descriptors does not.
@@ -145,8 +145,9 @@ impl LogDirectory {
         }
         match self.stall.activity.track(|| self.ballast.release()) {
             Ok(()) => {}
-            // Only warn: without a ballast there may be no room for the saturation marker. A restart detects the
-            // full disk even without the marker.
+            // The marker file that records the directory as saturated (full) could not be written, for example
+            // because there was no ballast to free space for it. Only warn, because a restart detects the full disk
+            // even without the marker.
             Err(error) if !is_from_disk(&error) || self.event_of(&error) == Event::NoSpace => {
                 tracing::warn!(%error, "a full log directory could not be marked as saturated");
             }

@@ -201,7 +201,8 @@ impl Jobs {
     }
 }
 
-/// Wakes a thread for the queued jobs, unless one is already waking up: a wake-up costs more than a small append.
+/// Wakes an idle thread to run the queued jobs, unless another thread is already waking up. Waking a thread costs
+/// more than a small append, so it is cheaper to let that thread take the jobs and wake the next one if needed.
 fn wake_one(mut jobs: MutexGuard<'_, Jobs>) {
     if !jobs.is_waking
         && !jobs.waiting.is_empty()

@@ -71,14 +71,16 @@ impl LogDirectory {
         let device = Identity::of(old, &self.path)?.device;
         let above = self.path.ancestors().chain([Path::new(".")]);
         let nearest = above.into_iter().find_map(|path| Identity::named(path).transpose());
-        // Refuse to recreate the directory if its path is now on a different device.
+        // Refuse to recreate the directory if its path is now on a different device. Its filesystem was probably
+        // unmounted, and the logs would be written to the wrong disk.
         if nearest.transpose()?.is_none_or(|nearest| nearest.device != device) {
             return Err(RestoreError::OtherFilesystem(self.path.clone()));
         }
         io::create_with_parents(&self.path)?;
         let dir = open_dir(&self.path)?;
         let is_another = Identity::of(&dir, &self.path)? != Identity::of(old, &self.path)?;
-        // Rename away a `meta.properties` with different ids, because it would make the next start-up fail.
+        // If another directory has taken this one's place, its `meta.properties` may hold different ids, which would
+        // make the next start-up fail. Rename that file so that the correct one can be written.
         if is_another && MetaProperties::read(&self.path).ok().flatten() != metadata_files.identity {
             MetaProperties::put_aside(&self.path)?;
         }

@@ -134,7 +134,8 @@ impl LogDirectory {
         self.replace_checkpoints(&self.checkpointing(), offsets)
     }
 
-    /// Rewrites the checkpoints if they are stale, and waits for a rewrite in progress.
+    /// Rewrites the checkpoint files if a log's deletion or truncation has made them stale. If another thread is
+    /// already rewriting them, this first waits for it to finish.
     pub(crate) fn renew_checkpoints(&self, offsets: impl Fn() -> Checkpointed) -> Result<(), FileError> {
         let checkpointing = self.checkpointing();
         if self.has_old_checkpoints() { self.replace_checkpoints(&checkpointing, offsets) } else { Ok(()) }
@@ -149,7 +150,8 @@ impl LogDirectory {
         _: &MutexGuard<'_, ()>,
         offsets: impl Fn() -> Checkpointed,
     ) -> Result<(), FileError> {
-        // Clear the flag first, so that an invalidation during the write is not lost.
+        // Clear the stale flag before writing. If a log is deleted or truncated during the write, the flag is set
+        // again, and clearing it afterwards would lose that update.
         self.has_old_checkpoints.store(false, Ordering::Release);
         checkpoint::write(&self.path, &offsets()).inspect_err(|_| self.outdate_checkpoints())
     }

@@ -64,14 +64,16 @@ impl Levels {
         }
     }
 
-    /// Returns the space that one step of a compaction or segment split may use, which is at most two eighths of the
-    /// reserve. Appends are refused once only three eighths are free, so one eighth always remains for deleting data.
+    /// Returns the space that one step of a compaction or segment split may use on a full disk, which is at most two
+    /// eighths of the reserved space. Appends always leave three eighths free, so even during a step one eighth
+    /// remains for deleting data.
     fn step_bytes(self, free_bytes: u64) -> u64 {
         free_bytes.saturating_sub(self.share_bytes).min(2 * self.share_bytes)
     }
 
-    /// Returns how much extra disk space the pieces of a split segment may use in total before the split frees
-    /// anything. The limit leaves enough free space to write the last piece.
+    /// Returns how much space a segment split may spend in total on overhead, such as the new segments' indexes and
+    /// producer snapshots. The overhead builds up before the split frees anything, so the limit leaves enough room to
+    /// write the last new segment.
     fn overhead_bytes(self, free_bytes: u64) -> u64 {
         free_bytes.saturating_sub(4 * self.share_bytes).max(self.share_bytes / 4)
     }
@@ -94,9 +96,10 @@ impl Reserve {
 }
 
 impl LogDirectory {
-    /// Runs `load`, which loads the directory's logs. If the directory is full and has no ballast, a placeholder file
-    /// first takes most of the free space so that loading cannot use it up. The placeholder is emptied afterwards if
-    /// `is_complete` returns false.
+    /// Runs `load`, which loads the directory's logs. If the directory is full and never had a ballast file (reserved
+    /// disk space), a placeholder file first takes most of the free space, so that loading cannot use it up. The
+    /// placeholder is shrunk afterwards. If `is_complete` reports that some logs could not be opened, it is emptied
+    /// to make room for them.
     pub(crate) fn keeping_reserve<T>(
         &self,
         load: impl FnOnce() -> T,
@@ -189,16 +192,16 @@ impl LogDirectory {
             step_bytes == 0 || step_bytes + levels.share_bytes <= free_bytes,
             "a step takes the space that is left to deletion"
         );
-        // Allow a larger step if there is plenty of room: half of the free bytes outside the reserve. Even a
-        // saturated directory can have many free bytes, if it ran out of inodes.
+        // If the disk has plenty of room, let the step use up to half of the free bytes outside the reserved space.
+        // This can apply even to a saturated (full) directory, which may have run out of inodes instead of bytes.
         let kept_bytes = if self.state() == State::Online { 0 } else { self.ballast.size_bytes() };
         let step_bytes = step_bytes.max(free_bytes.saturating_sub(kept_bytes) / 2);
         crate::simulation::current()
             .map_or(step_bytes, |environment| step_bytes.min(environment.step_bytes_max()))
     }
 
-    /// The record bytes that one compaction, split or repair step may write. A quarter of its space is left for
-    /// indexes.
+    /// Returns how many bytes of records one step of a compaction, segment split or repair may write. This is three
+    /// quarters of the space available to the step; the rest is left for indexes.
     pub(crate) fn step_record_bytes(&self) -> u64 {
         self.step_bytes() / 4 * 3
     }
@@ -209,8 +212,8 @@ impl LogDirectory {
         let spare_inodes = space.free_inodes.map(|free| self.own_part(free).saturating_sub(2 * INODES_MIN));
         let pieces_max = spare_inodes.map_or(u64::MAX, |spare| (spare / SEGMENT_INODES).max(1));
         SplitBudget {
-            // Leave an eighth as headroom: each new segment's files use extra space, and the next segment must
-            // still fit.
+            // Make each new segment an eighth smaller than one step may write now. Free space shrinks during the
+            // split, as each new segment adds index files, and the later segments must still fit.
             piece_bytes: self.step_record_bytes() / 8 * 7,
             pieces_max: if space.frees_on_truncation() { pieces_max } else { 1 },
             overhead_bytes: self.levels().overhead_bytes(self.own_part(space.writable_bytes)),

@@ -118,8 +118,9 @@ impl LogDirectory {
         self.sharing.others_bytes.store(others_bytes, Ordering::Relaxed);
     }
 
-    /// Marks this directory as saturated if its free space is only the ballast that another directory has
-    /// released.
+    /// Marks this directory as saturated (full) if it shares its free space with a saturated directory that has no
+    /// room to come back online. Otherwise producers writing here would use up the reserved space that the other
+    /// directory has released.
     pub(crate) fn follow_sharers(&self, space: &Space) {
         if self.state() == State::Saturated {
             return self.count_shared_reserve();

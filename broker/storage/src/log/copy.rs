@@ -35,10 +35,12 @@ impl Log {
         self.sync_snapshot(offset)
     }
 
-    /// Copies the producer state of `source`, of which this log is a complete copy. A snapshot would not suffice:
-    /// it has only each producer's last batch, and a producer may retry earlier ones.
+    /// Copies the in-memory producer state of `source`, of which this log is a complete copy. Loading a snapshot
+    /// would not suffice: it records only each producer's last batch, so a retry of an earlier batch would not be
+    /// recognized as a duplicate.
     pub(crate) fn inherit_producers(&mut self, source: &Self) {
-        // Keep this log's own producer state if the source's was computed without some damaged records.
+        // If the source's producer state was rebuilt while some of its records were unreadable, that state may be
+        // wrong. Keep this log's own state in that case.
         if source.shared.read().current_damage().0.iter().any(|damage| damage.taints_producers) {
             return;
         }

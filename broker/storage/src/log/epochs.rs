@@ -203,7 +203,8 @@ mod tests {
             (epochs(&[(2, 10), (5, 20), (6, 40)]), 50, 50),
             (epochs(&[(2, 10), (5, 20), (7, 40)]), 50, 40),
             (epochs(&[(2, 10), (5, 20)]), 50, 40),
-            // The leader of epoch 6 has written nothing yet.
+            // Only `log` has epoch 6, but that epoch has no records below the end offset of 40, so the two logs agree
+            // throughout.
             (epochs(&[(2, 10), (5, 20)]), 40, 40),
             (epochs(&[(3, 10)]), 50, 15),
         ] {

@@ -65,7 +65,8 @@ pub(crate) fn unless_full(result: Result<(), FileError>) -> Result<(), FileError
     result.or_else(|error| if is_full(&error) && error.operation != SYNC { Ok(()) } else { Err(error) })
 }
 
-/// The operation name of fsync. After it fails, the content on disk is unknown.
+/// The `FileError::operation` of an fsync. Callers check for it because a failed fsync leaves the content on disk
+/// unknown, so it must never be retried or ignored.
 pub(crate) const SYNC: &str = "sync";
 /// The approximate size of a new file or directory entry.
 const NEW_FILE_BYTES: u64 = 4096;
@@ -283,8 +284,8 @@ impl DiskFile {
         earlier.map_or_else(|| self.fdatasync(), Err).map_err(|errno| self.error(SYNC, errno))
     }
 
-    /// Syncs the file if needed, and returns whether it can be closed without losing a writeback error. The kernel
-    /// forgets such errors when it evicts the inode.
+    /// Syncs any unsynced writes, and returns whether the file is safe to close. Closing an unsynced file could hide
+    /// a failed writeback, because the kernel forgets the error when it evicts the inode.
     pub(crate) fn sync_before_close(&self) -> bool {
         let Some(mut error) = self.sync_error.try_write() else { return false };
         if error.is_none() && self.has_unsynced_writes.load(Ordering::Acquire) {

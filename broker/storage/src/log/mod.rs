@@ -76,8 +76,9 @@ pub struct Log {
     shared: Arc<Shared>,
     tail: Tail,
     producers: Producers,
-    /// The highest recovery point that may have been written to the checkpoint file. It can be above the current
-    /// recovery point after a truncation. Crash recovery does not verify records below the checkpointed value.
+    /// The highest recovery point that may have been written to the checkpoint file. After a truncation it can be
+    /// above the current recovery point, which matters because crash recovery would not verify new records written
+    /// below it.
     checkpointed: Offset,
     /// The time of the first append that is not synced yet.
     unsynced_ms: i64,

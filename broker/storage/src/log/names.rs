@@ -70,8 +70,8 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// A segment's files in deletion order. The `.log` is first, because opening a log removes orphaned
-    /// indexes.
+    /// A segment's files in deletion order. The `.log` file comes first, so that a crash midway leaves only index
+    /// files, which are removed when the log is next opened.
     pub(super) const SEGMENT: [Self; 4] =
         [Self::Log, Self::OffsetIndex, Self::TimeIndex, Self::TransactionIndex];
 

@@ -49,8 +49,8 @@ impl Log {
         }
         // Save the leader epochs first, because they cannot be rebuilt once the local records are gone.
         self.save_or_remove_epochs()?;
-        // Ensure that the first remaining segment has a producer snapshot: the offloaded records cannot be
-        // replayed.
+        // Make sure that the first remaining segment has a producer snapshot. Once the earlier records are only in
+        // remote storage, the producer state can no longer be rebuilt by replaying them.
         let first_kept = self.shared.read().segment_at(offset).0.base_offset;
         self.ensure_snapshot(first_kept)?;
         io::unless_full(self.flush().map(drop))?;
@@ -81,8 +81,9 @@ impl Log {
         producers.save(&self.dir, offset)?;
         self.sync_local_start()?;
 
-        // Rebuild the producer state by replay only if the log is intact, because a replay would miss damaged
-        // records.
+        // If the producer state is missing the effects of offloaded records, rebuild it by replaying the local log
+        // from the restored snapshot. Postpone that while the log is damaged, because the replay would miss the
+        // unreadable records.
         if self.has_forgotten_producers && self.reader().damage().is_empty() {
             let end = self.shared.read().end_offset;
             let transactions = self.reload_producers(offset, end)?;
@@ -115,8 +116,9 @@ impl Log {
         // an advanced log start offset.
         let local_start = self.shared.read().start_offset;
         self.truncate_to(local_start, now_ms)?;
-        // Reset the log to the remote start offset. A crash before the local start offset is recorded below leaves
-        // no local records, and the follower then repeats this restart.
+        // First make this an empty log at the first offset in remote storage. That state is safe if the broker
+        // crashes before the local log start offset is saved below: the follower then fetches from an offloaded
+        // offset again, and repeats this restart.
         if self.shared.read().offloaded_end().is_none() {
             self.truncate_fully_and_start_at(history.start, now_ms)?;
         }

@@ -35,8 +35,9 @@ impl Ballast {
                 // Ignore a cleanup failure: leftover files are removed when the ballast is next released.
                 let _ = self.release_inodes();
                 let operation = if space.lacks_inodes() { RESERVE_INODE } else { error.operation };
-                // If the disk was full, report `u64::MAX` so that the error is still classified as out of space
-                // now that the inodes are released.
+                // An error counts as a full disk if the filesystem lacks room for `needed_bytes` when the caller
+                // checks. The inodes that were just released could make a full disk appear to have room, and so be
+                // taken for a failed disk. Report `u64::MAX` to prevent that.
                 let needed_bytes = if space.lacks(0) { u64::MAX } else { error.needed_bytes };
                 return Err(FileError { operation, needed_bytes, ..error });
             }

@@ -15,8 +15,8 @@ use crate::log::io::{self, DiskFile};
 
 /// The file that reserves space in place of a ballast. It exists in addition to the saturation marker file.
 const FILE: &str = ".plimsoll_no_ballast";
-/// The maximum size of the substitute ballast file once the logs are loaded. Any further reserved space is
-/// protected by free space thresholds instead.
+/// The size to which the substitute ballast file is shrunk once the logs are loaded. The space that this frees stays
+/// protected, because from then on each kind of write is refused below its own free space threshold.
 pub(in crate::directory) const KEPT_BYTES_MAX: u64 = 256 << 10;
 const BLOCK_BYTES: u64 = 4096;
 
@@ -40,8 +40,8 @@ impl Ballast {
         io::remove(&self.substitute())
     }
 
-    /// Treats the current free space as the reserve, and allocates three quarters of it to the substitute ballast
-    /// file.
+    /// Reserves space in a directory that was too full to ever get a ballast file. Records the current free space as
+    /// the size of the reserve, and fills three quarters of it with a substitute ballast file.
     pub(in crate::directory) fn fill_substitute(&self) -> Result<(), FileError> {
         let file = DiskFile::create(self.substitute())?;
         file.sync()?;

@@ -32,7 +32,8 @@ pub(super) struct Filter<'a> {
     pub(super) delete_retention_ms: i64,
 }
 
-/// The retained batch, if any, and the transaction index entry of a retained abort marker.
+/// What compaction keeps of one batch: the bytes to write, or `None` if the batch is removed, and the transaction
+/// index entry if the batch is an abort marker that still needs one.
 pub(super) type Kept = (Option<Bytes>, Option<AbortedTransaction>);
 
 impl Filter<'_> {
@@ -107,7 +108,9 @@ impl Filter<'_> {
             return (Some(batch.bytes.clone()), None);
         }
 
-        // Lagging consumers may still need the marker, so set its delete horizon instead of removing it.
+        // None of this transaction's records remain, but a consumer that read them earlier may still need the marker
+        // to learn the outcome. Keep the marker for now and set its delete horizon, so that it is removed after
+        // `delete.retention.ms`.
         let Ok(records) = batch.records(INFLATED_BYTES_MAX) else { return (Some(batch.bytes.clone()), None) };
         let horizon_ms = self.now_ms.saturating_add(self.delete_retention_ms);
         let mut builder = BatchBuilder::like(header).delete_horizon_ms(horizon_ms);
@@ -127,8 +130,9 @@ impl Filter<'_> {
             && header.delete_horizon_ms().is_some_and(|horizon_ms| horizon_ms <= self.now_ms)
     }
 
-    /// Whether the batch is needed even if empty: it has a producer's last sequence, or ends the compacted
-    /// range.
+    /// Whether the batch's header must be kept even if all its records are removed. A producer's last batch is kept
+    /// to preserve its sequence number and epoch, and the last batch of the compacted range to preserve the range's
+    /// end offset.
     fn must_stay(&self, header: &BatchHeader) -> bool {
         let last = self.last_of_producers.get(&header.producer_id);
         let is_last_of_producer = last.is_some_and(|(epoch, offset)| match offset {

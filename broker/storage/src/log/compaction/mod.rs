@@ -80,8 +80,9 @@ enum Extent {
     WholeSegments,
     /// Compacts up to the last stable offset. The rest of that offset's segment is copied unchanged.
     UpToStable,
-    /// Continues past open transactions, whose records are retained. A `read_committed` consumer could then
-    /// miss a key for a while, so this is only for a coordinator's log, which is replayed to its end.
+    /// Compacts beyond the last stable offset, and retains the records of open transactions. A key's only remaining
+    /// record may then lie beyond that offset, where `read_committed` consumers cannot see it yet. This is therefore
+    /// used only for a coordinator's log, which is always replayed to its end.
     PastOpenTransactions,
 }
 
@@ -234,8 +235,9 @@ impl Log {
             open_in_snapshots: BTreeSet::new(),
             shared: self.shared.clone(),
             now_ms,
-            // Keep tombstones while a transaction is open, because they may delete keys that the transaction
-            // wrote.
+            // Keep all tombstones when compacting past an open transaction. That transaction's records are retained,
+            // so removing a later tombstone for one of their keys would bring the key back. Also keep them while the
+            // log is being copied (`tombstone_holds`).
             keeps_tombstones: !open.is_empty() || self.shared.tombstone_holds.load(Ordering::Acquire) > 0,
             open,
             damage_count,
@@ -265,8 +267,9 @@ impl Log {
         }
 
         self.allow_gaps_until(compacted.end_offset)?;
-        // Forget damaged ranges below the log start offset. They disappear with their segments, and must not be
-        // mistaken later for the cause of an offset gap.
+        // Remove damaged ranges below the log start offset from the damage list, because their bytes disappear with
+        // the segments that are replaced here. If they stayed listed, an offset gap left by compaction could later be
+        // mistaken for records lost to that damage.
         {
             let mut view = self.shared.write();
             view.damage = view.current_damage();

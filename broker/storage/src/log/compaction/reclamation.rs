@@ -10,8 +10,8 @@ use crate::log::segment::Segment;
 
 /// Compacting or splitting a log is always worthwhile if it frees at least this many bytes.
 const LARGE_BYTES: u64 = 1 << 20;
-/// Compacting or splitting a log is worthwhile if it frees at least this many bytes, provided that the gain is also
-/// at least a quarter of the other bytes to process.
+/// Compacting or splitting a log is worthwhile if it frees at least this many bytes, and also at least a quarter as
+/// many bytes as it has to rewrite.
 const SMALL_BYTES: u64 = 64 << 10;
 /// The smallest gain worth reclaiming: removing less than one filesystem block frees no space.
 const BLOCK_BYTES: u64 = 4096;
@@ -39,7 +39,8 @@ pub(crate) struct ReclamationPolicy {
 }
 
 impl ReclamationPolicy {
-    /// Whether freeing `gain_bytes` justifies processing `other_bytes`. Ignores `min.cleanable.dirty.ratio`.
+    /// Whether freeing `gain_bytes` is worth rewriting the `other_bytes` that stay in the log. On a full disk, this
+    /// check takes the place of `min.cleanable.dirty.ratio`.
     const fn is_worthwhile(self, gain_bytes: u64, other_bytes: u64) -> bool {
         gain_bytes >= LARGE_BYTES
             || gain_bytes >= SMALL_BYTES && gain_bytes >= other_bytes / 4
@@ -48,7 +49,8 @@ impl ReclamationPolicy {
 }
 
 impl Log {
-    /// Finds work that frees space. It rolls the active segment if the records to remove are there.
+    /// Plans a segment split or a compaction to free space on a full disk, or returns `None` if neither is
+    /// worthwhile. If the records to remove are in the active segment, it is rolled first.
     pub(crate) fn plan_reclamation(
         &mut self,
         policy: ReclamationPolicy,

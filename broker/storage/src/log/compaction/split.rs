@@ -35,8 +35,8 @@ pub(crate) struct Split {
     base_offset: Offset,
     /// The old file keeps exactly the batches that end before this offset.
     boundary: Offset,
-    /// The space that the split frees. `None` if the split prepares a repair, in which case `boundary` is the end
-    /// of the damaged range.
+    /// The space that the split is expected to free. It is `None` if the split's purpose is instead to prepare the
+    /// repair of a damaged range; `boundary` is then the end offset of that range.
     gain_bytes: Option<u64>,
     generation: u64,
     damage_count: u64,
@@ -111,8 +111,9 @@ impl Log {
         truncate_indexes(&source, cut.offset)?;
 
         let is_deleted = cut.offset <= self.shared.read().start_offset;
-        // The order matters: switch readers to the new segment, truncate the old file, then rename the new segment
-        // from `.swap`.
+        // Switch readers to the new segment before truncating the old file, so that the moved batches stay readable.
+        // Remove the new segment's `.swap` suffix last, because after a crash that suffix tells recovery to finish
+        // the truncation.
         let new = Segment::open_swapped(&self.dir, cut.offset, !behind.is_empty())?;
         let front = Segment::open(&self.dir, source.base_offset, source.transactions.file().is_some())?;
         front.publish(cut.position);

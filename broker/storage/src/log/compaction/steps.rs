@@ -70,8 +70,9 @@ impl Compaction {
         stop: &AtomicBool,
     ) -> Result<Steps, CompactionError> {
         let generation = self.shared.read().generation;
-        // Read aborted transactions to the end of the last segment, whose transaction index must keep its entries
-        // beyond the compacted range.
+        // Read the aborted transactions up to the end of the last segment, even if compaction stops partway through
+        // it. The whole segment is rewritten, and its new transaction index must also have the entries beyond the
+        // compacted range.
         let (_, end_offset) = self.shared.read().segment_at(self.end_offset.plus(-1));
         self.read_transactions(end_offset)?;
         let keys = self.read_keys(memory_bytes, stop)?;

@@ -62,13 +62,16 @@ impl CachedAppends {
                 if tracked.bytes.end != bytes.start {
                     tracked.bytes = bytes.start..bytes.start;
                 }
-                // Check the page in which the write starts: if it was evicted, the write reads it back from disk.
+                // A write that starts partway through an evicted page makes the kernel reload that page from disk,
+                // and the earlier appends in it then need a CRC check again. Check for that eviction now, unless the
+                // last append was so recent that the page is assumed to be cached.
                 if now > std::mem::replace(&mut tracked.appended_at, now) + DIRTY_FOR {
                     tracked.check(file, bytes.start.saturating_sub(1)..bytes.start);
                 }
             }
-            // Do not track a reopened file: a new inotify watch would miss another process that already has it
-            // open.
+            // The file was already large before the first append through this descriptor, so it has been reopened. Do
+            // not track its appends: another process may have opened it in the meantime, and a new inotify watch
+            // would not report that.
             State::Unwritten if bytes.start >= FILE_BYTES_MIN => *state = State::Untracked,
             State::Unwritten if bytes.end >= FILE_BYTES_MIN => {
                 *state = State::Untracked;

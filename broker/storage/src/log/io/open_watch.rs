@@ -45,7 +45,8 @@ impl Watches {
                 Err(_) => break,
             }
         }
-        // Events may have been lost, so drop all watches.
+        // The inotify queue overflowed or could not be read, so an `open` may have gone unnoticed. Drop all watches,
+        // which makes every watched file count as opened by another process.
         self.keep_newest(0);
     }
 

@@ -220,7 +220,8 @@ impl PartitionCheck<'_> {
             && self.listing.orphans(self.dir)?.range(hole.offsets.clone()).next().is_none())
     }
 
-    /// Reports an unreadable range of a segment as damage if it has lost records. Returns whether it was reported.
+    /// Adds an unreadable range of a segment to the report: as damage if records were lost in it, and otherwise as a
+    /// note. Returns false if there was nothing to report, because the range has no bytes and no lost records.
     fn hole(&mut self, file: &DiskFile, mut hole: Hole, is_final: bool) -> Result<bool, FileError> {
         let position = hole.bytes.start;
         let note = |reason| Finding { position: Some(position), ..Finding::new(file.path().into(), reason) };
@@ -254,8 +255,9 @@ impl PartitionCheck<'_> {
     fn transactions(&mut self, base_offset: Offset, derived: &[AbortedTransaction]) -> Result<(), FileError> {
         let path = Kind::TransactionIndex.path(self.dir, base_offset);
         let stored = transaction_index::decode(&io::read(&path)?.unwrap_or_default());
-        // Compaction and retention can remove a transaction's first records while its `.txnindex` entry stays, so
-        // first offsets are comparable only from `complete_from` on.
+        // Compare the `.txnindex` entries with those derived from the batches, but only for transactions that begin
+        // at or after `complete_from`. Compaction or retention may have removed the first records of an earlier
+        // transaction, so its derived first offset can legitimately differ from the stored one.
         let complete_from = self.gaps_until.max(self.listing.segments.first().copied().unwrap_or_default());
         let comparable = |entries: &[AbortedTransaction]| -> Vec<_> {
             let complete = entries.iter().filter(|entry| entry.first_offset >= complete_from);

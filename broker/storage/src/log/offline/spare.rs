@@ -59,7 +59,8 @@ impl Spare {
         (bytes > 0).then(|| Self { path, kind, bytes, device: file.dev(), kept_bytes })
     }
 
-    /// Truncates the file. It is not unlinked, because recovery uses file names to detect lost segments.
+    /// Frees the space by truncating the file. The file is not deleted, because recovery uses file names to detect
+    /// lost segments.
     ///
     /// # Errors
     /// When the file cannot be written.

@@ -46,7 +46,9 @@ impl EndEvidence {
         Ok(Self { synced, witnessed: snapshot.max(last_stop.offsets.high_watermark), damaged })
     }
 
-    /// The log's former end offset, if records after `end` (the end of its intact batches) were lost.
+    /// Returns the end offset that the log had before the restart if records after `end`, the end of its intact
+    /// batches, were lost. The recovery point counts as evidence only if another file or unreadable bytes after `end`
+    /// (`has_garbage`) also show that the log was longer.
     pub(crate) fn lost_end(&self, end: Offset, has_garbage: bool) -> Option<Offset> {
         let synced = if has_garbage || self.witnessed > end { self.synced } else { end };
         Some(synced.max(self.damaged)).filter(|lost| *lost > end)
@@ -82,8 +84,9 @@ pub(crate) fn complete_batch_end(
             .then(|| hole.offsets.start.plus(i64::from(header.last_offset_delta) + 1))
     };
 
-    // A first batch below the segment's base offset is not damage: it is left over from an interrupted reuse of
-    // the file.
+    // A full truncation reuses the active segment's file by renaming it to the new base offset and emptying it. If
+    // the first batch is below the segment's base offset, a crash interrupted that. The batch was meant to be
+    // deleted, so it is not damage.
     if hole.bytes.start == 0 && (Offset(0)..hole.offsets.start).contains(&header.base_offset) {
         return Ok(None);
     }
@@ -101,8 +104,8 @@ pub(crate) fn complete_batch_end(
     Ok(end(header).filter(|_| is_complete && (is_confirmed || !has_witness)))
 }
 
-/// The checkpointed log start offset, capped at the start offset of the first leader epoch. The two advance
-/// together, so a higher checkpoint is not trusted.
+/// Returns the checkpointed log start offset, capped at the start offset of the first leader epoch. Deleting records
+/// advances both offsets, so a checkpoint that is higher may be corrupt, and trusting it would delete live records.
 pub(crate) fn confirmed_start(dir: &Path, last_stop: LastStop, epochs: &Epochs, first: Offset) -> Offset {
     let claimed = last_stop.offsets.start;
     let committed = Some(claimed).filter(|claimed| *claimed <= last_stop.offsets.high_watermark);

@@ -23,8 +23,9 @@ pub(crate) fn is_lost_write(file: &DiskFile, hole: &Hole) -> Result<bool, FileEr
     }
     let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
 
-    // If the batch's first disk block was last written back before the append, it is zero from the batch's start
-    // to the block's end. Treat that as a lost write.
+    // A batch usually starts partway through a disk block. If the append never reached that block on disk, the block
+    // reads as zeros from the batch's start to the block's end. Treat that as a lost write, unless those bytes are
+    // just the leading zeros of the batch's base offset.
     let first = file.read_at(start, ((start + 1).next_multiple_of(BLOCK_BYTES).min(end) - start) as usize)?;
     let expected = hole.offsets.start.0.to_be_bytes();
     if is_zero(&first) && !expected.starts_with(&first) {

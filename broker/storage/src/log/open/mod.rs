@@ -199,8 +199,8 @@ impl Log {
 
         log.adopt_segments(has_foreign_gaps)?;
         log.skip_to_offset(end_offset, now_ms)?;
-        // Persist the local log start offset. A stale, higher value would mark new records as being only in remote
-        // storage.
+        // Save the local log start offset, because the value on disk may be stale after recovery. If a higher value
+        // stayed there, records appended below it would be taken for remote-only records after the next restart.
         log.save_local_start()?;
         log.save_damage()?;
         log.reader().damage().iter().for_each(Damage::log);
@@ -340,8 +340,8 @@ impl Opening<'_> {
         let from = lacking.map_or(evidence.synced, |lacking| lacking.plus(-1).min(evidence.synced));
         let found = resumed.map_or_else(|| recovery.recover(&mut segments, from, &mut self.epochs), Ok)?;
 
-        // Remove the producer snapshots left by earlier clean shutdowns. Retention deletes only snapshots at a
-        // segment's base offset.
+        // Each clean shutdown writes a producer snapshot at the log end offset. Retention deletes only the snapshots
+        // at segment base offsets, so remove the others here, except for the one that was just loaded.
         for &snapshot in snapshots.difference(&listing.segments) {
             if found.state.snapshot != Some(snapshot) {
                 io::remove(&Kind::Snapshot.path(dir, snapshot))?;
@@ -355,8 +355,9 @@ impl Opening<'_> {
         let end = found.end_offset.max(self.damage.end_offset());
         epoch_rebuild::verify(&mut self.epochs, &segments, start..found.end_offset)?;
 
-        // A log that retention has emptied keeps the epoch of its last record, so that a leader can detect
-        // divergence.
+        // Remove the leader epochs that start at or after the log end offset. If retention has emptied the log, keep
+        // the epoch at its start offset, because the leader needs that epoch to detect whether this replica has
+        // diverged.
         let log_start = self.remote_start.unwrap_or(start);
         self.epochs.truncate(end.max(log_start.plus(1)));
         self.epochs.advance_start(log_start);

@@ -156,8 +156,9 @@ impl Recovery<'_> {
         }
         segment.transactions.rewrite(aborted)?;
         if is_damaged {
-            // The transaction index may miss abort markers in the damaged ranges, so make the next reader derive
-            // it again.
+            // The damaged ranges may have held abort markers, which this scan could not read. Clear the segment's
+            // cached aborted transactions, so that the next reader rescans it and finds any transaction whose outcome
+            // is unknown.
             segment.transactions.invalidate();
         }
 

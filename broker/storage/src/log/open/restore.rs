@@ -1,8 +1,9 @@
 //! Restores a log's deleted files from their open descriptors.
 //!
-//! A file that still has a hard link is linked again. Linux cannot link a file whose link count is zero, so
-//! it is cloned if the filesystem supports reflinks. Otherwise it is copied in chunks, and each is punched
-//! out of the source once it is synced, so that even a large log needs little free space.
+//! A deleted file is restored from its open descriptor. If it still has a hard link elsewhere, it is linked again.
+//! Linux cannot link a file whose link count is zero, so such a file is cloned if the filesystem supports reflinks,
+//! and otherwise copied in chunks. Once a chunk is synced, a hole is punched in its place in the source, so that even
+//! a large log needs little free space.
 
 use std::io::IoSlice;
 use std::ops::Range;
@@ -112,14 +113,15 @@ impl Log {
 
         let intact_end = self.shared.read().end_offset;
         if intact_end < end_offset {
-            // Report the records that recovery truncated as missing: they had been fully written, so they were not
-            // a torn tail.
+            // The log is shorter after recovery than it was before. Recovery treats an unreadable end as an
+            // unfinished write, but these records had been fully written, so record them as damage to be repaired.
             self.shared.report(Damage::missing(&self.dir, intact_end..end_offset));
             self.shared.read().active.transactions.invalidate();
         }
         if restored.lost.is_empty() && intact_end <= end_offset {
-            // Keep the in-memory producer state: a snapshot has only each producer's last batch, and a producer
-            // may retry earlier ones.
+            // Put back the producer state from before the recovery. The recovered state comes from a snapshot, which
+            // has only each producer's last batch, so a retry of an earlier batch would not be recognized as a
+            // duplicate.
             self.producers = producers;
             self.shared.write().transactions = transactions;
         }
@@ -260,8 +262,8 @@ fn bring(segment: &Segment, file: &DiskFile, path: &Path) -> Result<(), FileErro
     let size_bytes = segment.size_bytes();
     let copy = match segment.moved_bytes() {
         0 => DiskFile::create(partial.clone())?,
-        // Resume the interrupted copy. Its file must be kept, because the copied chunks were punched out of the
-        // source.
+        // An earlier attempt was interrupted, so continue with its partial copy. Starting over would lose records,
+        // because each chunk is erased from the source file once it has been copied.
         _ => DiskFile::open(partial.clone())?,
     };
     if segment.moved_bytes() == 0 && rustix::fs::ioctl_ficlone(&copy, file).is_ok() {
@@ -279,8 +281,8 @@ fn move_pieces(
     copy: &DiskFile,
     size_bytes: u64,
 ) -> Result<(), FileError> {
-    // Invalidate the byte ranges that readers hold in this segment, because they read as zeros once holes are
-    // punched.
+    // Invalidate the byte ranges that readers hold in this segment. The loop below punches a hole in the source file
+    // for each copied chunk, so those readers would get zeros.
     segment.withdraw(size_bytes);
     while segment.moved_bytes() < size_bytes {
         let position = segment.moved_bytes();

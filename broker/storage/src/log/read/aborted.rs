@@ -32,8 +32,8 @@ pub(crate) fn between(
             state = derive(shared, &view, state, |_| ControlFlow::Continue(()))?;
             segment = view.segment;
             if !segment.transactions.is_known_from(segment.base_offset) {
-                // Fail so that the reader retries. An incomplete list of aborted transactions would expose aborted
-                // records.
+                // The segment was truncated or moved during the scan, so its aborted transactions are still unknown.
+                // Fail so that the reader retries, because an incomplete list would expose aborted records.
                 let changed = Error::new(ErrorKind::NotFound, "it was truncated or moved meanwhile");
                 return Err(FileError::of("read", &segment.log.path())(changed));
             }
@@ -119,13 +119,14 @@ fn complete(
 ) -> Result<Aborts, FileError> {
     let is_tainted = shared.read().damage.taints(unread);
     if let Some(mut seen) = view.segment.transactions.complete_from(unread.start).filter(|_| !is_tainted) {
-        // The cached entries are complete: this process read or wrote the batches before they were damaged.
+        // This process read or wrote the batches before they were damaged, so its cache has every abort in the
+        // damaged range. Use those entries instead of the `.txnindex` file.
         seen.retain(|entry| entry.last_offset >= unread.start);
         return Ok(Aborts { entries: merge(derived, seen), is_complete: true });
     }
 
-    // The `.txnindex` may have been deleted, truncated or recreated. Treat it as complete only if it has entries
-    // both before and after the damaged range.
+    // Fall back to the `.txnindex` file for the aborts in the damaged range. That file may have been truncated, or
+    // deleted and recreated, so trust it to list all of them only if it has entries both before and after the range.
     let stored = view.segment.transactions.read_file()?;
     let has = |entry: &AbortedTransaction| {
         stored.binary_search_by_key(&entry.last_offset, |it| it.last_offset).is_ok()

@@ -25,7 +25,8 @@ pub(in crate::log) fn find(
     let end = first.position.saturating_add(max_bytes as u64).max(first.end()).min(view.bounds.size_bytes);
     let Some(last) = last_batch(view, &file, first, end, upto)? else { return Ok(None) };
 
-    // Check the page cache last, because reading the headers may have loaded pages from disk.
+    // The CRC check may be skipped only if the batches have stayed in the page cache since they were appended. Test
+    // that last, because reading their headers above may have reloaded evicted pages from disk.
     if !file.has_cached_appends(first.position..last.end()) {
         return Ok(None);
     }

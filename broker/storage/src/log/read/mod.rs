@@ -350,8 +350,8 @@ impl LogReader {
             if header.attributes.is_transactional() {
                 slice.transactional_end = Some(header.next_offset());
             }
-            // Stop if another large batch of this size would not fit. The next is probably as large, and would be
-            // verified in vain.
+            // After a large batch, stop if another one of the same size would exceed `max_bytes`. The next batch is
+            // probably just as large, so reading it and checking its CRC would be wasted work.
             let is_full =
                 header.size_bytes() > ALWAYS_VERIFIED_BYTES.max(max_bytes.saturating_sub(slice.size_bytes));
             Ok(if is_full || header.next_offset() >= upto {

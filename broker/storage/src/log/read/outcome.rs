@@ -1,5 +1,6 @@
-//! Infers the outcome of transactions that are open where a hole (a damaged range) begins. Their markers may be in
-//! the hole, so a missing abort proves nothing unless the list of aborted transactions is known to be complete.
+//! Infers whether a transaction committed or aborted when its marker may have been lost in a hole (a damaged range).
+//! Finding no abort for the transaction does not prove that it committed, unless the list of aborted transactions is
+//! known to be complete.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -127,7 +128,8 @@ fn ends_epoch(epoch: i16, next: &NextBatches) -> bool {
         && next.marker.is_some_and(|marker| epoch.checked_add(1) == Some(marker.producer_epoch.0))
 }
 
-/// The producer state at offsets after a damaged range, computed before the damage occurred.
+/// What is known about the producers at offsets after a damaged range. This state was computed while the records were
+/// still readable, so it reflects any transaction markers among them.
 #[derive(Debug, Default)]
 struct Later {
     /// The state at the end of the segment.
@@ -191,7 +193,8 @@ fn examine(
     Ok((remains.unwrap_or(Remains::Unreadable), next_batches))
 }
 
-/// Classifies a damaged batch as data or a marker. Any one field may be corrupt, so two fields must agree.
+/// Determines whether a damaged batch held data records or a transaction marker. Any single header field may be the
+/// corrupt one, so two fields must agree on the answer.
 fn read_remains(file: &DiskFile, hole: &Hole) -> Result<Remains, FileError> {
     let size_bytes = (hole.bytes.end - hole.bytes.start) as usize;
     let content = file.read_at(hole.bytes.start, size_bytes.min(MARKER_BYTES_MAX.max(HEADER_BYTES)))?;
@@ -200,8 +203,8 @@ fn read_remains(file: &DiskFile, hole: &Hole) -> Result<Remains, FileError> {
         return Ok(Remains::Unreadable);
     }
 
-    // Give up if the damage ends the file and covers more offsets than this batch: it may also span missing
-    // segments.
+    // If the damaged range reaches the end of the file and covers more offsets than this batch, the other offsets may
+    // belong to missing segments. Those could have held any marker, so report the range's content as unknown.
     let first = Some(header.base_offset).filter(|it| hole.offsets.contains(it)).unwrap_or(hole.offsets.start);
     let count = header.record_count.min(header.last_offset_delta.saturating_add(1));
     if first.plus(count.max(1).into()) < hole.offsets.end && hole.bytes.end == file.size_bytes()? {

@@ -15,7 +15,8 @@ pub(crate) const TRUSTED: Duration = PERIOD.saturating_mul(2);
 /// The batches whose CRC was checked within [`TRUSTED`].
 #[derive(Debug, Default)]
 pub(crate) struct RecentAppends {
-    /// The first appended offset and the start time of the previous `PERIOD` and of the current one.
+    /// For the previous `PERIOD` and the current one: the first offset appended in that period, and the time at which
+    /// the period began.
     periods: [Option<(Offset, Instant)>; 2],
     pub(crate) reads: VerifiedReads,
 }

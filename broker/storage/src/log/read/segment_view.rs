@@ -58,7 +58,8 @@ impl Shared {
 }
 
 impl SegmentView {
-    /// Whether the log was truncated since the view was taken: the file may then have any content.
+    /// Whether the log has been truncated since this view was taken. If so, the segment file may have been shortened
+    /// or overwritten, and nothing read through this view can be trusted.
     pub(crate) fn is_truncated(&self, view: &View) -> bool {
         self.generation != Some(view.generation) || self.cuts != self.segment.cuts()
     }
@@ -100,7 +101,8 @@ impl SegmentView {
         })?
     }
 
-    /// Adds the unreadable range `hole` to the log's list of damaged ranges, unless it cost the log no records.
+    /// Adds the unreadable range `hole` to the log's list of damaged ranges, unless none of the log's records were
+    /// lost in it.
     fn report(&self, shared: &Shared, hole: &Hole) -> Result<Option<Damage>, FileError> {
         let (is_known, is_current, start_offset) = {
             let view = shared.read();

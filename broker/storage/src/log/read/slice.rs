@@ -27,7 +27,8 @@ pub struct Slice {
     /// An exclusive upper bound on the offsets of the slice's transactional batches, or `None` if it has no
     /// transactional batch.
     pub(crate) transactional_end: Option<Offset>,
-    /// The offset after the last batch. It is set only if the read checked the batches' CRCs.
+    /// The offset after the last batch, or `None` if the read did not determine it, as when the slice was cut off at
+    /// a byte limit.
     pub(in crate::log) next_offset: Option<Offset>,
     /// The CRC-verified read that produced this slice, if other readers can reuse it, and the reader's upper
     /// offset limit.
@@ -46,8 +47,9 @@ pub enum SendError {
 }
 
 impl Slice {
-    /// An empty slice of a segment. The segment file must already be open, because a replaced file is detected
-    /// only on opening.
+    /// Creates an empty slice of a segment, and notes how often its file has been replaced externally, so that a
+    /// later replacement invalidates the slice. The file must already be open, because that count is updated only
+    /// when the file is opened.
     pub(super) fn of(view: &SegmentView) -> Self {
         let replacements = view.segment.log.replacements();
         Self { segment: Some(view.segment.clone()), cuts: view.cuts, replacements, ..Self::default() }
@@ -127,7 +129,8 @@ impl Slice {
                 Ok(0) => return Ok(Err(SendError::Truncated)),
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) => break,
-                // Report the bytes already sent, or they would be sent twice. The next call gets the error.
+                // If this call sent some bytes before the error, return their count instead of failing, or the caller
+                // would send them again. If the error persists, the next call reports it.
                 Err(_) if at > self.position + sent as u64 => break,
                 Err(errno @ (Errno::IO | Errno::STALE)) => {
                     return Err(file.error("send from", errno));

@@ -183,9 +183,10 @@ impl TailCache {
         (self.committed, self.committed_bytes) = (0, 0);
     }
 
-    /// The cached appends in `from..upto`, up to `max_bytes`; empty if `from` is not cached. With `at_least_one`,
-    /// the first append may exceed the limit. A read of committed records must reach `upto`, or a consumer with
-    /// `fetch.min.bytes` would wait for records that the log already has.
+    /// Returns the cached appends in `from..upto`, up to `max_bytes`, or nothing if `from` is not cached. With
+    /// `at_least_one`, the first append may exceed the limit. A read below the high watermark also returns nothing
+    /// unless it reaches `upto`, so that the caller reads the file instead. A partial result could make a consumer
+    /// with `fetch.min.bytes` wait for records that the log already has.
     pub(crate) fn read(
         &self,
         from: Offset,

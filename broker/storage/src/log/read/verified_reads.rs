@@ -1,5 +1,5 @@
-//! The large reads that were verified a moment ago. Several consumers of the same batches share one
-//! verification, and the next read of a fast consumer can be verified before it arrives.
+//! Remembers the large reads whose CRCs were checked very recently. This lets several consumers of the same batches
+//! share one check, and lets a fast consumer's next batches be checked before its fetch arrives.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -75,8 +75,9 @@ impl Read {
         Some(self.found.get()?.as_ref()?.next_offset)
     }
 
-    /// Returns the offset to read ahead from, to the first caller only. `None` for a slow consumer, since the
-    /// result would expire before its next fetch.
+    /// Returns the offset from which to prefetch and verify the next batches. Only the first caller gets it, so that
+    /// the work is done once. Returns `None` for a slow consumer, because the verified result would expire before its
+    /// next fetch.
     pub(crate) fn claim_read_ahead(&self) -> Option<Offset> {
         self.next_offset().filter(|_| self.may_read_ahead.swap(false, Ordering::Relaxed))
     }

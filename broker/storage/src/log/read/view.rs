@@ -102,11 +102,13 @@ impl Shared {
     }
 
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, View> {
-        // The view is always consistent, because no writer can panic partway through a change.
+        // This lock is not poisoned by a panic. That is safe, because no writer can panic partway through a change to
+        // the view.
         self.view.read()
     }
 
-    /// Swaps in the state of `other`. Reads in progress treat the swap as a truncation.
+    /// Swaps this log's state with that of `other`. The truncation count is incremented, so that reads in progress
+    /// notice the change and do not mistake it for corruption.
     pub(crate) fn replace(&self, other: &Self) {
         let mut view = self.write();
         let mut other = other.write();
@@ -187,7 +189,8 @@ impl View {
         }
     }
 
-    /// Advances the log start offset, if `offset` is after the local start. That also drops the remote records.
+    /// Advances the log start offset to `offset`, if that is above the local log start offset. Any records that are
+    /// only in remote storage are then below the log start offset, so the log forgets them.
     pub(crate) fn start_at(&mut self, offset: Offset) {
         if offset.min(self.end_offset) > self.start_offset {
             (self.start_offset, self.remote_start) = (offset.min(self.end_offset), None);

@@ -1,8 +1,9 @@
 //! Installs a patch (the batches that replace a hole, which is a damaged range) when the disk has no room for a copy
 //! of the whole segment.
 //!
-//! A split moves the batches after the hole into new segments, so that the hole ends its file. The patch then
-//! becomes a segment of its own, and the old file is truncated where the hole begins.
+//! First, the batches after the damaged range are moved into new segments, which leaves the damage at the end of the
+//! old file. The replacement batches then become a segment of their own, and the old file is truncated where the
+//! damage begins.
 
 use std::io::IoSlice;
 

@@ -85,8 +85,9 @@ impl Log {
         let epochs = self.shared.read().epochs.clone();
         self.swap_in(patch, indexer)?;
         if patch.repairs {
-            // If the leader epochs changed, a later leader's records replaced uncommitted ones, so the producer
-            // state is stale.
+            // Rebuild the producer state if the replacement batches may affect a transaction, or if they changed the
+            // leader epochs. Changed epochs mean that the damaged records were uncommitted, and have been replaced
+            // with a later leader's different records.
             let changes_producers = patch.may_change_transactions() || self.shared.read().epochs != epochs;
             self.clear_damage(patch.hole.offsets.start..patch.next_offset, changes_producers)?;
         }
@@ -163,8 +164,9 @@ impl Log {
             self.shared.write().transactions = transactions;
             for segment in &segments {
                 segment.transactions.invalidate();
-                // Write a large producer snapshot only where one existed. Segments split on a full disk omit them
-                // to save space.
+                // Rewrite the segment's producer snapshot if it had one before the repair, or if the snapshot is
+                // small. Segments that were split off on a full disk omit large snapshots to save space, so do not
+                // add them here.
                 if snapshots.contains(&segment.base_offset)
                     || self.producers.snapshot_bytes() <= SMALL_SNAPSHOT_BYTES
                 {
@@ -173,11 +175,14 @@ impl Log {
             }
         }
 
-        // Include the preceding segment, because the repair of a segment's end is installed as a separate segment.
+        // Clear the cached aborted transactions that the damage left incomplete, so that the next reader rescans
+        // those segments. Include the segment before `offsets`: the damage may have been at its end, with the
+        // repaired records now in a segment of their own.
         let before = self.shared.read().segment_at(offsets.start.plus(-1)).0;
         for segment in segments.iter().chain([&before]) {
-            // Also invalidate a later segment that has no producer snapshot: its aborted transactions were derived
-            // without the damaged records.
+            // Also clear the cached aborted transactions of a later segment that has no producer snapshot. They were
+            // derived by replaying the log from an earlier snapshot, at a time when the damaged records could not be
+            // read.
             if !segment.transactions.aborts().is_complete
                 || segment.base_offset > offsets.start
                     && Producers::load(&self.dir, segment.base_offset)?.is_none()

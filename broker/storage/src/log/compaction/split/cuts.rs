@@ -90,8 +90,8 @@ impl Split {
         piece_bytes_max: u64,
         stop: &AtomicBool,
     ) -> Result<bool, CompactionError> {
-        // Track producer state for the new snapshots, except when splitting after a damaged range, where it is
-        // unknown.
+        // Track the producer state during the scan, so that the new segments can get producer snapshots. Skip this if
+        // the split prepares a repair (`gain_bytes` is `None`), because the state after a damaged range is unknown.
         let (from, mut state) = if self.gain_bytes.is_some() {
             let snapshot = State::load(&self.dir, self.base_offset)?;
             (
@@ -116,7 +116,8 @@ impl Split {
                     return Ok(ControlFlow::Break(()));
                 }
                 if position > 0 && (piece_bytes == 0 || piece_bytes + size_bytes > piece_bytes_max) {
-                    // After a damaged range, split at the next batch's base offset, so that the missing offsets
+                    // A new segment normally starts at the offset where the previous batch ended. If a damaged range
+                    // precedes this batch, start at the batch's own base offset instead, so that the missing offsets
                     // stay in the old segment.
                     let offset =
                         if position == previous_end.0 { previous_end.1 } else { batch.header.base_offset };
@@ -153,7 +154,8 @@ impl Split {
             return overhead_bytes <= budget.overhead_bytes && overhead_bytes < gain_bytes;
         }
 
-        // Exclude the cost of the last step, because the original segment is deleted immediately after it.
+        // A split works backwards, so the first split point is processed last. Leave its overhead out of the budget
+        // check, because the original segment is deleted immediately afterwards, which frees space.
         let held_bytes = overhead_bytes - self.cuts.first().map_or(0, cost);
         let old_snapshot = io::size_bytes(&Kind::Snapshot.path(&self.dir, self.base_offset));
         let replaced_bytes = files_bytes + budget.file_bytes(old_snapshot.unwrap_or(0));
