@@ -43,7 +43,8 @@ impl Mount {
     }
 
     /// Like [`new`](Self::new), for a mount that a watchdog process cleans up if this process dies. It does not use
-    /// `fusermount3`'s auto-unmount, which would leave the mount's users blocked in that case.
+    /// `fusermount3`'s auto-unmount, which does not abort the FUSE connection and so could leave the mount's users
+    /// blocked.
     pub(crate) fn watched(volume: Volume, faults: Faults, path: &Path) -> io::Result<Self> {
         Self::start(volume, faults, path, channel().0, false)
     }

@@ -62,8 +62,9 @@ impl Watchdog {
     pub(crate) fn start(path: &Path, connection: Connection) -> io::Result<Self> {
         let mut command = command(path, connection);
         let ((started, start), (held, hold)) = (channel(), channel::<()>());
-        // Hold the watchdog's stdin pipe in a thread with a private descriptor table. That thread never calls into
-        // the mount, so the pipe closes when the process is killed, even if other threads are stuck.
+        // The watchdog detects this process's death when its stdin pipe closes. A thread that is stuck in a call on
+        // the mount would keep the shared descriptor table open, so hold the pipe in a thread that has a private
+        // table and never uses the mount.
         std::thread::Builder::new().name(THREAD_NAME.to_owned()).spawn(move || {
             let mut process = close_descriptors(libc::CLOSE_RANGE_UNSHARE).and_then(|()| command.spawn());
             let _pipe = process.as_mut().ok().and_then(|process| process.stdin.take());

@@ -287,8 +287,8 @@ struct Pair {
 }
 
 impl Pair {
-    /// Mounts quotafs and a tmpfs with a limit of `inodes` (0 for none). Unlike quotafs, tmpfs counts each extra
-    /// hard link against that limit.
+    /// Mounts quotafs and a tmpfs with a limit of `inodes` (0 for none). A test that sets a limit must not create
+    /// hard links, because tmpfs counts each extra link against the limit and quotafs does not.
     fn new(inodes: u64, directory: &Path) -> Self {
         let disk = QuotaDir::builder().parent(directory).quota(BLOCKS * BLOCK);
         let disk = if inodes > 0 { disk.inodes(inodes) } else { disk }.build().unwrap();

@@ -49,7 +49,9 @@ fn a_process_that_is_killed_in_a_call_on_its_own_disk_ends_and_leaves_no_mount()
 fn a_process_that_leaves_a_file_open_on_its_own_disk_ends() {
     const LEAVES: &str = "QUOTAFS_TEST_LEAVES_OPEN_IN";
     if let Some(directory) = std::env::var_os(LEAVES) {
-        // Reserve a low descriptor number for the file, so that at exit it is closed before the FUSE device is.
+        // Reserve a low descriptor number for the file, so that at exit it is closed before the FUSE device is. If
+        // the FUSE connection were still alive then, that close would wait forever for the server threads, which have
+        // exited.
         let mut low = OwnedFd::from(File::open("/dev/null").unwrap());
         let disk = QuotaDir::builder().parent(directory).build().unwrap();
         let file = File::create(disk.path().join("open")).unwrap();

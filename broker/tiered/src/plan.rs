@@ -55,9 +55,10 @@ impl Local {
         }
     }
 
-    /// The next offset range to upload, given that uploads have reached `copied_end` and should reach `due_end`.
-    /// The range stays within one segment. If the last stable offset cuts it short, it is returned only when the
-    /// log directory is saturated.
+    /// The next offset range to upload, given that uploads have reached `copied_end` and should reach `due_end`. The
+    /// range stays within one segment. If it would extend past the last stable offset, this returns `None` so that
+    /// the upload waits. A saturated (full) log directory cannot wait, so it gets the part below the last stable
+    /// offset.
     pub(crate) fn next_copy(
         &self,
         copied_end: Offset,
@@ -70,8 +71,9 @@ impl Local {
         Some(copied_end..end).filter(|range| !range.is_empty() && (is_whole || is_saturated))
     }
 
-    /// The local log start offset after deleting uploaded records. It is a segment boundary, unless the directory
-    /// is saturated, in which case a segment may be rewritten to free part of it.
+    /// The offset below which local records can be deleted, because they are both uploaded (`copied_end`) and no
+    /// longer wanted locally (`unwanted_end`). It is rounded down to a segment boundary, unless the log directory is
+    /// saturated (full), in which case a segment may be rewritten to free part of it.
     pub(crate) fn offload_end(
         &self,
         copied_end: Offset,
@@ -95,7 +97,8 @@ impl Local {
         debug_assert!(start <= local_start, "the log starts after its local start");
         let spans = || catalog.spans(start, &self.history);
         let mut excess_bytes = kept_bytes.map_or(0, |kept| {
-            // Add up the valid remote spans and the local segments after them, so that no record is counted twice.
+            // Compute the log's total size for `retention.bytes`. A segment can be both local and remote, so count
+            // the remote records first, and add only the local segments that come after them.
             let add = |(bytes, _): (u64, Offset), span: crate::catalog::Span| {
                 (bytes.saturating_add(span.size_bytes()), span.offsets.end)
             };

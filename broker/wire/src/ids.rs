@@ -128,12 +128,12 @@ impl DirectoryId {
         Self(Uuid::from_u128(PREFIX | broker.0 as u32 as u128))
     }
 
-    /// The first 48 bits of a reserve id, the alternate id that a saturated directory registers. The other 80 bits
-    /// come from the directory's normal id.
+    /// The first 48 bits of every reserve id, which is the second directory id that a log directory registers with
+    /// the controller while it is full. The other 80 bits come from the directory's normal id.
     const RESERVE_PREFIX: u128 = 0xade4_b1ea_ef7b;
 
-    /// The alternate id that this directory registers with the controller while it is saturated (full). Replicas
-    /// that must stay online are assigned to this id.
+    /// The second id that this log directory registers with the controller while it is saturated (full). A saturated
+    /// directory reports its normal id as offline, so the replicas that must keep serving are reassigned to this id.
     #[must_use]
     pub const fn reserve(self) -> Self {
         Self(Uuid::from_u128(Self::RESERVE_PREFIX << 80 | self.0.as_u128() & ((1 << 80) - 1)))

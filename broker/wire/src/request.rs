@@ -148,8 +148,9 @@ pub fn decode_response<R: Request>(mut frame: Bytes, version: i16) -> Result<R::
     R::Response::decode(&mut frame, version).map_err(|error| malformed::<R::Response>(version, error))
 }
 
-/// As [`encode_response`], for a response with [`placeholder`](crate::splice::placeholder)s. Returns the
-/// bytes before each placeholder with the placeholder's length, and the bytes after the last one.
+/// Like [`encode_response`], for a response in which [`placeholder`](crate::splice::placeholder)s stand in for record
+/// batches that are sent separately. Returns the frame split at the placeholders: a list of (preceding bytes,
+/// placeholder length) pairs, and the bytes after the last placeholder.
 ///
 /// # Errors
 /// When the message cannot be represented in the requested version.

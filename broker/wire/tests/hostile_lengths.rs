@@ -64,7 +64,8 @@ fn four_bytes_cannot_ask_for_150_gigabytes() {
 
 #[test]
 fn only_a_tag_that_can_be_written_again_is_accepted() {
-    // No tags in the header, no filters, and one empty tagged field.
+    // Build a request with no header tags, no filters, and one empty tagged field. `last` is the final byte of the
+    // tag's varint: 0x07 makes the tag `i32::MAX`, and 0x0f makes it `u32::MAX`.
     let request = |last| Bytes::from(vec![0, 1, 1, 0xff, 0xff, 0xff, 0xff, last, 0]);
     let largest = decode::<DeleteAclsRequest>(request(0x07), 2).unwrap();
     let header = RequestHeader { api_key: 31, api_version: 2, correlation_id: 0, client_id: None };

@@ -65,7 +65,8 @@ impl DiskOptions {
 }
 
 impl Disk {
-    /// Warns about rules that are unlikely to fire. `roots` are the absolute paths of the disk's root.
+    /// Warns about fault rules that are unlikely to fire, because their path is outside the mount or their
+    /// probability is 0. `roots` are the absolute paths at which the mount can be reached.
     pub(super) fn warn_of_ineffective_rules(&self, roots: &[&Path]) {
         for status in self.faults.list() {
             rule_path::warn_if_outside(&status.rule, roots);

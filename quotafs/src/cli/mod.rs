@@ -212,8 +212,9 @@ struct Target {
 impl Target {
     fn of(path: &Path, control: Option<&Path>) -> Result<Self, Failure> {
         let found = find_mount(path)?;
-        // Prefer the control socket from the environment: under `quotafs run --over`, it is not next to the mount
-        // point.
+        // The control socket is normally next to the mount point, but not under `quotafs run --over`. `quotafs run`
+        // passes its mount and socket to the command in environment variables, so use that socket if `path` is in
+        // that mount.
         let is_own =
             std::env::var_os(DIRECTORY_VARIABLE).is_some_and(|directory| directory == found.mountpoint);
         let inherited = std::env::var_os(SOCKET_VARIABLE).filter(|_| is_own).map(PathBuf::from);

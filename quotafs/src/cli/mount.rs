@@ -237,7 +237,8 @@ pub(super) fn unmount(path: &Path, control: Option<&Path>, force: bool) -> Resul
         reply => return Ok(reply?),
     }
 
-    // The FUSE server is dead, so a forced unmount cannot harm any user of the mount.
+    // Nothing answers on the control socket, so assume that the FUSE server has died. Its mount no longer works for
+    // anyone, so it is safe to force the unmount.
     detach(&found.mountpoint, true)
         .map_err(|error| anyhow!(describe_unmount_error(&found.mountpoint, &error)))?;
     match std::fs::remove_file(&socket) {

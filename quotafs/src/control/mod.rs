@@ -25,7 +25,7 @@ pub use server::{Server, Stop};
 pub enum Request {
     /// Returns a [`Status`](crate::volume::Status) with the rate of operations.
     Status,
-    /// The limits of the mount (an empty path) or of a directory; `null` if it has none.
+    /// Returns the limits of a directory, or `null` if it has none. An empty path means the whole mount.
     Limits {
         /// The directory.
         path: PathBuf,

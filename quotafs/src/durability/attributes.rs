@@ -140,10 +140,10 @@ impl SavedAttributes {
             let gid = Gid::from_raw(self.stat.st_gid);
             chownat(inode, OsStr::new(""), Some(uid), Some(gid), AtFlags::EMPTY_PATH)?;
             if FileType::from_raw_mode(self.stat.st_mode) != FileType::Symlink {
-                // This must follow `chown`, which clears the setuid and setgid bits.
+                // Restore the mode after the owner, because `chown` clears the setuid and setgid bits.
                 chmod(&path, Mode::from_raw_mode(self.stat.st_mode))?;
             }
-            // This must follow `chmod`, which modifies the ACL.
+            // Restore the extended attributes after the mode, because they include the ACL, which `chmod` modifies.
             for name in now.extended.keys().filter(|name| !self.extended.contains_key(*name)) {
                 removexattr(&path, name.as_os_str())?;
             }

@@ -32,7 +32,8 @@ pub(crate) struct Unsynced {
     pub(super) file: Pin,
     pub(super) size: u64,
     pub(super) allocated: Extents,
-    /// The durable content of the allocated blocks that have changed, implicitly padded with zeros.
+    /// The last synced content of each allocated block that has changed since, by block number. If a saved block is
+    /// shorter than a full block, the rest is zeros.
     pub(super) blocks: BTreeMap<u64, Vec<u8>>,
     /// The blocks written since the last sync. `boundaries` holds the block numbers at which each write began or
     /// ended.
@@ -100,8 +101,8 @@ impl Files {
         }
     }
 
-    /// Simulates an ext4 journal commit: makes truncations durable, as well as the data of files marked
-    /// `is_flushed`.
+    /// Simulates an ext4 journal commit. It makes all truncations durable, as well as the data of each file that was
+    /// truncated to zero, rewritten and closed (`is_flushed`).
     pub(super) fn commit(&self) {
         let mut all = self.unsynced.lock();
         all.retain(|_, unsynced| !unsynced.is_flushed);
@@ -159,7 +160,8 @@ impl Files {
         self.unsynced.lock().remove(&id)
     }
 
-    /// Undoes [`take`](Self::take) after a failed sync, merging in the changes made meanwhile.
+    /// Marks a file's changes as unsynced again after a failed sync. `unsynced` is what [`take`](Self::take) removed
+    /// when the sync began. Changes made during the sync are merged into it.
     pub(super) fn put_back(&self, id: InodeId, unsynced: Option<Unsynced>) {
         let Some(mut older) = unsynced else { return };
         let mut all = self.unsynced.lock();
@@ -183,8 +185,8 @@ impl Files {
         let extents = allocated_extents(&file)?;
         let end = fstat(&file)?.st_size.unsigned_abs().div_ceil(BLOCK_BYTES);
         let appended = lost.size.div_ceil(BLOCK_BYTES);
-        // Treat the file's length and allocation as durable, so newly allocated blocks read as zeros after a power
-        // loss.
+        // The failed sync loses only the data: the file's new length and allocation count as durable. Save zeros as
+        // the durable content of each newly allocated block, so that it reads as zeros after a power loss.
         lost.blocks.retain(|block, _| extents.contains(*block));
         let filled = within(&extents, 0..appended).flat_map(|run| lost.allocated.missing(run));
         for block in filled.chain(within(&extents, appended..end)).flatten() {
@@ -302,8 +304,9 @@ impl Unsynced {
         let needed = self.size.max(bytes.end);
         let has_unsynced_tail = within(&self.written, needed / BLOCK_BYTES..u64::MAX).next().is_some();
         let durable_size = if has_unsynced_tail { needed } else { size };
-        // Record zeros as the durable content of preallocated blocks that are now within the durable length but
-        // have unsynced writes.
+        // The durable length may have grown over preallocated blocks that still have unsynced writes. No old content
+        // was saved for them, because they lay past the durable end of the file. Save zeros now, so that a power loss
+        // can undo those writes.
         let covered = self.size.div_ceil(BLOCK_BYTES)..durable_size.div_ceil(BLOCK_BYTES);
         for block in within(&self.written, covered).flatten().filter(|block| self.allocated.contains(*block))
         {

@@ -39,8 +39,8 @@ enum Place {
 
 impl Pin {
     pub(crate) fn new(descriptor: Arc<OwnedFd>) -> Self {
-        // Pins may use a quarter of `RLIMIT_NOFILE`. Half is left for the inode cache, and a quarter for open
-        // files.
+        // Pinned inodes may use a quarter of `RLIMIT_NOFILE`, which leaves half for the inode cache and a quarter for
+        // open files. Beyond that budget, move the descriptor to a helper thread that has its own descriptor table.
         let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         if LOCAL.load(Ordering::Relaxed) >= limit / 4
             && let Some(place) = Table::with_room(limit / 2).and_then(|table| table.add(&descriptor))

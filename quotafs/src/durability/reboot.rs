@@ -49,7 +49,8 @@ pub(super) fn restore_entries(root: &OwnedFd, names: Vec<EntryToRestore>) -> Res
 
     let mut recreated = Recreated::default();
     let mut left = names;
-    // A removed directory must be recreated before its entries.
+    // Restore the entries in passes, because a removed directory must be recreated before the entries in it. Each
+    // pass restores the entries whose directory now exists.
     loop {
         let is_there = |entry: &EntryToRestore| {
             recreated.0.contains_key(&entry.directory)
@@ -111,7 +112,8 @@ impl Recreated {
             return renameat(CWD, now, &*directory, &name);
         }
 
-        // Recreate the inode, because link(2) fails once the link count is zero.
+        // The inode's last link was removed, and link(2) cannot give such an inode a name again. Create a copy of it
+        // instead.
         match kind {
             FileType::Directory => mkdirat(&*directory, &name, Mode::RWXU)?,
             FileType::Symlink => symlinkat(readlinkat(&inode, "", Vec::new())?, &*directory, &name)?,

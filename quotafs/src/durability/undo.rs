@@ -27,8 +27,8 @@ pub(super) struct Undo<'a> {
     blocks: BTreeMap<u64, &'a [u8]>,
     /// Blocks that become holes again.
     holes: Extents,
-    /// The allocation at the last sync, set if the inode's changes are lost. Used to restore the space
-    /// preallocated beyond the end of the file.
+    /// The blocks that were allocated at the last sync, or `None` if the inode's unsynced changes survive the power
+    /// loss. It is used to restore the space that was preallocated beyond the end of the file.
     allocated: Option<&'a Extents>,
 }
 
@@ -111,8 +111,8 @@ impl<'a> Undo<'a> {
     }
 
     pub(super) fn apply(&self) -> Result<(), Errno> {
-        // Truncate even at an unchanged length when restoring the allocation, to free the blocks preallocated past
-        // EOF.
+        // If the old allocation is being restored, call `ftruncate` even when the length is unchanged, because that
+        // frees the blocks preallocated past EOF.
         if self.size != self.current_size || self.allocated.is_some() {
             ftruncate(&self.file, self.size)?;
         }

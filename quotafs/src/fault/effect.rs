@@ -90,7 +90,7 @@ pub enum Corruption {
     Zeros,
     /// The data is replaced with random bytes.
     Random,
-    /// The data is replaced with what the range held when the first stale-data rule was added.
+    /// The data is replaced with older content: what the range held when the first rule with this effect was added.
     Stale,
 }
 

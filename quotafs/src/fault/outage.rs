@@ -23,7 +23,8 @@ impl Outage {
         let users =
             all.iter().filter(|process| Some(process.id) == caller || process.writes_below(mountpoints));
         let users: HashSet<_> = users.map(|process| process.id).collect();
-        // Collect the descendants now, because they are reparented when their parent exits.
+        // Record the descendants now. Once a process exits, its children are reparented and can no longer be traced
+        // back to it.
         let hit = all.iter().filter(|process| process.ancestry().any(|found| users.contains(&found.id)));
         Self::Processes(hit.map(|process| (process.id, process.started)).collect())
     }

@@ -158,7 +158,8 @@ impl Rule {
             return Err(RuleError::Number { name: self.name.clone(), allowed });
         }
         self.regex()?;
-        // Accept a whole operation group if at least one of its operations supports the effect.
+        // Every operation in the rule must support the rule's effect. The exception is a rule that covers a whole
+        // named group, such as `data`: it is enough that one member of the group supports the effect.
         let is_usable = |group: &[Operation]| {
             group.iter().all(|member| self.operations.contains(member))
                 && group.iter().any(|member| self.effect.suits(*member))

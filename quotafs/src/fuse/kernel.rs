@@ -112,8 +112,9 @@ impl Kernel {
         trace
     }
 
-    /// Simulates a power loss while serving a call on inode `id`. That call holds kernel locks on the inode,
-    /// so the caller must invalidate it after replying.
+    /// Simulates a power loss in the middle of a FUSE request on inode `id`, and invalidates the kernel's caches of
+    /// all other inodes. The request holds kernel locks on `id`, so the caller must invalidate that inode after
+    /// replying.
     pub(crate) fn crash_in_call(&self, id: InodeId, survives: Survives) {
         let known = self.volume.known_inodes().into_iter().filter(|known| *known != id).collect();
         match self.volume.crash(survives) {

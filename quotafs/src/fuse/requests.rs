@@ -336,8 +336,9 @@ impl Filesystem for Server {
         let kills_privileges = write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID);
         let _turn = self.turns.take();
 
-        // After a failed or short buffered write, the unwritten pages must be invalidated. Writeback of mapped
-        // pages is exempt: those pages stay cached.
+        // The kernel copies a buffered write into the page cache before sending it here. If the write then fails or
+        // is short, the reply uses `kernel` to evict the unwritten bytes, so that readers do not see them. This does
+        // not apply to the writeback of memory-mapped pages, which stay cached.
         let is_paging = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let is_cached = flags.acc_mode() == OpenAccMode::O_RDWR && !is_paging;
         let kernel = is_cached.then(|| self.kernel.clone());
@@ -522,8 +523,8 @@ impl Filesystem for Server {
         offset: u64,
         reply: ReplyDirectoryPlus,
     ) {
-        // Disable caching while any fault rule is installed: a rule may match an entry but not the directory being
-        // listed.
+        // Do not let the kernel cache the listed entries while any fault rule is installed. A rule may match an entry
+        // without matching this directory, and it could not fire for a lookup that the kernel answers from its cache.
         let caching = if self.faults.in_force() { Caching::Nothing } else { Caching::Everything };
         let id = inode(number);
         let open = handle(fh);
@@ -557,8 +558,9 @@ impl Filesystem for Server {
     }
 
     fn syncfs(&self, request: &Request, _: INodeNo, reply: ReplyEmpty) {
-        // Linux forwards `syncfs` only to some FUSE mounts. Bypass `serve`, because `sync_all` takes the volume's
-        // lock itself.
+        // Make all changes durable. (Linux sends this request only to some FUSE mounts.) This does not go through
+        // `serve` like other requests, because `serve` holds the volume's lock and `sync_all` needs to take that lock
+        // itself.
         let volume = self.volume.clone();
         let call = call(Operation::Fsyncdir, request);
         let has_power = !self.faults.has_no_power(&call);

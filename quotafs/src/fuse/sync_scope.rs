@@ -25,7 +25,8 @@ const READS_MAX: usize = 10_000;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Scope {
     File,
-    /// The range of a synchronous write, which the write itself has already made durable.
+    /// The sync request follows an `O_SYNC` or `O_DSYNC` write. That write has already made its own bytes durable, so
+    /// no more data needs syncing.
     Written,
     Mapped(Vec<Range<u64>>),
 }

@@ -123,7 +123,8 @@ impl Turns {
         }
         let next = self.next(is_pending);
         if next == Next::Park && !self.park() {
-            // No request arrived while parked, so count that as a failed poll.
+            // No request was served while this thread was parked, so the mount is idle. Record that as an
+            // unsuccessful poll, so that busy-polling turns off if it stays idle.
             self.poll_hits.record(false);
         }
         self.readers.fetch_add(1, Ordering::AcqRel);

@@ -16,9 +16,9 @@ use crate::fault::Caching;
 use crate::quota::{BLOCK_BYTES, blocks_within};
 use crate::volume::{InodeId, Result};
 
-/// How long to wait for the invalidation of a partly written page before replying anyway. The kernel invalidates an
-/// up-to-date page at once. A page that is not up to date stays locked until we reply, so the wait times out, but
-/// nobody can read the page in the meantime.
+/// How long to wait for the kernel to evict a partly written page before replying to the write anyway. If the page
+/// was fully cached, the kernel evicts it at once. Otherwise the kernel keeps the page locked until we reply, so the
+/// wait times out. That is harmless, because nobody can read the page in the meantime.
 const PARTIAL_PAGE_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The reply to a write.

@@ -59,7 +59,8 @@ impl Workers {
         Self { shared: Arc::default(), permits: AtomicUsize::new(session_threads - 1) }
     }
 
-    /// Returns a permit to serve a call inline, unless the call would block the last session thread.
+    /// Returns a permit to serve a call on the thread that read it from the FUSE device. Returns `None` if the call
+    /// may block and no other thread would be left to read requests.
     pub(super) fn inline_permit(&self, may_block: bool) -> Option<InlinePermit<'_>> {
         if !may_block {
             return Some(InlinePermit(None));

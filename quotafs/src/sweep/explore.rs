@@ -66,8 +66,9 @@ impl Explorer<'_, '_> {
             if self.passes(trial, &mut crash, &lost)? {
                 continue;
             }
-            // Stop here if a second power loss, during recovery, caused the failure: the nested call has already
-            // saved the failing state.
+            // If the failure came from a second power loss, injected while the check was recovering from this one,
+            // there is nothing left to do: the recursive `explore` of that second power loss has already minimized
+            // and saved the failing state.
             if trial.recovery.is_some() && !crash.is_in_recovery {
                 return Ok(false);
             }

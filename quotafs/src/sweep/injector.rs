@@ -105,7 +105,8 @@ impl Injector {
         let output_bytes = self.output.metadata().map_or(0, |output| output.len());
         let call = Observed { traced: traced.clone(), file_bytes, output_bytes, is_sync_of_all };
 
-        // If this run diverges from the fault-free run, inject the fault at the next call that supports it.
+        // `point.call` is the call's number in the fault-free run. If this run has diverged, the call with that
+        // number may not support the fault, so inject it at the first call from there on that does.
         let is_due = |point: &Point| traced.number >= point.call && point.fault.suits(&call, self.model);
         let due = self.point.filter(|point| state.history.hit.is_none() && is_due(point));
         let effect = due.and_then(|point| {

@@ -24,8 +24,9 @@ use crate::fault::{Faults, Operation};
 use crate::volume::Volume;
 use crate::watched::Watched;
 
-/// Remount after this many runs: each run restarts the volume up to twice, and inode numbers repeat after 256
-/// restarts.
+/// The number of runs after which the disk is remounted. The volume assigns new inode numbers at each simulated crash
+/// or reload, up to twice per run. The numbers repeat after 256 such changes, and could then collide with inodes that
+/// the kernel still remembers.
 const RUNS_PER_MOUNT: usize = 100;
 /// The number of trailing bytes of a command's output to include in reports.
 const TAIL_BYTES: usize = 2000;
@@ -172,8 +173,9 @@ impl<'a> Job<'a> {
         let mount = &self.disk()?.mount;
         let hit = trial.history.hit().map(|call| call.traced.operation);
         let survivors = match (point.map(Point::fault), hit) {
-            // Discard only the changes that the failed sync covered, so that a failure can be attributed to that
-            // sync.
+            // After a failed sync, simulate a power loss that discards as little else as possible, so that a failed
+            // check can be blamed on that sync. For a directory sync, discard the unsynced entries. For a file sync,
+            // let everything survive: the failed sync's own blocks are lost regardless.
             (Some(Fault::Fsync), Some(Operation::Fsyncdir)) => {
                 Some(Survivors { names: Survives::Nothing, data: Survives::Everything })
             }
@@ -362,8 +364,8 @@ impl<'a> Job<'a> {
         }
         let mut command = Command::new(program);
         command.args(arguments).current_dir(directory).env("PWD", directory);
-        // Set `PYTHONUNBUFFERED`, or a Python workload would buffer the output that acknowledges its writes until
-        // it exits.
+        // A workload prints a line to tell the check that a write is complete. Set `PYTHONUNBUFFERED`, or Python
+        // would buffer those lines and lose them when a simulated power loss kills it.
         command.env("QUOTAFS_JOB", self.number.to_string()).env("PYTHONUNBUFFERED", "1");
         disk.export(directory, &mut command);
         let input = File::open(prepare(&mut command).unwrap_or_else(|| "/dev/null".into()))?;

@@ -53,8 +53,9 @@ impl Reaper {
         Ok((Self { process: command.spawn()?, socket }, prepared))
     }
 
-    /// Starts a process group with the program, arguments, variables and working directory of `command`, and
-    /// returns its leader. [`kill_all`](Self::kill_all) must follow before the next command.
+    /// Starts `command` in a new process group, and returns its PID. Only the command's program, arguments,
+    /// environment and working directory are used. Call [`kill_all`](Self::kill_all) before spawning the next
+    /// command.
     pub(super) fn spawn(&self, command: &Command, streams: Streams<'_>) -> io::Result<Pid> {
         match self.request(&[], command, streams) {
             // As `execvp` does, let the shell run a script that has no `#!` line.

@@ -54,8 +54,8 @@ enum Variation {
     Lose(Range<usize>),
     /// All directory changes are lost except the one at this index.
     KeepName(usize),
-    /// All changes to files are lost except the write at the first index, and the change to that file's length at the
-    /// second index.
+    /// Keeps one write and loses all other changes to files. The first field is the write's index. The second is the
+    /// index of the change to that file's length, if any, which is kept too.
     KeepWrite(usize, Option<usize>),
 }
 

@@ -12,7 +12,7 @@ use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat, open};
 use crate::durability::SavedAttributes;
 use crate::volume::{copy_limits, copy_sparse, read_limits, reopen_as_owner};
 
-/// Copy a directory's content and attributes into an empty one, with links, holes and directory quotas.
+/// Copies a directory's content and attributes into an empty directory, preserving links, holes and directory quotas.
 pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     copy_directory(from, to, &mut HashMap::new())?;
     Ok(SavedAttributes::of(&inode(from)?)?.restore(&inode(to)?)?)

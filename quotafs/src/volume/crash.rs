@@ -49,8 +49,8 @@ impl Volume {
         let path = |inode: &_| self.path_inside(inode).unwrap_or_default();
         let loss = record.loss(survivors, &path)?;
         let root = self.inode(InodeId::ROOT)?;
-        // Save the root's attributes first: restoring entries creates a temporary directory there, which changes
-        // its timestamps.
+        // Save the root directory's attributes, so that `restore` puts them back at the end. `restore` creates a
+        // temporary directory in the root, which would otherwise leave the root's timestamps changed.
         self.before_attributes(&root)?;
         record.restore(&*root.descriptor(&self.backing)?, survivors, &path)?;
         self.restart()?;

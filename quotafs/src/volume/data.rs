@@ -97,8 +97,9 @@ impl Volume {
 
     /// Releases a handle after its last descriptor is closed.
     pub fn release(&self, handle: HandleId) {
-        // Hold the lock so that a simulated crash cannot reset the space accounting. A recursive read avoids a
-        // deadlock with running calls that wait for this release.
+        // Hold the read lock, so that a simulated crash cannot reset the space accounting during the release. Use
+        // `read_recursive`, which does not queue behind a waiting writer: that writer may be waiting for a running
+        // call, which in turn waits for this release to free space.
         let _running = self.running.read_recursive();
         let Some(handle) = self.handles.remove(handle) else { return };
         self.accounts.released(handle.inode.id, &handle.inode.account, &self.tree);
@@ -391,8 +392,8 @@ fn end_of_granted(extents: &Extents, blocks: Range<u64>, mut granted: u64) -> u6
     blocks.end
 }
 
-/// Frees preallocated blocks beyond EOF. ext4 cannot punch holes there, so this frees them all and reallocates
-/// those that are still charged to the quota.
+/// Frees the blocks beyond EOF that are no longer charged to the quota. ext4 cannot punch holes beyond EOF, so this
+/// frees all blocks there with `ftruncate`, and then preallocates the still charged ones again.
 fn free_beyond_end(file: &OwnedFd, charge: &Charge, size: u64, beyond: Range<u64>) -> Result<()> {
     ftruncate(file, size)?;
     for run in charge.extents.runs().filter(|run| run.end > beyond.start) {

@@ -223,7 +223,8 @@ impl Volume {
         let parent = self.inode(parent)?;
         let directory = parent.descriptor(&self.backing)?;
         let stat = statat(&*directory, name, AtFlags::SYMLINK_NOFOLLOW)?;
-        // Most files are only stat'ed, so their descriptors are opened lazily.
+        // Do not open a descriptor yet for a file whose space is already accounted for. Most lookups are only for
+        // `stat`, so the descriptor is opened when it is first needed.
         if FileType::from_raw_mode(stat.st_mode) != FileType::Directory
             && let Some(account) = self.accounts.get(self.backing.id(&stat))
         {

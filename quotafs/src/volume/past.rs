@@ -7,7 +7,8 @@ use parking_lot::RwLock;
 use super::{InodeId, Result, Volume};
 use crate::durability::Files;
 
-/// File contents as of when the first stale-data rule was added. Kept only while such a rule exists.
+/// The old file contents that the `Corruption::Stale` fault returns. They date from when the first rule with that
+/// fault was added, and are kept only while such a rule exists.
 #[derive(Debug, Default)]
 pub(super) struct StaleData {
     files: RwLock<Option<Arc<Files>>>,

@@ -69,8 +69,9 @@ pub struct Status {
 }
 
 impl Volume {
-    /// Whether an allocation may block until a deleted file's pending FUSE release arrives. If so, the caller must
-    /// leave a thread free to read that release from the FUSE device.
+    /// Whether a deleted file has been closed, but the FUSE release request that frees its space has not arrived yet.
+    /// An allocation may block until it arrives, so the caller must leave a thread free to read it from the FUSE
+    /// device.
     pub fn is_settling(&self) -> bool {
         self.accounts.is_settling()
     }

@@ -98,8 +98,9 @@ fn check(before: &State, after: &State, loss: &Loss) -> Result<(), TestCaseError
         prop_assert_eq!(loss.names.contains(path), is_replaced, "the name {:?}", path);
     }
 
-    // Compare each file's actual changes with the reported loss. A path in the report can be ambiguous: a deleted
-    // file is listed under its last name, which another file may have taken.
+    // Compare each file's actual changes with the reported loss. The report lists a deleted file under its last name,
+    // which another file may have taken. If a path's name changes in the crash (`is_shared`), the report may
+    // therefore list it even though the file now at that path is unchanged.
     for (path, old) in before {
         let Some(new) = after.values().find(|new| new.0 == old.0) else { continue };
         let is_shared = path.ancestors().any(|path| loss.names.iter().any(|name| name == path));

@@ -18,8 +18,9 @@ fn a_missing_barrier_is_caught_among_few_writes_and_many() {
                 "for n in $(seq {pages}); do printf D | dd of=db bs=4096 seek=$n conv=notrunc status=none; done"
             );
             let workload = format!("{write}; {barrier} printf M | dd of=db conv=notrunc,fsync status=none");
-            // With several pages, make the check accept the loss of all of them, so that the sweep must try a partial
-            // loss to expose the bug.
+            // The check requires all data pages (`D`) to be present once the commit mark (`M`) is. With several
+            // pages, it also accepts that none is present, so that the sweep must try losing only some of them to
+            // expose the bug.
             let allowed = if pages == 1 { "1".to_owned() } else { format!("0|{pages}") };
             let check = format!("[ $(head -c1 db) != M ] || tr -cd D < db | wc -c | grep -Eqx '{allowed}'");
             power_loss("yes | head -c 40960 > db", &workload, &check)

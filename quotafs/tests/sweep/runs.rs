@@ -116,8 +116,8 @@ fn a_sweep_in_which_no_call_gets_its_fault_is_inconclusive() {
 #[test]
 fn an_identical_state_is_checked_once() {
     let report = run(sweep("mkdir a b", "true").faults([Fault::PowerLoss]).jobs(1));
-    // A power loss during the workload leaves either no file or only `a`. A power loss after the workload's exit can
-    // leave any subset of the two files.
+    // There are 7 crash states: 1 before `mkdir a`, 2 before `mkdir b`, and 4 after the workload's exit. The empty
+    // disk occurs twice while the workload is running and is checked only once, so the check runs 6 times.
     assert_eq!((report.crash_states, report.total_crash_states, report.runs), (7, 7, 6), "{report}");
 }
 

@@ -160,8 +160,9 @@ impl<'a> Injector<'a> {
         self.deleted_topics.contains(topic)
     }
 
-    /// Updates each node's state from its disks' current fault rules, which may have been added externally through
-    /// a quotafs control socket.
+    /// Marks a node as allowed to exit, or as needing a restart, according to the fault rules now active on its
+    /// disks. The rules are read from the disks, because they may have been added externally through a quotafs
+    /// control socket.
     fn observe_rules(&mut self) {
         for node in self.cluster.nodes() {
             let rules: Vec<_> = node.disks().flat_map(Disk::faults).collect();

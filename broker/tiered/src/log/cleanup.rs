@@ -1,5 +1,6 @@
-//! Deletes remote objects. Only the leader deletes, and only objects whose records are deleted from the log or
-//! have another remote copy. It never deletes an upload from a later leader epoch than its own.
+//! Deletes expired remote segments and abandoned uploads. Only the leader runs this cleanup. It deletes an object
+//! only if the object's records have been deleted from the log or have another remote copy. It skips uploads from a
+//! later leader epoch than its own, because they show that it has been replaced as the leader.
 
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
@@ -18,8 +19,8 @@ use crate::{Mode, RemoteError, Situation};
 
 /// The interval at which the leader looks for uploads that its followers abandoned.
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
-/// The delay before a new leader's second scan for abandoned uploads. The previous leader may start an upload
-/// before it learns that it was replaced.
+/// The delay before a new leader's second scan for abandoned uploads. The second scan is needed because the previous
+/// leader may start an upload after the first scan, before it learns that it was replaced.
 const SECOND_CLEANUP_DELAY: Duration = Duration::from_secs(10);
 /// An upload counts as abandoned once its objects have not grown for this long.
 const ABANDONED_AFTER: Duration = Duration::from_secs(10);
@@ -36,8 +37,9 @@ impl RemoteLog {
             return Ok(());
         }
         if !expired.is_empty() && self.catalog.read().recorded_start < Some(start) {
-            // Store the new log start offset first, so that other replicas can tell deleted segments from lost
-            // ones. Delete even if that write fails, since the store may be full.
+            // Store the new log start offset first, so that other replicas can tell deleted segments from lost ones.
+            // That write fails if the store is full, so delete the segments regardless, and retry a failed write once
+            // they have freed space.
             let recorded = self.record_start(start).await;
             self.delete_segments(expired, situation).await?;
             return if recorded.is_ok() { recorded } else { self.record_start(start).await };
@@ -135,8 +137,9 @@ impl RemoteLog {
         }
     }
 
-    /// Deletes the unfinished uploads that are idle and whose records are deleted or have another copy. Age alone
-    /// is not enough: a slow upload may still finish, and a replica may then rely on it.
+    /// Deletes abandoned uploads. An unfinished upload is abandoned if it has stopped growing, and its records have
+    /// been deleted from the log or have another remote copy. The second condition is needed because an upload that
+    /// looks idle may still finish, and a replica may then delete its local copy of the records.
     pub(super) async fn delete_abandoned(
         &self,
         situation: &Situation,
@@ -160,8 +163,8 @@ impl RemoteLog {
         };
         let mut is_clean = true;
 
-        // Delete the staging files first, so that a staged manifest cannot be renamed into place after its data is
-        // deleted.
+        // Delete the temporary files of unfinished writes before the uploads' data. Otherwise a slow uploader could
+        // still rename its temporary manifest into place, and so publish a segment whose data is gone.
         for (intent, file) in staged {
             if is_abandoned(&intent) {
                 self.tier.store.delete_staged(file).await?;
@@ -179,8 +182,9 @@ impl RemoteLog {
                 is_clean = false;
             }
         }
-        // Delete the temporary files of the `start` object, which holds the log start offset, only if the object
-        // exists. Until it exists, a follower may still be writing one of those files.
+        // Delete the temporary files left by interrupted writes of the `start` object, which holds the log start
+        // offset. Skip this while the object does not exist: any replica that uploads then tries to create it, so a
+        // temporary file may belong to a follower's write in progress.
         if self.catalog.read().recorded_start.is_some() {
             self.tier.store.delete_staged_of(&self.paths.start()).await?;
         }

@@ -17,8 +17,9 @@ impl RemoteLog {
         self.list_all(Duration::ZERO).await
     }
 
-    /// Reads remote batches to repair the local log, using the cached segment listing. A missing offset is not
-    /// reported as data loss.
+    /// Reads remote batches to repair the local log, using the cached segment listing. Returns `Supply::Lacking` if
+    /// remote storage has no intact copy of `from`. Unlike in a consumer's read, that is not reported as data loss,
+    /// because the records may never have been uploaded.
     pub async fn supply(&self, mut from: Offset, max_bytes: usize) -> Supply {
         loop {
             match self.try_copies(from, &|span| self.read_span(span, max_bytes)).await {

@@ -25,8 +25,8 @@ impl RemoteLog {
             return Ok(());
         }
         let began = Instant::now();
-        // Snapshot the known segments before listing, so that a concurrent upload is not mistaken for a deleted
-        // segment.
+        // Known segments that are missing from the listing are dropped from the catalog as deleted. Collect the known
+        // segments before listing, so that a segment whose upload finishes during the listing is not dropped.
         let mut vanished: BTreeSet<Segment> = self.catalog.read().ending_from(Offset(0)).copied().collect();
         let listed =
             self.tier.store.list(&self.paths.manifests(), None, |name, _| Segment::parse(name)).await?;

@@ -13,8 +13,8 @@ use crate::layout::{SNAPSHOT, Segment, UploadId, part_name};
 use crate::plan::Local;
 use crate::{Mode, Policy, RemoteError, Situation};
 
-/// The base time that a replica waits before uploading a segment, per replica that has priority over it. The leader
-/// has the highest priority. Staggering the replicas avoids duplicate uploads.
+/// The base delay between the replicas' turns to upload a segment, which avoids duplicate uploads. The leader uploads
+/// at once. A follower waits this long, plus the estimated upload time, for each replica that is ranked ahead of it.
 const TURN: Duration = Duration::from_secs(3);
 /// The assumed upload rate, used to estimate how long to wait for another replica's upload.
 const EXPECTED_BYTES_PER_SECOND: u64 = 20 << 20;
@@ -235,15 +235,15 @@ impl RemoteLog {
         let copied_end = catalog.copied_end(history.local_start, history);
         let offsets = local.next_copy(copied_end, due_end, situation.is_saturated)?;
         debug_assert!(offsets.end <= local.stable, "undecided records would be uploaded");
-        // Any replica may upload a broken segment again, because the leader may no longer have its records
-        // locally.
+        // Let a follower upload records whose remote segment is corrupt or missing, because the leader may already
+        // have deleted its local copy of them.
         let is_repair = catalog.holding(copied_end).any(|segment| catalog.is_broken(segment));
         let may_copy = situation.is_leader || situation.is_saturated || is_repair;
         if !may_copy || !progress.is_my_turn(copied_end, local.bytes_among(offsets.clone()), situation.rank) {
             return None;
         }
-        // Carry the time already spent waiting for other replicas over to the next segment, so that this replica does
-        // not start a new wait before each upload.
+        // This replica's turn to upload has come. Keep the start time of its wait for the next segment, so that it
+        // does not wait for the other replicas all over again before each upload.
         progress.awaited = progress.awaited.map(|(_, since)| (offsets.end, since));
         Some(offsets)
     }

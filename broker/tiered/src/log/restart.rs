@@ -59,7 +59,8 @@ impl RemoteLog {
         let path = self.paths.snapshot(segment.id);
         let producers = ProducerSnapshot::decode(&self.tier.store.get(&path, None).await?);
         let producers = producers.ok_or_else(|| RemoteError::damaged(path, "its checksum does not match"))?;
-        // Force a full listing: retention and reads need all segments from the log start offset on.
+        // Make the next use of the catalog list all remote segments again. The restarted log begins at the leader's
+        // log start offset, and retention and reads need to know every segment from there on.
         self.is_listed.store(false, std::sync::atomic::Ordering::Release);
         Ok(Restart {
             history: History { start, local_start: segment.end, end: segment.end, epochs },

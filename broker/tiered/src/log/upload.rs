@@ -98,12 +98,13 @@ impl RemoteLog {
         Ok(intent)
     }
 
-    /// Uploads the intent's offset range, or a prefix of it, and adds the segment to the catalog. The manifest is
-    /// written only after every other object was read back.
+    /// Uploads the offset range of `intent`, or a prefix of it, and adds the segment to the catalog. The manifest
+    /// marks the segment as complete, so it is written only after every other object has been read back and verified.
     pub(super) async fn upload(&self, intent: Intent, pace: Pace<'_>) -> Result<(), RemoteError> {
         match self.try_upload(intent, pace).await {
-            // Do not report a store failure if the records no longer need uploading: the leader may have deleted
-            // this upload as abandoned.
+            // If the records have meanwhile been deleted or uploaded by another replica, the upload may have failed
+            // because the leader deleted its objects as abandoned. Return `Truncated`, which is not reported as a
+            // store failure.
             Err(_) if self.is_unnecessary(&intent).await => Err(RemoteError::Truncated),
             result => result,
         }
@@ -179,7 +180,8 @@ impl RemoteLog {
         store.delete(&self.paths.intent(&intent)).await
     }
 
-    /// Uploads the parts and the producer snapshot. Returns the segment and the snapshot's size.
+    /// Uploads a segment's data objects and its producer snapshot. Returns the metadata collected for the manifest,
+    /// and the snapshot's size in bytes.
     async fn upload_data(&self, intent: &Intent, pace: Pace<'_>) -> Result<(Draft, u64), RemoteError> {
         if self.catalog.read().recorded_start.is_none() {
             self.record_start(self.log.start_offset()).await?;
@@ -250,8 +252,9 @@ impl RemoteLog {
         if !batches.is_empty() {
             return Ok(batches);
         }
-        // An empty read can also mean that the segment is being truncated or split. Treat it as a compaction gap
-        // only if the next batch starts at or after `end`.
+        // The read was empty, either because compaction removed all records in `from..end` or because the segment is
+        // being truncated or split. If the next batch starts at or after `end`, the cause is compaction. Otherwise
+        // fail the upload, so that it does not skip records.
         match BatchHeader::parse(&read(0, self.log.end_offset()).await?) {
             Ok(next) if next.base_offset >= end => Ok(batches),
             _ => Err(RemoteError::Truncated),

@@ -153,8 +153,8 @@ impl Store {
             let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
             let is_range = options.range.is_some();
             let response = match objects.get_opts(&location, options).await.map_err(Failure::from) {
-                // Check the object's size to detect a range past its end, because each backend reports that error
-                // differently.
+                // A range read also fails if the object is shorter than expected. Each backend reports that
+                // differently, so detect it by comparing the object's size with the end of the range.
                 Err(failure @ Failure::Other(_)) if is_range => {
                     let is_short =
                         objects.head(&location).await.is_ok_and(|object| Some(object.size) < range_end);
@@ -162,8 +162,9 @@ impl Store {
                 }
                 response => response?,
             };
-            // Use a pooled buffer only for streamed range reads. A local file is read in one call, and the size
-            // that the server reports for a whole object is not trusted.
+            // Use a pooled buffer only for a range read that arrives as a stream. A local file needs none, because it
+            // is read in one call. For a whole object, the buffer would have to be allocated at whatever size the
+            // server claims.
             if !is_range || !matches!(response.payload, GetResultPayload::Stream(_)) {
                 return Ok(response.bytes().await?);
             }

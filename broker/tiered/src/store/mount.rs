@@ -53,8 +53,8 @@ pub(super) struct Mount {
 #[derive(Clone, Debug, Default)]
 struct Known {
     id: Option<String>,
-    /// Whether `id` can no longer change. This may be true before the id is saved, because writes proceed if
-    /// saving fails.
+    /// Whether the broker has permanently accepted `id` as the store's id. This can be true before the id is saved in
+    /// a local file, because a failure to save it does not stop uploads.
     is_final: bool,
     saved: Saved,
 }
@@ -79,8 +79,9 @@ impl Mount {
         }
     }
 
-    /// Checks that the store is mounted, before each request and again after a write. Otherwise a write would
-    /// recreate the missing directory, and a read would report its objects as lost.
+    /// Checks that the store is mounted. This is called before each request, and again after a write. Without the
+    /// check, a write to an unmounted store would land in the empty mount point, and a read would report the objects
+    /// as lost.
     pub(super) async fn confirm(self: &Arc<Self>, purpose: Use) -> Result<(), Failure> {
         let mount = Arc::clone(self);
         let confirmed = tokio::task::spawn_blocking(move || mount.check(purpose)).await;

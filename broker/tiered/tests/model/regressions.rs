@@ -36,8 +36,8 @@ const COMPACT: Operation = Compact { node: 0, steps: None };
 fn compaction_removes_no_synced_record_because_of_an_unsynced_one() {
     let power_loss = Stop { node: 0, how: sequence::Shutdown::PowerLoss(0), restarts: true };
     let synced = [COMPACTED, put(0), put(1), Checkpoint { node: 0 }];
-    // Put the transaction's marker in the active segment. Compaction does not rewrite that segment, so the marker
-    // could still be unsynced at the power loss.
+    // Overwrite a synced key in a transaction whose commit marker is unsynced in the active segment. If compaction
+    // removed the old value and the power loss then dropped the marker, the key would have no committed value left.
     let unsynced = [Produce(Batch { producer: 2, ..RECORD }), put(2), EndTransaction { producer: 2 }];
     passes(1, &[&synced[..], &unsynced, &[COMPACT, power_loss]].concat());
 }

@@ -32,7 +32,8 @@ impl BatchBuilder {
         Self::like(&BatchHeader { base_offset, ..BatchHeader::EMPTY })
     }
 
-    /// An empty batch that keeps the other fields of `header`, including its last offset.
+    /// Starts an empty batch with a copy of `header`. Only the record count is reset, so the batch keeps the
+    /// original's last offset.
     #[must_use]
     pub fn like(header: &BatchHeader) -> Self {
         let header = BatchHeader { record_count: 0, ..*header };

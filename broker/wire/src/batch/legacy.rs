@@ -80,8 +80,8 @@ pub fn take_batch(messages: &mut Bytes, inflated_bytes_max: usize) -> Result<Byt
     let first = take(&mut rest)?;
     let batch = if first.compression == Compression::None {
         let mut builder = first.builder(first.offset);
-        // Merge only messages with the same timestamp type and `LogAppendTime`, because a batch stores these only
-        // once.
+        // Merge the following uncompressed messages into the batch. A batch has only one timestamp type and one log
+        // append time, so stop at a message that differs from the first in either.
         let append_time_ms = first.append_time_ms();
         let base_offset = first.offset;
         builder.append_record(&first.into_record());
@@ -118,7 +118,8 @@ fn inflate(outer: Message, inflated_bytes_max: usize) -> Result<Bytes, LegacyErr
         last = message?.offset;
         first.get_or_insert(last);
     }
-    // In magic 1, inner offsets are relative, and the wrapper has the last message's absolute offset.
+    // Compute the amount to add to each inner message's offset. In magic 0, inner offsets are already absolute. In
+    // magic 1 they are relative, and the wrapper message has the absolute offset of the last inner message.
     let start = if outer.magic == 0 { 0 } else { outer.offset.wrapping_sub(last) };
     let base_offset = start.wrapping_add(first.ok_or(LegacyError::Malformed)?);
 

@@ -98,15 +98,16 @@ impl Batch {
         self.header.verify_crc(&self.bytes)
     }
 
-    /// Assigns the base offset, the leader epoch and optionally the `LogAppendTime`. Only `header` changes,
-    /// because `bytes` may be shared.
+    /// Assigns the base offset, the leader epoch and optionally the log append time. `bytes` may be shared, so it
+    /// keeps the old encoded header and only the `header` field changes. Use
+    /// [`to_stamped_bytes`](Self::to_stamped_bytes) to get the updated encoding.
     pub fn stamp(&mut self, base_offset: Offset, leader_epoch: LeaderEpoch, append_time_ms: Option<i64>) {
         let records = self.bytes.get(HEADER_BYTES..).unwrap_or_default();
         self.header.stamp(records, base_offset, leader_epoch, append_time_ms);
     }
 
-    /// Sets the timestamp type to `CreateTime` and the largest timestamp. Like [`stamp`](Self::stamp), it
-    /// changes `header` only.
+    /// Sets the timestamp type to `CreateTime` and the max timestamp to `max_timestamp_ms`. Like
+    /// [`stamp`](Self::stamp), it updates the `header` field but not the encoded `bytes`.
     pub fn set_create_time(&mut self, max_timestamp_ms: i64) {
         let attributes = self.header.attributes.with_timestamp_type(TimestampType::CreateTime);
         if (self.header.attributes, self.header.max_timestamp_ms) != (attributes, max_timestamp_ms) {

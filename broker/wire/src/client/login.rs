@@ -40,8 +40,8 @@ impl LoginChannel<'_> {
 pub(super) struct Session {
     login: Box<dyn Login>,
     renewal: Option<Instant>,
-    /// Whether a SASL exchange is unfinished. Stays set after a failed or cancelled login, because the server may
-    /// still expect SASL messages.
+    /// Whether a SASL exchange is unfinished. It stays set after a failed or cancelled login. The server may then
+    /// still expect SASL messages, so the next request closes the connection instead of being sent.
     is_logging_in: bool,
 }
 

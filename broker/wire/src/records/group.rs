@@ -38,7 +38,8 @@ coordinator_records! {
 }
 
 coordinator_records! {
-    /// A record of `__consumer_offsets` that Kafka wrote up to 4.0, and that later coordinators only delete.
+    /// A record of `__consumer_offsets` that Kafka wrote up to version 4.0. Newer coordinators write only tombstones
+    /// for it.
     pub enum ObsoleteGroupRecord {
         4 => ConsumerGroupPartitionMetadata(ConsumerGroupMetadataKey, ConsumerGroupPartitionMetadataValue),
     }

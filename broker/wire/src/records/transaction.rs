@@ -34,7 +34,8 @@ schema! {
         next_producer_epoch: ProducerEpoch [1.., tag 3] = ProducerEpoch(-1),
         /// The transaction timeout.
         transaction_timeout_ms: i32 [0..],
-        /// 0 Empty, 1 Ongoing, 2 PrepareCommit, 3 PrepareAbort, 4 CompleteCommit, 5 CompleteAbort.
+        /// The transaction's state: 0 `Empty`, 1 `Ongoing`, 2 `PrepareCommit`, 3 `PrepareAbort`, 4 `CompleteCommit`,
+        /// 5 `CompleteAbort`.
         transaction_status: i8 [0..],
         /// The transaction's partitions; null if there is no transaction.
         transaction_partitions: Option<Vec<TransactionPartitions>> [0..],

@@ -105,13 +105,13 @@ impl Walk {
         self.count(tagged as usize)?;
         for _ in 0..tagged {
             let (tag, mut bytes) = get_tagged(input)?;
-            // Reject tags above `i32::MAX`. When re-encoding a forwarded request, kafka-protocol would count such
-            // a field but not write it.
+            // Reject tags above `i32::MAX`. When re-encoding a request in order to forward it, kafka-protocol would
+            // include such a field in the count of tagged fields but not write it, which makes the request malformed.
             i32::try_from(tag).map_err(|_| ShapeError::Tag(tag))?;
             let Some(field) = fields.iter().find(|field| field.tag == Some(tag)) else { continue };
             self.value(&field.kind, &mut bytes)?;
-            // The value must fill the tagged field exactly, because kafka-protocol ignores the declared size of a
-            // known tag.
+            // Reject a tagged field that is longer than its value. kafka-protocol ignores the declared size of a
+            // known tag, so it would decode the leftover bytes, which were not validated here, as the next field.
             if !bytes.is_empty() {
                 return Err(ShapeError::TagSize(tag));
             }

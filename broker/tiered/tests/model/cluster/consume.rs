@@ -94,8 +94,8 @@ impl Cluster<'_> {
     fn skip_unreadable(&self, node: usize, from: i64, error: FetchError) -> Checked<i64> {
         let log = self.replica(node).unwrap().log;
         let error = match error {
-            // Skip the corrupt range. A separate check after each operation verifies that the corruption was
-            // injected.
+            // Skip the corrupt range. `check_replica` verifies after each operation that all reported corruption
+            // comes from a fault that the test injected.
             FetchError::Local(PartitionError::Read(ReadError::Damaged(damage))) => {
                 return Ok(damage.offsets.end.0);
             }
@@ -110,15 +110,17 @@ impl Cluster<'_> {
         if !store.is_mounted() || matches!(error, RemoteError::Local(_)) && self.is_impaired(node) {
             return Ok(local_start);
         }
-        // Skip deletable offsets: another replica may delete remote segments before this replica advances its log
-        // start offset.
+        // A failed read of records that retention or an operator may have deleted is legitimate, so skip them.
+        // Another replica can delete their remote segments before this replica advances its log start offset.
         if from < self.oracle.allowed.deletable {
             return Ok(self.oracle.allowed.deletable.min(local_start));
         }
         if self.nodes[node].harmed.contains(&from) {
             return Ok(from + 1);
         }
-        // The error may come from a later segment, because reads skip ranges that compaction has emptied.
+        // A read skips ranges that compaction has emptied, so the error may come from a damaged segment after `from`.
+        // If compaction may have removed every record up to the next damaged offset, attribute the error to that
+        // offset.
         let damaged = (from..local_start).find(|offset| store.has_damage_at(*offset));
         let from = damaged.filter(|damaged| self.oracle.may_lack(from..*damaged)).unwrap_or(from);
         require!(store.has_damage_at(from), RemoteUnreadable, "node {node}, offset {from}: {error}");

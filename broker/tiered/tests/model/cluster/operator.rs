@@ -60,7 +60,8 @@ impl Cluster<'_> {
         match then {
             AfterRemoval::Restore => drop(ready(manager.restore())),
             AfterRemoval::Confirm => {
-                // Without tiering, removing the oldest segments advances the log start offset on all replicas.
+                // Without tiering, confirming the removal of the oldest segments advances the log start offset on all
+                // replicas, so tell the oracle that those records may be deleted.
                 if log.start_offset().0 >= offsets.start && !self.topic.was_tiered() {
                     self.oracle.allow_deletion_before(offsets.end);
                 }

@@ -91,8 +91,9 @@ impl Cluster<'_> {
         Ok(is_appended)
     }
 
-    /// Tells the oracle about a transaction marker that recovery appended after a truncation. The marker may abort
-    /// a transaction whose outcome is unknown.
+    /// Tells the oracle about a transaction marker that recovery appended after a truncation. Recovery may abort a
+    /// transaction that the producer meant to commit, if it cannot know the outcome. It must never commit one that
+    /// the producer meant to abort.
     pub(super) fn record_recovered_marker(&mut self, producer: usize, commits: bool) -> Checked {
         let end = self.oracle.current().end();
         let transaction = self.oracle.current().open_transaction(producer);

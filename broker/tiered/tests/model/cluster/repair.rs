@@ -103,9 +103,9 @@ impl Cluster<'_> {
                 };
 
                 let is_pending = unreachable.iter().any(|source| is_awaited.get(*source) != Some(&false));
-                // `Undecidable` means that the lost range may have held the marker of any of several transactions.
-                // This is the documented case in which a power loss needs an operator, so count it as corruption, for
-                // which the test allows manual repair.
+                // `Undecidable` means that the lost range may have held the marker of any of several transactions, so
+                // an operator must step in even if the cause was only a power loss. The test allows a manual repair
+                // only after corruption, so mark the node as corrupted.
                 self.nodes[node].was_corrupted |= matches!(result, Err(RepairError::Undecidable(_)));
                 match result {
                     Ok(()) if !self.is_impaired(node) => continue,
@@ -119,8 +119,8 @@ impl Cluster<'_> {
         Ok(!damage.is_empty())
     }
 
-    /// Runs `--drop-damaged`. If that cannot abort every affected transaction, retries with `--force`, which
-    /// leaves their outcome unspecified.
+    /// Runs `--drop-damaged` on the node. If that cannot abort every affected transaction and `force` is set, retries
+    /// with `--force`, which leaves the outcome of those transactions unspecified.
     pub(super) fn drop_damaged(&mut self, node: usize, force: bool) -> Checked<bool> {
         let had_damage = self.repair_with(node, Unsupplied::Drop, false)?;
         let Some(log) = self.replica(node).map(|replica| replica.log).filter(|_| force) else {

@@ -44,8 +44,8 @@ impl Cluster<'_> {
         let local = log.local_start_offset().0..log.end_offset().0;
         state.synced = state.synced.min(local.end);
         state.local = local;
-        // Forget corrupted offsets past the log end, unless the node crashed: an interrupted truncation may leave
-        // them on disk.
+        // Forget the corrupted offsets past the log end, because a truncation has removed them. Keep them if the node
+        // crashed, because an interrupted truncation may leave the corrupt batches on disk.
         if !self.machine.disks(node).has_died() {
             state.harmed.split_off(&state.local.end);
         }
@@ -70,9 +70,9 @@ impl Cluster<'_> {
         for damage in log.damage() {
             let offsets = damage.offsets.start.0..damage.offsets.end.0;
             let mut known = state.harmed.range(offsets.clone()).chain(state.reported.range(offsets.clone()));
-            // Also accept damage reported at the local log start offset if a fault was injected before that offset.
-            // In a compacted log, the reported range extends to the next intact batch, which may be past the start
-            // offset.
+            // Reported damage must overlap an injected fault, with one exception. In a compacted log, a damaged range
+            // extends over the offset gap up to the next intact batch. If the local log start offset has moved into
+            // that gap, the reported range begins there, and the injected fault lies before it.
             let follows_harm = damage.offsets.start == log.local_start_offset()
                 && self.oracle.was_compacted
                 && state.harmed.range(..offsets.start).next().is_some();

@@ -35,7 +35,7 @@ impl<'a> Cluster<'a> {
 
     fn end_faults(&mut self) -> Checked {
         self.machine.store().set_state(StoreState::Working);
-        // Advance the clock by the maximum upload backoff.
+        // Advance the clock by the maximum upload backoff, so that failed uploads can be retried at once.
         self.machine.advance(30_000);
         self.allow_retention();
         for node in self.node_ids() {
@@ -105,7 +105,8 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    /// Compacts until tombstones expire, which exposes any deleted value that compaction failed to remove.
+    /// Advances the clock and compacts until all tombstones are removed. If compaction wrongly kept a value that a
+    /// tombstone deleted, consumers now see that value as current, and the final check fails.
     fn expire_tombstones(&mut self) -> Checked {
         if !self.topic.config().compact {
             return Ok(());

@@ -53,7 +53,8 @@ impl Cluster<'_> {
     }
 
     pub(super) fn set_store(&self, state: StoreState) -> bool {
-        // Let every running broker probe the store in its current state before that state changes.
+        // Let every running broker probe the store before its state changes. A broker learns a mounted store's id
+        // from the probe, and needs the id to recognize later that the store is unmounted.
         for (node, replica) in self.running() {
             let _ = self.executor.run(replica.tier.probe(BrokerId(node as i32)));
         }

@@ -104,8 +104,9 @@ impl Cluster<'_> {
         Ok(true)
     }
 
-    /// Advances the clock. A long wait first requires all replicas to be caught up and synced, because Kafka gives
-    /// no guarantees to a replica that lags by more than `delete.retention.ms`.
+    /// Advances the clock by ten minutes, or by more than `delete.retention.ms` if `is_long`. A long wait is skipped,
+    /// returning `false`, unless all replicas can first catch up and sync. A replica that lagged for that long could
+    /// miss tombstones, as it could in Kafka.
     pub(super) fn wait(&mut self, is_long: bool) -> Checked<bool> {
         if !is_long {
             self.machine.advance(10 * MINUTE_MS);

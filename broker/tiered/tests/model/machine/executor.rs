@@ -50,7 +50,8 @@ impl Executor {
         self.0.block_on(async {
             tokio::task::yield_now().await;
             while has_requests() {
-                // A barrier: this empty task completes after all file operations queued before it.
+                // Wait for the queued file operations. The runtime has only one blocking thread, so this empty task
+                // completes after all of them.
                 tokio::task::spawn_blocking(|| {}).await.unwrap();
                 tokio::task::yield_now().await;
             }

@@ -78,8 +78,9 @@ impl Oracle {
         Ok(())
     }
 
-    /// Whether `start` is a valid log start offset: the earlier records are deletable, compactable or lost. Lost
-    /// records count because retention cannot know their timestamps.
+    /// Whether `start` is a valid log start offset, meaning that the records before it may have been deleted,
+    /// compacted away, or destroyed by an injected fault. Retention cannot read the timestamps of destroyed records,
+    /// so it may move past them before they expire.
     pub(crate) fn may_start_at(&self, start: i64) -> bool {
         let mut offsets = self.allowed.deletable..start;
         self.may_lack(offsets.clone()) || offsets.all(|offset| self.allowed.lost.contains(&offset))

@@ -103,8 +103,8 @@ impl History {
 
     /// The highest log start offset that still keeps at least `size_bytes` of batches.
     pub(crate) fn start_keeping(&self, size_bytes: u64) -> i64 {
-        // Allow for records growing: when compaction sets a batch's delete horizon, the timestamp deltas get
-        // longer.
+        // Add a margin to each record's size, because a record can be larger on disk than when it was produced: when
+        // compaction sets a batch's delete horizon, the encoded timestamp deltas get longer.
         const GROWTH_BYTES_MAX: u64 = 8;
         let mut kept_bytes = 0;
         let mut batches = self.entries().rev().filter(|(offset, entry)| entry.batch.offsets.start == *offset);

@@ -189,8 +189,8 @@ impl Draw {
         if !features.contains(&Feature::Tiered) {
             features.retain(|feature| *feature != Feature::StoreFaults);
         }
-        // Use larger values in full-disk runs, because a saturated directory frees space only in steps of 4 KiB or
-        // more.
+        // Use larger record values in full-disk runs. A saturated (full) log directory frees space only in steps of 4
+        // KiB or more, which a log of tiny records would rarely reach.
         let sizes: &[usize] =
             if features.contains(&Feature::FullDisk) { &[8, 400, 400] } else { &[8, 8, 60] };
         Self {
