@@ -117,8 +117,8 @@ fn run_session(
 pub struct TestCluster<'a> {
     context: &'a TestContext,
     session: Session<'a>,
-    /// The scenario's plan, plus the steps that the test has run so far. Later steps and the final checks depend
-    /// on them.
+    /// The scenario's plan, extended with each step that the test has run so far. New steps are validated against it,
+    /// and the final checks use it to learn which faults were injected.
     plan: Plan,
 }
 

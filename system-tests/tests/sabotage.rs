@@ -177,7 +177,8 @@ mod checks {
             .create(&cluster, &orders.config("cleanup.policy", policy).config("delete.retention.ms", 0))?;
         context.create(&cluster, &NewTopic::spread("idle", 2, 1))?;
 
-        // Use small batches, because some bugs trigger only after a number of requests.
+        // Use small batches, so that the producer sends many requests. Some of the simulated broker bugs trigger only
+        // after a certain number of Produce requests.
         let load = Load { record_bytes: 100, records_per_second: Some(1_000), ..Load::new("orders", 1) }
             .client("batch.num.messages", "5");
         let options = LoadOptions::default().tombstones(setup.is_compacted);

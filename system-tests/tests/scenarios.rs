@@ -1,5 +1,6 @@
-//! Runs each built-in scenario as a test. Tests named `soak_…` run only in the soak profile. The default scenarios
-//! have that prefix too, because `ci/test` already runs them separately.
+//! Runs each built-in scenario as a test. Tests named `soak_…` run only in nextest's `soak` profile. The scenarios
+//! that `system-tests` runs by default also get that prefix, because `ci/test` runs them through that command and
+//! would otherwise run them twice.
 
 use std::path::Path;
 

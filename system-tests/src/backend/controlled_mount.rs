@@ -43,8 +43,8 @@ impl ControlledMount {
             Server::start(&socket_of(&mountpoint), &mount, stop).context("opening the control socket")?;
         std::thread::spawn(move || {
             for stop in stops {
-                // Reject the unmount request. Ignore a send error, because the requesting client may have
-                // disconnected.
+                // Reject an unmount request that arrives on the control socket, because the test runner owns this
+                // mount. Ignore a send error, because the requesting client may have disconnected.
                 let _ =
                     stop.done.send(Err("system-tests owns this disk, and unmounts it when it exits".into()));
             }

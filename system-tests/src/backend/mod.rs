@@ -75,7 +75,8 @@ pub trait Host: fmt::Debug + Send + Sync {
     /// When the file cannot be written.
     fn write(&self, name: &str, text: &str) -> anyhow::Result<PathBuf>;
 
-    /// Runs a command to completion. The program's path refers to the runner's machine.
+    /// Runs a command on this host and waits for it to exit. An absolute program path names a file on the test
+    /// runner's machine, which is copied to the host first if the host is remote.
     ///
     /// # Errors
     /// When the command cannot be started. A non-zero exit status is returned in the [`Output`].

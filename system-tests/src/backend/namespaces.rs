@@ -146,7 +146,8 @@ fn shell(commands: &str, namespace: Option<BorrowedFd<'_>>) -> anyhow::Result<()
         Ok(())
     };
     let Some(namespace) = namespace else { return run() };
-    // Use a temporary thread, so that the caller stays in its namespace.
+    // Entering a network namespace moves the calling thread into it. Run the commands on a temporary thread, so that
+    // the caller stays in its own namespace.
     std::thread::scope(|scope| {
         let thread = scope.spawn(|| {
             enter(namespace)?;

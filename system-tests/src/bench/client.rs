@@ -17,7 +17,8 @@ use rdkafka::{ClientContext, Offset};
 
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The first delivery error. It fails the benchmark, so that dropped records do not inflate the rate.
+/// A producer context that stores the first delivery error. Any delivery error fails the benchmark, because counting
+/// undelivered records would inflate the measured rate.
 #[derive(Default)]
 struct Failure(OnceLock<KafkaError>);
 

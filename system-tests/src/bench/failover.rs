@@ -62,7 +62,8 @@ fn longest_wait_s(
     let load = CLIENT_DEFAULTS.iter().fold(load, |load, (key, value)| load.client(key, value));
     let clock = Clock::start();
     let producers = load.start(&cluster.bootstrap(), clock)?;
-    // Wait twice, because the first records are acknowledged in a burst once the client has connected.
+    // Let the producer reach a steady rate before injecting the fault. One wait is not enough: the records that were
+    // queued while the client connected are acknowledged in a burst, which can end the first wait early.
     wait_for_progress(&producers)?;
     wait_for_progress(&producers)?;
 

@@ -14,8 +14,8 @@ const NODES: u8 = 3;
 const TOPIC_PARTITIONS_MAX: u16 = 5_000;
 /// The duration of the idle measurement.
 const IDLE: Duration = Duration::from_secs(10);
-/// After listing all logs, pause for this multiple of the listing's duration, so that polling takes little CPU
-/// from the brokers.
+/// Sets the pause between the `DescribeLogDirs` requests that poll a broker for its new logs, as a multiple of the
+/// time that the last request took. Listing many logs is expensive, and would otherwise slow down their creation.
 const PROBE_PAUSE_FACTOR: u32 = 5;
 
 pub(super) fn layout() -> Layout {

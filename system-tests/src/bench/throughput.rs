@@ -15,8 +15,8 @@ use crate::wait::{self, Probe, TIMEOUT};
 pub(super) const RAW_PRODUCED: [&str; 2] = ["raw: produced, MiB/s", "raw: broker CPU s per GiB produced"];
 /// A batch of 640 records of 100 bytes each.
 const SMALL_RECORDS: Shape = Shape::new(640, 100);
-/// The pause between producing and consuming. Plimsoll skips verification when it serves batches younger than
-/// this, which would inflate the consume rate.
+/// The pause between producing and consuming. Plimsoll may serve a batch that was appended less than this long ago
+/// without checking its CRC. Consuming sooner would therefore overstate the rate at which a backlog can be read.
 const BACKLOG_AGE: Duration = Duration::from_millis(200);
 
 pub(super) fn raw(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {

@@ -15,7 +15,8 @@ use crate::step::Step;
 /// The largest disk size that a scenario file accepts.
 const DISK_BYTES_MAX: u64 = 1 << 40;
 const CLIENT_LATENCY: Duration = Duration::from_millis(500);
-/// The number of requests for which one key press resets the connection or loses the response.
+/// The number of client requests that a fault affects before it expires, for the console keys that inject connection
+/// resets (`B`) and lost Produce responses (`N`).
 const CLIENT_FAULT_COUNT: u32 = 10;
 
 /// The help text for the key bindings, in lines of at most 80 columns.

@@ -32,8 +32,9 @@ pub(crate) fn rewound(
         };
         for resumption in resumptions.iter().filter(|resumption| resumption.partition == partition) {
             let Resumption { offset, assigned_at, .. } = *resumption;
-            // The committed offset may be below the first record received, because consumers skip transaction
-            // markers and aborted records. Compute the range of possible committed offsets.
+            // `offset` is that of the first record that the member received after its assignment. The committed
+            // offset that it resumed from may be lower, because consumers skip transaction markers and aborted
+            // records. It can be anywhere from just after the preceding record up to `offset`.
             let candidates = || {
                 let earlier = reads.iter().filter(|read| read.partition == partition && read.offset < offset);
                 earlier.map(|read| read.offset + 1).max().unwrap_or(0)..=offset
@@ -50,9 +51,10 @@ pub(crate) fn rewound(
     findings
 }
 
-/// Finds a lost offset commit: the highest one above `offset` that was acknowledged before `at`. Returns `None` if
-/// the client itself may have overwritten it with an offset in `candidates`, since retries can reorder commits and
-/// a failed commit may still take effect.
+/// Checks whether a group that was found at `offset` at time `at` has lost an offset commit. Returns the highest
+/// offset above `offset` whose commit was acknowledged before `at`. Returns `None` if the client itself may have
+/// overwritten that commit with one of `candidates`, the committed offsets that would put the group at `offset`. This
+/// can happen because retries can reorder commits, and a failed commit may still take effect.
 fn lost_commit(
     commits: &[Commit],
     offset: i64,
@@ -106,7 +108,8 @@ mod tests {
             read_at: Duration::ZERO,
         };
         let reads: Vec<_> = (0..10).map(read).collect();
-        // The member commits again after rewinding, which must not hide the rewind.
+        // The commit of offset 7 stands for a member that wrongly resumed at offset 5 and carried on consuming. The
+        // check must still report that the earlier commit of offset 9 was lost.
         let commits = [commit(5, true, 1), commit(9, true, 3), commit(7, true, 5)];
         let resumes = |offset, at_s| {
             let resumption = Resumption { partition: 0, offset, assigned_at: Duration::from_secs(at_s) };

@@ -250,7 +250,8 @@ fn skipped(history: &History, index: &Index<'_>) -> Vec<Anomaly> {
     for (before, read) in successive(history).filter(|(before, read)| before + 1 < read.offset) {
         let partition = read.partition;
         let offset = read.offset;
-        // Ignore records below the log start offset. An unexplained removal is reported as a loss instead.
+        // A consumer is right to skip deleted records, so look for skipped records only from the log start offset on.
+        // If the records below it should not have been deleted, the `lost` check reports them.
         let before = before.max(history.starts.get(&partition).map_or(-1, |start| start - 1));
         if let Some((place, record)) =
             index.record_from((partition, before + 1)).filter(|(place, _)| *place < (partition, offset))

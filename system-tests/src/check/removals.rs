@@ -37,7 +37,8 @@ pub(super) struct Candidate {
 pub(crate) struct Removals {
     /// The offsets of DeleteRecords requests, by partition.
     deleted_below: BTreeMap<i32, i64>,
-    /// The time of the last DeleteRecords request up to the high watermark, by partition.
+    /// For each partition, the time of the last `DeleteRecords` request that asked to delete everything up to the
+    /// high watermark. Any record sent before that time may be missing.
     emptied_at: BTreeMap<i32, Duration>,
     retention_ms: Vec<Limit>,
     retention_bytes: Vec<Limit>,
@@ -126,7 +127,8 @@ impl Removals {
             || exceeds(&self.retention_bytes, bytes_from)
     }
 
-    /// Whether `start` is a legitimate log start offset for a replica that holds `bytes`.
+    /// Whether retention, `DeleteRecords` or a data loss that the scenario allows can explain why a replica's log
+    /// starts at offset `start`. `bytes` is the log's size, which is compared with `retention.bytes`.
     pub(super) fn permit_start(&self, partition: i32, start: i64, bytes: u64, now: Duration) -> bool {
         let last = Candidate { partition, offset: start - 1, sent_at: Duration::ZERO, bytes_from: bytes };
         start <= 0 || self.lost_until.is_some() || self.permit(last, now)

@@ -28,8 +28,8 @@ pub(crate) fn differences(
     let mut findings = Vec::new();
     for replica in replicas {
         let ReplicaContents { node, start, local_start, .. } = *replica;
-        // If part of the log is only in remote storage, its size is unknown, so assume that it exceeds any
-        // `retention.bytes`.
+        // The log's size determines whether `retention.bytes` can explain its start offset. If part of the log is
+        // only in remote storage, the size is unknown, so assume that it exceeds any limit.
         let bytes = if local_start > start { u64::MAX } else { replica.bytes };
         let may_start = removals.permit_start(partition, start, bytes, now);
 

@@ -20,8 +20,8 @@ use crate::soak::{Coverage, Draw, Feature, KnownFailure, Selection};
 use crate::view::View;
 use crate::{report, soak, wait};
 
-/// The number of consecutive random seeds that filters such as `--with` and `--without` may reject before the soak
-/// gives up.
+/// How many consecutive seeds the soak tries before it gives up on finding one whose generated scenario satisfies
+/// filters such as `--with` and `--without`.
 const SKIPPED_SEEDS_MAX: u64 = 20_000;
 /// The number of attempts to reproduce a known failure. Several are needed because a seed determines the steps but
 /// not the brokers' timing.
@@ -124,8 +124,9 @@ impl Arguments {
         let mut without = self.without.clone();
         without.extend((!has_libfaketime()).then_some(ClockStep));
         if self.target != TargetName::Plimsoll || self.sabotage.is_some() {
-            // Exclude the features that this target cannot run. They need Plimsoll's own commands, its remote
-            // storage, or a listener without the `--sabotage` proxy.
+            // Exclude the features that need Plimsoll's admin commands or its remote storage, because the target is
+            // not an unmodified Plimsoll cluster. With `--sabotage`, also exclude security, because the proxy that
+            // simulates broker bugs can parse only plaintext connections.
             without.extend([Advice, ConfirmRemoval, DropDamaged, Tiering]);
             without.extend(self.sabotage.map(|_| Security));
         }

@@ -108,8 +108,9 @@ impl Proxy {
                 in_flight.send(InFlight { decision, metadata_version }).await.map_err(|_| closed())?;
             }
             if is_last {
-                // Stop forwarding, because the connection is about to be reset. Further requests would lose their
-                // responses too, exceeding the fault's `count`.
+                // This request's response will be dropped by resetting the connection, so forward nothing more. Any
+                // later request would also lose its response, and the fault would affect more requests than it was
+                // configured to.
                 return std::future::pending().await;
             }
         }

@@ -8,8 +8,9 @@ use super::message::Value;
 use super::request::Request;
 use crate::conformance::protocol::schema::{Field, Kind};
 
-/// Pairs the names of the request and response arrays that mirror each other, such as topics and then partitions.
-/// The error code goes in the innermost array, or at the top level if there is no array.
+/// Describes how to build an API's error response from its request. Each pair names a response array and the request
+/// array whose elements it must repeat, outermost first: for example topics, then partitions. The error code goes in
+/// the innermost array, or at the top level if there are no pairs.
 type Mirrors = &'static [(&'static str, &'static str)];
 
 const BY_PARTITION: Mirrors = &[("Topics", "Topics"), ("Partitions", "Partitions")];

@@ -30,8 +30,9 @@ struct Rule {
     hits: Arc<AtomicU64>,
 }
 
-/// Increments a fault's hit count on drop, so that a lost response is counted only after the broker has handled
-/// the request.
+/// A guard that increments a fault's count of affected requests when it is dropped. For a `LoseResponse` fault, the
+/// proxy holds the guard until the broker responds, so that the request is not counted before the broker has handled
+/// it.
 #[derive(Debug)]
 pub(super) struct Hit(Arc<AtomicU64>);
 

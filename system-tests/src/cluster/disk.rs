@@ -160,11 +160,13 @@ impl Disk {
         Ok(())
     }
 
-    /// Installs `rules` without changing the list of rules that the test expects to fire, unlike
-    /// [`Self::set_faults`]. This allows rules to be suspended temporarily, and still be reported if they never fire.
+    /// Replaces the disk's active fault rules. Unlike [`Self::set_faults`], this does not update the list of rules
+    /// that the test expects to fire, so it can suspend a rule and restore it later without the rule counting as a
+    /// new one.
     fn replace_rules(&self, rules: Vec<Rule>) -> anyhow::Result<()> {
         if let Some(log) = self.rule_log.get() {
-            // Removing a rule discards its hit count, so read the counts first.
+            // Record which of the current rules have fired before replacing them, because removing a rule discards
+            // its hit count. Rules that never fired are reported at the end of the test.
             let fired = self.volume.fired_rules();
             let has_fired = |name: &str| fired.as_ref().is_none_or(|fired| fired.iter().any(|it| it == name));
             log.injections.lock().observe(self.volume.path(), has_fired);

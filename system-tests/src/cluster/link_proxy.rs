@@ -27,8 +27,8 @@ const CHUNK_BYTES: usize = 64 << 10;
 #[derive(Debug)]
 pub(super) struct LinkProxies {
     isolated: watch::Sender<Vec<i32>>,
-    /// For each node, the IDs of the nodes that the proxy on its controller listener treats as isolated. This is
-    /// separate from `isolated` so that a controller port can be blocked on its own.
+    /// Each node's ID, with a channel that tells the proxy on its controller listener which nodes are isolated. The
+    /// list normally equals `isolated`. To block only a node's controller port, its list is set to that node alone.
     controllers: Vec<(i32, watch::Sender<Vec<i32>>)>,
     _runtime: Runtime,
 }

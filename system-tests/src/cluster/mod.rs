@@ -91,7 +91,8 @@ pub(crate) struct Features {
 /// A running cluster. Dropping it ends every process and unmounts every disk.
 #[derive(Debug)]
 pub struct Cluster {
-    // Declared first, so that sampling stops before the disks are dropped.
+    // Fields are dropped in declaration order. This one comes first, so that the thread that samples disk usage stops
+    // before the nodes' disks are unmounted.
     watch: Option<Watch>,
     nodes: Vec<Node>,
     /// The separate controller, if there is one.
@@ -108,7 +109,8 @@ pub struct Cluster {
     link_proxies: Option<LinkProxies>,
     client_proxies: Option<ClientProxies>,
     journal: Arc<Journal>,
-    // Declared after the nodes, so that it is dropped after them.
+    // Fields are dropped in declaration order. This one follows the nodes, so that they exit before their remote
+    // store is unmounted.
     store: Option<MountedStore>,
     _security: Option<Security>,
 }
@@ -426,7 +428,8 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // A process that is blocked on a FUSE request cannot be killed, so remove the faults first.
+        // Remove all disk faults before the nodes are dropped and killed. A node that is blocked in a FUSE request by
+        // an injected hang cannot exit, even on SIGKILL.
         let store = self.store.as_ref().and_then(|store| store.disk().ok());
         for disk in self.nodes.iter().flat_map(Node::disks).chain(store) {
             let _ = disk.repair();

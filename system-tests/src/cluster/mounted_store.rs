@@ -84,7 +84,8 @@ impl MountedStore {
     /// Remounts the store and clears its faults. Files written to the bare mount point become hidden.
     pub(crate) fn repair(&mut self) -> anyhow::Result<()> {
         if self.disk.is_none() {
-            // Retry, because the lazily unmounted filesystem lives until its last open file is closed.
+            // Retry in case the previous mount is still shutting down. `unmount` only detached it lazily, so it lives
+            // on until the nodes have closed their last file on it.
             self.disk = Some(wait::until(TIMEOUT, || mount(&self.host).map(Probe::Ready))?);
             self.rule_log.get().into_iter().for_each(|log| self.log_rules_in(log));
         }

@@ -270,7 +270,8 @@ impl Node {
     /// Runs the `plimsoll` subcommand `name` against this node, and returns its JSON output.
     pub(crate) fn plimsoll(&self, name: &[&str], arguments: &[&str]) -> anyhow::Result<Vec<u8>> {
         let address = self.command_config.as_ref().map_or(self.address, |(address, _)| *address);
-        // Get the `plimsoll` binary's path from the restore command, which Apache Kafka does not have.
+        // Only Plimsoll has a command for restoring deleted files. Build that command, without running it, to learn
+        // the path of the `plimsoll` binary. Other brokers skip the scenario.
         let restore = self.target.restore(address).ok_or(Skip("only Plimsoll has `log-dirs`"))?;
         let mut command = Command::new(restore.get_program());
         command.args(name).args(["--json", "--broker"]).arg(address.to_string());

@@ -28,7 +28,8 @@ impl RuleLog {
 
 impl Drop for RuleLog {
     fn drop(&mut self) {
-        // If a step has already failed, record no further steps: the failed step must remain last in the report.
+        // A rule that never fired is normally recorded as a failed step. If the scenario has already failed, only
+        // print a warning, because the report takes the last failed step to be the cause of the failure.
         let has_failed = matches!(self.recorder.activity().0, Activity::Failed(_));
         for name in self.injections.get_mut().unfired() {
             if has_failed {
@@ -50,8 +51,8 @@ struct Injection {
     has_fired: bool,
 }
 
-/// The injected fault rules. A rule set on several filesystems needs to fire on only one, since the others may be
-/// idle.
+/// Tracks whether each injected fault rule has fired. A rule that is set on several filesystems counts as fired once
+/// it fires on any of them, because some filesystems may be idle.
 #[derive(Debug, Default)]
 pub(super) struct Injections(Vec<Injection>);
 

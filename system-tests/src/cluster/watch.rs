@@ -40,7 +40,8 @@ impl Watch {
         let disks = std::thread::spawn(move || watch_disks(&disks, &stopped, &recording));
         let stopped = Arc::clone(&stop);
         let recording = Arc::clone(recorder);
-        // This thread is not joined: a hanging broker may block it, and it uses none of the disks.
+        // Detach the thread that polls partition leaders, because joining it on drop could block on a hung broker. It
+        // does not access the disks, so it can safely outlive them.
         std::thread::spawn(move || watch_leaders(&operator, &stopped, &recording));
         for node in nodes {
             let stopped = Arc::clone(&stop);

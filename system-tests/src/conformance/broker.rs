@@ -114,7 +114,8 @@ fn load_coordinators(client: &mut Client) -> anyhow::Result<()> {
             succeeds,
         )?;
     }
-    // Use up producer ID 0, which is indistinguishable from the field's default in a response.
+    // Allocate producer ID 0 now, so that no test case receives it. Fields that have their default value are omitted
+    // from compared responses, and 0 can be the default, so that ID would look like a missing field.
     client.call_until("InitProducerId", 4, &json!({"TransactionalId": null}), succeeds)?;
     client.call_until("OffsetFetch", 7, &json!({"GroupId": "warm-up"}), succeeds)?;
     let is_loaded = |response: &Value| !errors(response).iter().any(|error| error.contains("Coordinator"));

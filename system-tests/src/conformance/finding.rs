@@ -47,8 +47,9 @@ impl Lists {
         {
             let (differences, has_diverged) = self.unlisted(sequence, index, step, kafka, plimsoll);
             if let Some(first) = differences.first() {
-                // Group error code mismatches by source line, since the same wrong code can have a different cause
-                // on each line.
+                // The report groups findings that have the same `cause`. For a wrong error code, add the step's line
+                // in the test case file to `cause`, because different bugs can produce the same wrong code on
+                // different lines.
                 let place = if first.is_error() && !sequence.is_generated() { &step.origin } else { "" };
                 findings.push(Finding {
                     sequence: sequence.name.clone(),

@@ -85,7 +85,8 @@ impl Suite {
         let mut is_complete = true;
         let jobs = self.jobs(Source::Live(&kafka));
 
-        // Continue after a failed case, so as not to lose the other recordings, which can take many minutes.
+        // Return a case's error as its result instead of aborting the run, so that the other cases' responses, which
+        // can take many minutes to record, are still saved. Only an interrupt aborts the run.
         let run_twice = |runner: &mut Runner<'_>, case: &Sequence| match runner.run_twice(case) {
             Err(error) if wait::is_interrupted() => Err(error),
             result => Ok(result),

@@ -262,7 +262,8 @@ impl Operator {
         node: Option<i32>,
         configs: &[(&str, &str)],
     ) -> Result<(), OperatorError> {
-        // A broker's own properties must be sent to that broker.
+        // Send a change to one broker's configs only to that broker, as Kafka requires. Any broker accepts a change
+        // to the cluster-wide defaults.
         let brokers = self.brokers.iter().filter(|(id, _)| node.is_none_or(|node| node == *id));
         let name = node.map(|id| id.to_string()).unwrap_or_default();
         self.journal.record(Change::ConfigureBrokers(node, owned(configs)), || {

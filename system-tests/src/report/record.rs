@@ -77,9 +77,9 @@ impl ScenarioRecord {
     /// Returns the step whose failure ended the scenario, with its 1-based step number.
     pub(super) fn failed_step(&self) -> Option<(usize, &Step)> {
         let reason = self.verdict.failure()?;
-        // The last failed step may have been allowed to fail, so return it only if the scenario's failure message
-        // contains its name. A step that was allowed to fail never matches, because its recorded name has its error
-        // appended.
+        // A step marked `may_fail` can fail without ending the scenario, so the last failed step is the cause only if
+        // the scenario's failure message contains its name. A `may_fail` step never matches, because it is recorded
+        // with its error message appended to its name.
         let (index, step) = self.steps.iter().enumerate().rfind(|(_, step)| !step.held)?;
         reason.contains(&step.name).then_some((index + 1, step))
     }

@@ -168,8 +168,9 @@ impl Recorder {
         self.activity.lock().1 = self.clock.now();
     }
 
-    /// Marks the most recent step as passed for the hang watchdog. Call this when the scenario keeps running after a
-    /// step that may have failed.
+    /// Tells the hang watchdog that the scenario is continuing, by marking the most recent step as passed. After a
+    /// failed step, the watchdog would otherwise assume that teardown has begun, and report a hang when the teardown
+    /// timeout expires.
     pub(crate) fn resume(&self) {
         let last = self.record().steps.last().map(|step| step.name.clone());
         self.set_activity(last.map_or(Activity::Starting, Activity::Passed));

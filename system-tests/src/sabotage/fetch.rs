@@ -61,7 +61,8 @@ fn change_value(record: &Record<'_>) -> Vec<u8> {
     bytes
 }
 
-/// Applies `edit` to every record. Each batch keeps its offset range, as in compaction.
+/// Applies `edit` to every record in the fetched batches. A batch keeps its base and last offsets even if `edit`
+/// removes records, as it would after log compaction.
 fn rewrite(records: &mut Option<Bytes>, edit: Edit) {
     let Some(original) = records else { return };
     let rewritten = batches(original).map(|batch| {

@@ -69,8 +69,9 @@ impl ProduceFilter {
         let is_due = self.count.is_multiple_of(EVERY);
         let partition_id = partition_id(&request);
         if is_due && self.bug != Bug::Repeats {
-            // Acknowledge the Produce request without forwarding it. The broker gets a placeholder request instead,
-            // so that responses stay in order.
+            // Acknowledge the Produce request without forwarding it. Send the broker a dummy request instead, and
+            // replace its response with the fake acknowledgement, so that the client still receives responses in
+            // request order.
             frames.extend(acknowledged(&header, &request, version, NO_OFFSET));
             if self.bug == Bug::Reorders {
                 self.held = partition_id.map(|partition_id| (partition_id, non_idempotent));

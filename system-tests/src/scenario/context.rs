@@ -162,7 +162,8 @@ impl TestContext {
         self.timeout
     }
 
-    /// Waits until every log directory uses less than `bytes`, counting the space reserved by its ballast file.
+    /// Waits until every log directory uses less than `bytes`. The usage includes the ballast file, with which the
+    /// broker reserves space for when the disk fills.
     ///
     /// # Errors
     /// When a log directory still uses too much space at the timeout.

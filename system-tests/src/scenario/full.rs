@@ -51,7 +51,8 @@ impl TestContext {
         // full.
         saturated(&format!("{} fills the disks", load.topic), nodes.len().saturating_sub(1).max(1))?;
         let padding = Load::new(PADDING, i32::try_from(nodes.len())?);
-        // Use a short delivery timeout, or records for the full nodes could fill the producer's buffer.
+        // Use a short delivery timeout. Otherwise records for the nodes that are already full would pile up in the
+        // producer's buffer, and block the writes that must fill the last node.
         let padding = padding.client("enable.idempotence", "false").client("message.timeout.ms", "1000");
         let padding = self.load(cluster, &padding)?;
         saturated("every log directory is saturated", nodes.len())?;

@@ -9,8 +9,8 @@ impl Scenario {
     /// Runs the scenario, and fails if any of its fault injection rules never matched a filesystem call.
     pub(crate) fn run(&self, context: &TestContext) -> anyhow::Result<()> {
         (self.play)(context)?;
-        // Fail if any fault rule never fired. Each unfired rule was recorded as a failed step when `play` dropped its
-        // cluster.
+        // Fail if any fault rule never fired. When the scenario's cluster was dropped, it recorded each such rule as
+        // a failed step whose name starts with `RULE_CHECK`.
         let mut failed = context.recorder.failed_steps();
         failed.retain(|step| step.starts_with(RULE_CHECK));
         ensure!(failed.is_empty(), "{}", failed.join("\n"));

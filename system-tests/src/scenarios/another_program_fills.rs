@@ -35,8 +35,9 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     context.give_up(flood);
     commit(context, &cluster, 2)?;
 
-    // The following steps make no offset commits, because commits would fail: each `fill` also consumes the reserved
-    // space that the broker released by deleting its ballast file.
+    // From here on, test only topic deletions and restarts, because offset commits would fail. On a full disk,
+    // commits use the space that the broker frees by deleting its preallocated ballast file, and filling the disk
+    // again takes that space away.
     fill(context, &cluster)?;
     delete(context, &cluster, first)?;
     fill(context, &cluster)?;

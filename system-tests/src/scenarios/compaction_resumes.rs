@@ -30,8 +30,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
 
     let disk = cluster.disk(1, 0)?;
     context.step("something else fills the disk", || disk.fill())?;
-    // Check the broker's log, not the current state: compaction may already have freed enough space for the
-    // directory to recover.
+    // Search the broker's log output instead of querying the directory's current state, because compaction may
+    // already have freed enough space for the directory to be back online.
     context.until("the directory has been full", || {
         let log = cluster.nodes().first().map(Node::log).unwrap_or_default();
         Ok(Probe::holds(log.contains("log directory is full"), || "the broker has not logged it".into()))

@@ -84,7 +84,8 @@ fn is_whole(context: &TestContext, cluster: &Cluster) -> anyhow::Result<()> {
 fn invoices(orders: &History) -> Written {
     let copy = |read: &Read| {
         let outcome = Outcome::Acknowledged { offset: None };
-        // The pipeline records no send times, so use the time of the read.
+        // The pipeline does not record when it sent each output record. Substitute the time at which the test read
+        // the matching input record.
         let sent_at = read.read_at;
         let done_at = read.read_at;
         Some(Sent { stamp: read.stamp?, partition: read.partition, outcome, sent_at, done_at })

@@ -20,8 +20,9 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 
 const PARTITIONS: i32 = 12;
 const METADATA_BYTES: usize = 4000;
-/// The number of offset commits in each of the test's two phases. In total they write more than twice the space
-/// reserved by the ballast file.
+/// The number of offset commits in each of the test's two phases. In total they write more than twice the size of the
+/// ballast, the file that the broker deletes to make room on a full disk, so they succeed only if the broker reclaims
+/// the space of older commits.
 const COMMITS: i64 = 200;
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
@@ -51,7 +52,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
 
     let disks = || cluster.nodes().iter().flat_map(|node| &node.directories);
     context.until("without a reserve, a commit fails with a retriable error", || {
-        // Refill on every attempt, because compaction may have freed space.
+        // Fill the disks again before every attempt, because compaction may have freed enough space for the commit to
+        // succeed.
         disks().try_for_each(Disk::fill)?;
         let result = cluster.operator().commit_offsets("audit", ("orders", 1), 2 * COMMITS - 1, "");
         let code = result.err().and_then(|error| error.code());

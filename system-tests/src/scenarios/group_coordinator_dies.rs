@@ -41,7 +41,9 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     };
     copy_more(&cluster)?;
 
-    // Stop the broker gracefully, so that it leaves the metadata before its connections close.
+    // Stop the group coordinator gracefully, so that it disappears from Metadata responses before its connections
+    // close. librdkafka then discards the broker while still caching it as the coordinator, which is the state in
+    // which `send_offsets_to_transaction` can hang.
     context.stop(&mut cluster, dying)?;
     wait::pause(CLIENT_REFRESH);
     copy_more(&cluster)?;

@@ -30,7 +30,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
 
     context.create(&cluster, &NewTopic::new("meanwhile", vec![vec![1]; 4]))?;
     for partition in 0..4 {
-        // Compare with the saved index `full` instead of looking up flood-0 again, because Apache Kafka lists no
+        // Check that the new partition is not in the full log directory, whose index was saved earlier in `full`.
+        // That index cannot be looked up now from the partition that filled it, because Apache Kafka lists no
         // replicas for a failed directory.
         let name = format!("meanwhile-{partition}");
         context.until(&format!("{name} is in the other directory"), || {

@@ -38,8 +38,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
                 isr_matches_disk_state,
             )
         };
-        // Shrink the disks below the ballast file's size, so that they stay full even after the broker deletes
-        // that file.
+        // Shrink the disks to less than the size of the ballast file, which the broker deletes to regain space when a
+        // disk fills. The disks therefore stay full even after that deletion.
         context.step(&format!("disks {full:?} of node 1 are full"), || resize(&mut cluster, full, 4096))?;
         serves(&cluster)?;
         context.step("kill it and start it", || {

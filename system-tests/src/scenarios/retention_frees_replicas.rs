@@ -46,8 +46,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     context.has_space("every replica is in sync again", &cluster, "flood")?;
     let acknowledged = written.acknowledged();
-    // Also compare record counts, because shortly after a retention change `verify` still allows records to be
-    // missing under the old retention.
+    // Check explicitly that every acknowledged record was read. `verify` alone could miss a loss here: shortly after
+    // a retention change, it accepts missing records that the previous, shorter retention could have deleted.
     let read = context.verify(&cluster, written, Vec::new())?.read.len() as u64;
     anyhow::ensure!(read == acknowledged, "{read} of {acknowledged} records are there");
     context.finish(&cluster)

@@ -37,8 +37,8 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
     let manifests =
         context.until("list the remote segments", || store.objects("*/segments/*").map(Probe::Ready))?;
 
-    // Damage the segments from newest to oldest, so that a consumer reading from the start hits the latest damage
-    // first.
+    // Apply each fault to a different remote segment, from newest to oldest. A consumer that reads from the start
+    // stops at the first damaged segment, so in this order it always reaches the one that was just damaged.
     for (index, fault) in
         ["overwrite the records", "delete the records", "overwrite the manifest", "delete the manifest"]
             .iter()

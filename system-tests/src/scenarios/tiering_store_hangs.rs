@@ -46,7 +46,8 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
         })
     })();
 
-    // Resume the store even after a failure, because a node that is blocked on it cannot be killed.
+    // End the remote store's hang before returning any error from the checks above. A node that is blocked in a call
+    // to the hung store cannot be killed, so teardown would hang.
     context.step("the store responds", || store.set_hung(false))?;
     filled?;
     context.progress("the producers resume", &producers, 1200)?;

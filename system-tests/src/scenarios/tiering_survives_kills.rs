@@ -31,8 +31,8 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
     let TieredCluster { cluster, store } = tiered;
     let topic = NewTopic::new("ledger", vec![vec![1, 2, 3]]).config("min.insync.replicas", 2);
     context.create(cluster, &topic.tiered())?;
-    // Limit the rate: only the active segment is local, so a new replica must catch up before that segment rolls
-    // and is offloaded.
+    // Limit the produce rate, so that the replica whose disk is replaced below can catch up. The leader keeps only
+    // its active segment locally, so the replica must copy that segment before it rolls and moves to remote storage.
     let load =
         Load { records_per_second: Some(110), transaction_records: Some(25), ..Load::new("ledger", 1) };
     let producers = context.load(cluster, &load)?;

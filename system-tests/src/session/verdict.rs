@@ -11,8 +11,8 @@ use crate::plan::{Condition, Plan, Producer, Task};
 use crate::scenario::OFFSETS_TOPIC;
 use crate::workload::Written;
 
-/// The number of records that must be acknowledged per producer after the faults end. Capped at one second's worth
-/// for slow producers.
+/// The number of further records that each producer must get acknowledged after the faults end, to show that writes
+/// have resumed. A producer that sends fewer than this per second needs only one second's worth.
 const RESUMED_RECORDS: u32 = 100;
 
 impl Session<'_> {

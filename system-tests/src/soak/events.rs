@@ -167,14 +167,17 @@ impl<'a> Choices<'a> {
         match feature {
             Feature::ClockStep => {
                 let [wrong, right] = [self.clock_ahead_s, 0].map(|ahead_s| self.on_node(SetClock(ahead_s)));
-                // The last alternative simulates a machine that boots with a wrong time.
+                // There are three candidate events: set the clock wrong, correct it, or restart the node with a wrong
+                // clock and then correct it. The third simulates a machine that boots with the wrong time.
                 vec![vec![wrong.clone()], vec![right.clone()], vec![wrong, self.on_node(Restart), right]]
             }
             Feature::ChangedAddress => {
                 each(vec![self.on_node(ChangeAddress), Action::Node(ChangeAddress, Nodes::All)])
             }
             Feature::RestoredCopy if self.setup.replicas > 1 => {
-                // Do not roll back the metadata disk of a KRaft voter, which must not forget its votes.
+                // Simulate a restore from an old backup by copying the node's disks and then putting the copy back.
+                // Leave out the metadata disk if the node is a KRaft voter, because Raft is unsafe if a voter forgets
+                // its votes.
                 let disks = if shape.separate_controller { Disks::All } else { Disks::Logs };
                 let actions = [DiskAction::Copy, DiskAction::RestoreCopy];
                 vec![actions.map(|action| Action::Disk(action, self.losing_node().into(), disks)).into()]
@@ -203,8 +206,8 @@ impl<'a> Choices<'a> {
             Feature::ConfirmRemoval => {
                 responses(self.dispensable_segments(SegmentAction::Delete), NodeAction::ConfirmRemoval)
             }
-            // Generate this event only with one replica. With more, the broker repairs the corrupt segment from
-            // another replica.
+            // `DropDamaged` is the operator's remedy for a corrupt segment that has no intact copy, so generate it
+            // only with one replica. With more, the broker repairs the segment from another replica by itself.
             Feature::DropDamaged if self.setup.replicas == 1 => {
                 responses(self.dispensable_segments(SegmentAction::Corrupt), NodeAction::DropDamaged)
             }
@@ -219,15 +222,16 @@ impl<'a> Choices<'a> {
         let shape = self.setup.shape;
         let on = |topic: &str, action| Action::Topic(action, topic.into());
         let configure = |topic, key, value| on(topic, Configure(setting(key, value)));
-        // Avoid the `ACCOUNTS` topic for DeleteRecords, which `cleanup.policy=compact` rejects.
+        // Send `DeleteRecords` to `ORDERS` instead of the compacted topic `ACCOUNTS`, because brokers reject that
+        // request for a topic with `cleanup.policy=compact`.
         let deletable = if self.topic == ACCOUNTS { ORDERS } else { self.topic };
         match feature {
             Feature::Reassignment if shape.nodes > 1 => each(vec![
                 on(self.topic, Reassign(self.replicas.clone())),
                 on(self.topic, Reassign(self.replicas.clone())),
                 on(FLOOD, Reassign(self.replicas.clone())),
-                // Evacuate only the unverified `FLOOD` topic, because verified topics must keep their replication
-                // factor.
+                // Moving replicas off a node can lower a topic's replication factor, so that a later fault loses
+                // records. Do it only to `FLOOD`, the topic that fills the disks, whose records are not verified.
                 on(FLOOD, Evacuate(self.node.into())),
             ]),
             Feature::DirectoryMove if shape.directories > 1 => {

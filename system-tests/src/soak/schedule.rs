@@ -116,7 +116,8 @@ impl Scheduler<'_> {
             self.recover();
         }
         match action {
-            // A deleted segment counts as an outage until the operator confirms its removal, so this action ends the
+            // `ConfirmRemoval` is the operator telling the broker that a missing segment was deleted on purpose. The
+            // schedule treats the node as having an outage from the deletion until this confirmation, so clear the
             // outage.
             Action::Node(NodeAction::ConfirmRemoval, _) => self.state.outage = None,
             Action::Store(action) => self.state.is_store_faulty = *action != StoreAction::Repair,
@@ -140,7 +141,8 @@ impl Scheduler<'_> {
 
     fn needs_every_node(&self, action: &Action) -> bool {
         match action {
-            // Filling, freeing and copying do I/O on a disk that may be faulty, so any outage must end first.
+            // These three actions read or write files on a node's disk, and could fail or hang if the current outage
+            // is a fault on that disk. Return true, so that the caller ends the outage first.
             Action::Disk(kind, ..) => matches!(kind, DiskAction::Fill | DiskAction::Free | DiskAction::Copy),
             Action::Node(kind, _) => !matches!(kind, NodeAction::SetClock(_)),
             _ => !self.takes_requests_in_outage(),
@@ -281,7 +283,9 @@ impl Scheduler<'_> {
 
     /// Brings every replica and voter back in sync.
     fn restore_replicas(&mut self) {
-        // Check that offset commits still succeed on the full disks, using the space released by the ballast file.
+        // Before freeing the full disks, check that offset commits still succeed. A broker makes room for them by
+        // deleting its preallocated ballast file, so skip the check if a fault may have consumed that space too, or
+        // if a node is impaired.
         if self.state.space.is_any_full() && self.state.space.has_reserve() && self.state.impaired.is_empty()
         {
             self.wait_for_commits(IDLE);
@@ -297,7 +301,8 @@ impl Scheduler<'_> {
                 self.wait(Condition::NoOffsets { group: group.into(), topic: FLOOD.into() });
             }
         }
-        // Recreate the `FLOOD` topic, which may have lost its only in-sync replica.
+        // Recreate `FLOOD`, the unverified topic that fills the disks. It may have lost its only in-sync replica, in
+        // which case the wait for all replicas to be in sync would never end.
         self.steps.push(Action::Topic(TopicAction::Recreate, FLOOD.into()).into());
         self.wait(Condition::InSync(None));
     }

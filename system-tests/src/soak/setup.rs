@@ -41,7 +41,8 @@ const BROKER: [(&str, &str); 12] = [
     ("controlled.shutdown.wait.ms", "3000"),
     ("log.cleaner.backoff.ms", "1000"),
     ("log.dir.ballast.bytes", "4194304"),
-    // Let a node start even if its disk is too full to create the ballast file.
+    // Let a node start even if its disk is too full to create the ballast file, which reserves emergency space. The
+    // log directory then starts as saturated (full).
     ("log.dir.ballast.startup.failure", "saturate"),
     ("log.dir.stall.timeout.ms", "6000"),
     ("log.retention.check.interval.ms", "1000"),

@@ -11,7 +11,8 @@ use crate::plan::ClusterShape;
 pub(super) struct Space {
     /// The filesystems that may be full, by node and index.
     full: BTreeSet<(i32, usize)>,
-    /// Whether a step may have used up the space that a broker freed by deleting its ballast file.
+    /// Whether a step may have used up a broker's emergency space, which the broker frees by deleting its
+    /// preallocated ballast file when the disk fills.
     is_reserve_taken: bool,
     lacks_inodes: bool,
 }
@@ -22,9 +23,10 @@ impl Space {
         use DiskAction::{Fill, LimitFiles, Shrink, Squeeze};
         let Action::Disk(kind @ (Fill | Shrink | Squeeze | LimitFiles(_)), ..) = action else { return false };
         let filled = filesystems(action, shape);
-        // A broker whose disk fills deletes its ballast file to free some reserved space. Record whether this action
-        // may consume that space too. That can happen if the action is gradual (`Fill` and `Squeeze`), shrinks a
-        // shared filesystem once per log directory, or targets a filesystem that is already full.
+        // When its disk fills, a broker deletes its preallocated ballast file to free emergency space. Record whether
+        // this action may take that space too, by continuing to consume space after the deletion. `Fill` and
+        // `Squeeze` can, because they work gradually. So can `Shrink` on a shared filesystem, because it runs once
+        // per log directory, and any action on a filesystem that is already full.
         let is_repeated = shape.shared_filesystem && matches!(action, Action::Disk(Shrink, _, Disks::Logs));
         self.is_reserve_taken |=
             matches!(kind, Fill | Squeeze) || is_repeated || !self.full.is_disjoint(&filled);
@@ -42,8 +44,8 @@ impl Space {
         !self.full.is_disjoint(&filesystems(action, shape))
     }
 
-    /// Whether the space released by the ballast file is still available, in which case offset commits must
-    /// succeed.
+    /// Whether the brokers still have the emergency space that they free on a full disk by deleting their
+    /// preallocated ballast files. If so, offset commits must succeed even though the disks are full.
     pub(super) const fn has_reserve(&self) -> bool {
         !self.is_reserve_taken
     }

@@ -19,7 +19,8 @@ pub(crate) const REFUSAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// producers with a consumer group, transactional producers, and a topic whose purpose is to fill the disks.
 pub(crate) fn standard_plan(name: &str, cluster: ClusterShape) -> Plan {
     let mut plan = Plan::new(name, cluster);
-    // Let a node start even if its disk is too full to create the ballast file.
+    // Let a node start even if its disk is too full to create the ballast file, which reserves emergency space. The
+    // log directory then starts as saturated (full).
     plan.broker.insert("log.dir.ballast.startup.failure".into(), "saturate".into());
 
     let topic = |name| {
@@ -63,7 +64,9 @@ impl Script {
         let mut has_faults = false;
         for step in &self.steps {
             let start = Start::After(if plan.steps.is_empty() { Duration::ZERO } else { STEP_PAUSE });
-            // A step is allowed to fail only after a fault has been injected.
+            // Once a fault has been injected, the cluster may refuse an admin request, and a node that is to be
+            // paused or resumed may be down, so allow those steps to fail. Before the first fault, every step must
+            // succeed.
             let may_fail =
                 has_faults && (step.can_be_refused() || matches!(step, Step::Pause(_) | Step::Continue(_)));
             let action = Action::from(*step);

@@ -74,7 +74,8 @@ impl Iterator for Steps {
             NodeState::Broken(directory) if choice < 16 => {
                 (Step::Mend(Place { directory, ..place }), NodeState::Repaired)
             }
-            // Choose an admin request, because a step that accesses the hung disk would block.
+            // Filling or freeing this node's hung disk would block the test runner. Choose `Relieve` instead, which
+            // only sends admin requests to delete and recreate the topic that fills the disks.
             NodeState::Hanging(_) => (Step::Relieve, *state),
             NodeState::Repaired => (Step::Kill(*node), NodeState::Down),
             state => (fill_or_free(place, choice, self.directory_bytes), state),

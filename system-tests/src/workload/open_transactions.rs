@@ -14,7 +14,8 @@ const RECORD_BYTES: usize = 256;
 /// How each of the two producers will end its transaction.
 const FATES: [Fate; 2] = [Fate::Aborted, Fate::Committed];
 
-/// Transactions whose records are written to an empty topic with one partition.
+/// Two transactions that have written their records and are held open, one to be aborted later and the other
+/// committed. Their topic must have one partition and start out empty.
 pub(crate) struct OpenTransactions {
     producers: Vec<BaseProducer>,
     written: Written,

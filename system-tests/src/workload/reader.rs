@@ -59,8 +59,9 @@ pub fn read_all(
     Ok(contents)
 }
 
-/// Like [`read_all`], but reads a known offset range of each partition. On an early EOF, calls
-/// `is_exhausted(partition, offset)` to check that no records remain from that offset on.
+/// Like [`read_all`], but reads a known offset range of each partition. If the consumer reports the end of a
+/// partition before the end of its range, the partition counts as finished only if `is_exhausted(partition, offset)`
+/// confirms that no readable records remain from that offset on.
 pub(crate) fn read_records(
     bootstrap: &str,
     topic: &str,
@@ -147,8 +148,9 @@ fn read(
             }
             // Ignore other errors, because librdkafka recovers by itself.
             Some(Err(_)) => {}
-            // Recheck the partitions that hit EOF early: librdkafka reports EOF only once, and the `is_exhausted`
-            // request may have failed at that time.
+            // While idle, ask again whether records remain in the partitions that reported EOF before their expected
+            // end offset. The first `is_exhausted` query may have failed, and librdkafka will not repeat the EOF to
+            // trigger another.
             None => contents.unfinished.retain(|partition| {
                 !stopped_early.get(partition).is_some_and(|position| is_exhausted(*partition, *position))
             }),

@@ -18,8 +18,8 @@ const FLUSH_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The timeout of [`send_offsets`], and the `socket.timeout.ms` of its producer.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// When to abandon a blocked `send_offsets` call. It exceeds the call's timeout plus one request timeout, so that
-/// librdkafka reports a slow broker first.
+/// How long to wait before abandoning a `send_offsets` call that is stuck in librdkafka. It exceeds the call's own
+/// timeout plus one request timeout, so that a broker that is merely slow causes a normal timeout error first.
 const SEND_OFFSETS_DEADLINE: Duration = Duration::from_secs(15);
 
 /// Adds consumed offsets to the open transaction. After an error, the producer must be replaced.

@@ -97,8 +97,9 @@ impl Fixture {
         let producer = writer::producer(&self.cluster.bootstrap(), true)?;
         producer.init_transactions(TIMEOUT)?;
         for segment in segments {
-            // Advance the timestamps to roll a new segment. The first segment keeps current timestamps, so that it
-            // can be compacted.
+            // Advance the record timestamps by `segment.ms`, so that the broker rolls a new segment. Skip this for
+            // the first segment, which must be compacted: the log cleaner treats a segment with future timestamps as
+            // too recent.
             if segment > 0 {
                 self.timestamp += SEGMENT_MS;
             }

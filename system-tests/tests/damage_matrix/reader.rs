@@ -14,8 +14,8 @@ use super::writer::{Partition, Record};
 use super::{Outcome, TIMEOUT};
 
 const POLL: Duration = Duration::from_millis(20);
-/// A fetch error is treated as permanent once nothing has arrived for this long. Transient errors occur during
-/// start-up.
+/// How long the consumer must receive nothing before its fetch errors are treated as permanent. The delay lets the
+/// transient errors of a broker's start-up pass.
 const ERROR_DURATION: Duration = Duration::from_secs(3);
 
 /// The partitions that are not served completely and correctly, with the outcome of each.
@@ -56,8 +56,9 @@ impl<'a> Reader<'a> {
     }
 
     fn seek(&mut self, sixths: usize) -> anyhow::Result<()> {
-        // Do not seek by timestamp in the first segment, where transaction markers have later timestamps than the
-        // records that follow them.
+        // Seek by offset in the first segment (the first two sixths of the records), and by timestamp elsewhere. The
+        // first segment's transaction markers have later timestamps than the records that follow them, so a timestamp
+        // lookup could stop at a marker before the wanted record.
         let by_time = sixths > 1;
         let mut positions = TopicPartitionList::new();
         for (partition @ (topic, index), records) in &self.fixture.expected {
@@ -143,8 +144,9 @@ impl<'a> Reader<'a> {
         for (index, left) in self.pending.clone() {
             let position =
                 positions.find_partition(self.topic, index).and_then(|found| found.offset().to_raw());
-            // Try every offset up to the next committed record, because the consumer may be stuck at any aborted
-            // record before it.
+            // Find the offset at which fetching fails by trying each one from the consumer's position to the next
+            // expected record. The position does not advance over aborted records, so the consumer may be stuck
+            // anywhere in that range.
             let from = position.unwrap_or(0).max(0);
             for offset in from..=left.first().map_or(from + 1, |next| next.offset) {
                 let error = operator.fetch_error(1, self.topic, index, offset)?;

@@ -132,7 +132,8 @@ impl RealVolume {
                     left_bytes -= size_bytes;
                 }
                 Err(error) if Errno::from_io_error(&error) == Some(Errno::NOSPC) => {
-                    // Ignore the error: the file may not have been created.
+                    // The disk has no room for a padding file of this size, so remove it and retry with half the
+                    // size. The removal fails harmlessly if the file was never created.
                     let _ = fs::remove_file(&path);
                     file_bytes = size_bytes / 2;
                 }

@@ -164,8 +164,8 @@ impl<W: Write + Send + 'static> Agent<W> {
         }
         let disks: Vec<_> = lock(&self.disks).drain().collect();
         for (_, disk) in disks {
-            // Clear the fault rules to release hung calls. Ignore the error from a plain directory, which does not
-            // support faults.
+            // Clear the disk's fault rules, so that system calls blocked by an injected hang can return. Ignore the
+            // error from a disk that is a plain directory, which does not support faults.
             let _ = disk.set_faults(Vec::new());
         }
     }

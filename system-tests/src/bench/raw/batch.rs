@@ -62,8 +62,8 @@ impl Shape {
             producer_epoch: NO_PRODUCER_EPOCH,
             timestamp_type: TimestampType::Creation,
             offset: offset.into(),
-            // The encoder computes the base sequence as `sequence` minus the offset delta, so this yields
-            // `NO_SEQUENCE`.
+            // The batch must have the base sequence `NO_SEQUENCE`, because it has no producer ID. The encoder
+            // computes the base sequence as a record's `sequence` minus its offset delta, so add the offset here.
             sequence: NO_SEQUENCE + offset,
             timestamp: now_ms,
             key: self

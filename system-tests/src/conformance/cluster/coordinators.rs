@@ -68,8 +68,9 @@ impl Coordinators {
     }
 }
 
-/// Produces a dummy record to complete the paused follower's pending fetch. The fetch response would otherwise
-/// deliver the coordinator's next write, which might then survive a failover.
+/// Produces a dummy record, so that the leader responds to the Fetch request that the follower sent before it was
+/// paused. Otherwise the leader would respond with the coordinator's next write. The follower would append that write
+/// on resuming, and it could survive a failover that is meant to lose it.
 pub(super) fn complete_waiting_fetch(client: &mut Client) -> anyhow::Result<()> {
     let topic = json!({"Name": PROBE, "PartitionData": [{"Records": [{"Records": ["probe"]}]}]});
     let produce = json!({"Acks": 1, "TimeoutMs": TIMEOUT_MS, "TopicData": [topic]});

@@ -11,7 +11,8 @@ use super::{Action, Library, Scope, Sequence, Step, mutate};
 
 pub(super) const AREA: &str = "generated";
 
-/// How many lines to pick at random from each run of `WEIGHT: step` lines in a `generator` block.
+/// The number of weighted random picks made from each group of consecutive `WEIGHT: step` lines in a test case file's
+/// `generator` block.
 const DRAWS: usize = 20;
 /// The fraction of randomly picked requests in which one field is replaced with a boundary value.
 const MUTATION_RATE: f64 = 0.12;

@@ -88,9 +88,9 @@ impl Client {
         Ok(())
     }
 
-    /// Waits until the broker has applied all metadata changes so far, by changing a topic config and polling for
-    /// the new value. This is done twice, because a broker exposes new metadata before it has finished applying
-    /// it.
+    /// Waits until the broker has applied all metadata changes so far, by changing a topic config and polling for the
+    /// new value. A broker exposes a metadata update before it has finished applying it, so this is done twice:
+    /// seeing the second change proves that everything up to the first has been applied.
     pub(crate) fn await_metadata(&mut self) -> anyhow::Result<()> {
         for _ in 0..2 {
             self.marker += 1;

@@ -23,7 +23,8 @@ const OPAQUE: [&str; 8] = [
 ];
 /// The list fields whose order is significant. They are not sorted before comparison.
 const ORDERED: [&str; 4] = ["Records", "Headers", "Synonyms", "AcquiredRecords"];
-/// Producer IDs at or above this value are hard-coded in test cases. Brokers assign smaller IDs.
+/// The lowest producer ID that is treated as hard-coded in a test case, and therefore compared literally. Smaller IDs
+/// are assigned by the broker, and may differ between Kafka and Plimsoll.
 const LITERAL_PRODUCER_IDS: i64 = 1_000_000_000;
 const DAY_MS: u64 = 86_400_000;
 /// A character that is repeated at least this many times is abbreviated as `x^count`.

@@ -45,8 +45,9 @@ impl Variables {
 
     /// Sets a variable to a value that the broker chose.
     pub(super) fn capture(&mut self, name: &str, value: Value, path: &str) {
-        // Remember which variable holds this ID, so that normalized responses can show the variable's name instead.
-        // Do this only for IDs, so that an epoch of 0 is not mistaken for producer ID 0.
+        // Brokers assign different IDs, so responses are compared with each ID replaced by the name of the variable
+        // that captured it. Record that name here. Names are looked up by value, so skip other numbers: an epoch of 1
+        // would otherwise be mistaken for producer ID 1.
         if path.ends_with("Id") && !path.ends_with("GenerationId") && !path.ends_with("SessionId") {
             let earlier = self.names.values().filter(|known| identifier(known) == name).count();
             self.names.entry(notation::text(&value)).or_insert(format!("{name}{}", "'".repeat(earlier)));

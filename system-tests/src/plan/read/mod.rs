@@ -142,7 +142,8 @@ fn plan(file: &Fields<'_>, path: &Path, step: StepReader) -> Result<Plan> {
     let [topics, producers, consumers, applications, inputs, expectations, steps] =
         ["topic", "producer", "consumer", "application", "input", "expectation", "step"]
             .map(|key| file.optional(key, Field::tables).map(Option::unwrap_or_default));
-    // Reject unknown keys first, or a misspelt table name would be reported as a missing topic.
+    // Reject unknown top-level keys before parsing the tables. Otherwise a misspelt `[[topic]]` heading would be
+    // reported as an undefined topic wherever that topic is used, which hides the real mistake.
     file.finish()?;
     if let Some(cluster) = cluster {
         plan.cluster = shape(&cluster.table()?)?;
