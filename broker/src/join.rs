@@ -22,8 +22,9 @@ impl<F: Future> Future for WithinBudget<F> {
         if has_budget_remaining() {
             return self.0.as_mut().poll(context);
         }
-        // Wake immediately: that makes `FuturesUnordered` yield to the runtime instead of polling the remaining
-        // futures.
+        // The task's budget is used up. Wake this future before returning `Pending`: when its futures wake
+        // themselves, the `FuturesUnordered` inside `join_all` yields to the runtime instead of polling all the
+        // remaining ones.
         context.waker().wake_by_ref();
         Poll::Pending
     }

@@ -192,7 +192,8 @@ fn with_own_default(key: &TopicKey, mut entry: Entry) -> Entry {
     entry
 }
 
-/// Relabels the config source for a client metrics subscription, whose configs are resolved like a group's.
+/// Changes the config source in `results` from "group" to "client metrics". A client metrics subscription's configs
+/// are resolved by the same code as a group's, which labels them with the group source.
 fn as_subscription(mut results: Vec<DescribeConfigsResourceResult>) -> Vec<DescribeConfigsResourceResult> {
     for result in &mut results {
         let synonyms = result.synonyms.iter_mut().map(|synonym| &mut synonym.source);

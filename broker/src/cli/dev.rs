@@ -74,8 +74,8 @@ impl Dev {
         format(directory)?;
         let kept = self.data_dir.as_deref();
         let result = run_node(properties, |node| greet(node, self.advertise.as_ref(), kept)).await;
-        // Replace the error's usual recovery advice, which assumes a server.properties file that `plimsoll dev`
-        // does not have.
+        // If the metadata is lost, give recovery advice that fits `plimsoll dev`. The advice in the original error
+        // needs a server.properties file, which this command does not have.
         if let Some(StartError::Quorum(quorum::StartError::Lost(loss))) =
             result.as_ref().err().and_then(|error| error.downcast_ref())
         {
@@ -97,8 +97,9 @@ impl Dev {
             ("node.id", NODE.to_string().as_str()),
             ("log.dirs", &directory.display().to_string()),
             ("log.dir.ballast.bytes", "4194304"),
-            // Use small free-space thresholds: a workstation's disk is often nearly full, and other programs write
-            // to it in bursts.
+            // Keep the disk watermarks' free-space thresholds and the fill warning time small. A workstation's disk
+            // is often nearly full, and other programs write to it in bursts, so the defaults would cause needless
+            // warnings and throttling.
             ("log.dir.watermark.low.max.free.bytes", "2147483648"),
             ("log.dir.watermark.high.max.free.bytes", "1073741824"),
             ("log.dir.watermark.critical.max.free.bytes", "536870912"),

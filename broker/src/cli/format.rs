@@ -174,8 +174,8 @@ impl Quorum {
     ) -> anyhow::Result<Option<BTreeMap<BrokerId, Voter>>> {
         let flag = match self {
             Self { standalone: true, .. } => "--standalone",
-            // Ignore `--no-initial-controllers` unless this node is a controller that `controller.quorum.voters`
-            // does not list.
+            // An empty voter set tells a controller to join an existing quorum. The flag has no effect on a
+            // broker-only node, or on a controller that is listed in `controller.quorum.voters`.
             Self { no_initial_controllers: true, .. } => {
                 let is_voter = node.voters.iter().any(|voter| voter.id == node_id.0);
                 return Ok((node.is_controller && !is_voter).then(BTreeMap::new));

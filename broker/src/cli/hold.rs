@@ -45,7 +45,8 @@ impl Hold {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let place = || format!("sending a request to the broker at {}", self.broker);
         let client = self.config.connect(&self.broker, "plimsoll-hold").await?;
-        // A value that was just set is not read back, because the broker may not have applied it yet.
+        // Determine the value of `movements.held` to print. After a change, use the value that was sent rather than
+        // reading it back, because the broker may not have applied it yet.
         let value = if self.release {
             set(&client, None).await.with_context(place)?;
             String::new()

@@ -218,8 +218,8 @@ async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow
     };
     started(&node);
     notify_systemd(NotifyState::Ready);
-    // SIGHUP can start the shutdown, but a repeated SIGHUP does not force it, because a closing terminal sends
-    // several.
+    // SIGHUP starts the shutdown like SIGINT and SIGTERM. Unlike them, a second SIGHUP does not cut the shutdown
+    // short, because a closing terminal sends several.
     tokio::select! {
         () = stop_signal() => {}
         () = hang_up => tracing::info!("received SIGHUP; shutting down"),

@@ -48,7 +48,8 @@ pub(super) fn of_node(config: &BrokerConfig, node: &NodeConfig) -> Vec<(bool, Co
     }
     let is_voter = node.voters.iter().any(|voter| voter.id == config.node_id);
     if !node.voters.is_empty() && is_voter != node.is_controller {
-        // Unlike Kafka, Plimsoll can add a controller to a static quorum, so the message mentions how.
+        // This node is either a controller that is not a listed voter, or a broker with a voter's id. Kafka refuses
+        // both. Plimsoll lets a controller join a static quorum, so the controller's message explains how.
         let allowed = if node.is_controller {
             "a controller must be among controller.quorum.voters, unless it is formatted with \
              --no-initial-controllers to join them"
@@ -62,8 +63,9 @@ pub(super) fn of_node(config: &BrokerConfig, node: &NodeConfig) -> Vec<(bool, Co
     }
     if node.is_broker && !node.listeners.iter().any(|endpoint| endpoint.is_named(&node.inter_broker_listener))
     {
-        // A missing inter-broker listener is only a warning for an existing single-node cluster, because release
-        // 0.1.0 allowed it.
+        // A missing inter-broker listener prevents start-up, except on a single-node cluster that has run before.
+        // Release 0.1.0 accepted that configuration, so it gets only a warning, and the node still starts after an
+        // upgrade.
         let is_alone = node.is_controller && node.voters.len() <= 1 && node.controllers.len() <= 1;
         let allowed = "one of listeners is expected, for replication and transaction markers";
         errors.push((

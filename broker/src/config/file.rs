@@ -34,7 +34,8 @@ pub(super) struct Loaded {
     pub(super) lines: BTreeMap<String, usize>,
     /// The keys with a value from a config provider, which may be a secret.
     pub(super) provided: BTreeSet<String>,
-    /// The keys whose value has non-ASCII UTF-8 characters, which Kafka decodes differently.
+    /// The keys whose value has non-ASCII characters. Plimsoll decodes them as UTF-8, whereas Kafka would decode them
+    /// as Latin-1.
     pub(super) utf8: BTreeSet<String>,
     /// The keys whose value could not be resolved, each with an error message. These keys are omitted from
     /// `properties`.

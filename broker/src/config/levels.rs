@@ -95,8 +95,9 @@ impl Levels {
     #[must_use]
     pub fn broker_entry(&self, key: &'static Key) -> Entry {
         let value = self.settings(key).into_iter().next().and_then(|setting| setting.value);
-        // A duration can have keys in several units (ms, minutes, hours). Only the key with the highest precedence
-        // lists the others as synonyms.
+        // A duration can have several keys in different units, such as `log.retention.ms`, `log.retention.minutes`
+        // and `log.retention.hours`. If `key` is the one that takes precedence, report all of them as its synonyms.
+        // Otherwise report only `key` itself.
         let units =
             TOPIC.iter().find(|topic| topic.synonyms.first().is_some_and(|(name, _)| *name == key.name));
         let keys = units.map_or_else(|| vec![key], |topic| synonyms(topic).map(|(key, _)| key).collect());

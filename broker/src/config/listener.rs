@@ -89,8 +89,8 @@ pub(crate) fn security_properties(levels: &Levels) -> Properties {
     let dynamic =
         levels.broker.iter().filter(|(key, _)| split_prefix(key).is_some() && listener_key(key).is_some());
     let normal = |key: &String| {
-        // Lowercase only the prefix of a known key. Other text, such as an OAuth extension name, may be
-        // case-sensitive.
+        // Lowercase the listener and mechanism prefix of a known TLS or SASL key. Leave unknown keys unchanged,
+        // because they may contain case-sensitive text such as an OAuth extension name.
         let name = listener_key(key).map_or("", |known| known.name);
         match key.strip_suffix(name).filter(|_| !name.is_empty()) {
             Some(prefix) => prefix.to_lowercase() + name,

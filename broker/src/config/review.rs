@@ -209,8 +209,8 @@ impl Review<'_> {
         }
     }
 
-    /// The name to show for a key in messages. It is the line number if the key may really be the continuation of
-    /// a multi-line secret.
+    /// Returns how to refer to `key` in messages: normally by name, but by line number if it does not look like a
+    /// config key. A badly escaped multi-line secret is parsed as several keys, and printing them would leak it.
     fn label(&self, key: &str) -> String {
         let is_plain = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '.' | '_' | '-');
         let has_value =

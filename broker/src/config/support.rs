@@ -9,8 +9,8 @@ use super::listener_keys::{LISTENER, listener_key};
 use super::topic::TopicKey;
 use super::unimplemented::{IRRELEVANT, KeyGroup, REFUSED, UNSUPPORTED};
 
-/// The prefixes of the settings of Kafka's tiered storage plugins. The store's client validates those under
-/// `rsm.config.`.
+/// The key prefixes of Kafka's tiered storage plugins. Keys under `rsm.config.` are passed to the object store
+/// client, which validates them.
 const TIERED_PREFIXES: [&str; 3] = ["rlmm.config.", "rsm.config.", "remote.log.metadata."];
 /// Keys that Kafka also accepts per listener. Plimsoll applies one value to all listeners.
 const PER_LISTENER: [&str; 2] = ["max.connections", "max.connection.creation.rate"];

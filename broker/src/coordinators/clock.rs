@@ -6,8 +6,8 @@ use coordinator::journal::Millis;
 use storage::now_ms;
 use tokio::time::Instant;
 
-/// The smallest difference between the wall clock and the monotonic clock that counts as a clock step. Smaller
-/// ones come from reading the clocks one after the other.
+/// The smallest difference between the wall clock and the monotonic clock that is taken to mean that the wall clock
+/// was reset. Smaller differences arise just because the two clocks are not read at the same instant.
 const STEP_MS_MIN: Millis = 100;
 
 /// Monotonic milliseconds, starting from the wall clock's value. Used for timeouts, never for stored

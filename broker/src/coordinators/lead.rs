@@ -21,8 +21,8 @@ const READ_BYTES: usize = 4 << 20;
 
 const COMMIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The timeout for an append to be committed. It is effectively infinite, because the outcome of an append is unknown
-/// until it is committed or the leader epoch changes.
+/// The timeout for an append to be committed, which is effectively infinite. An append that timed out could still be
+/// committed later, so the coordinator instead waits until it is committed or the leader epoch changes.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// The reason why a coordinator failed to load. Loading is retried.
@@ -67,8 +67,8 @@ pub(super) async fn load(
 /// Waits until the loaded records are committed. Otherwise the coordinator could respond based on records that are
 /// lost in the next leader election.
 ///
-/// Below `min.insync.replicas` nothing can be committed, so this returns early and the coordinator serves
-/// reads.
+/// Returns early if the ISR is smaller than `min.insync.replicas`. The high watermark cannot advance in that state,
+/// and waiting would keep the coordinator from serving even reads.
 pub(super) async fn until_committed(replica: &Partition) {
     let end = replica.log().end_offset();
     while replica.log().high_watermark() < end

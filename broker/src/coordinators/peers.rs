@@ -109,7 +109,8 @@ impl Peers {
         self.call_on(&connection, broker, request).await
     }
 
-    /// Like [`call`](Self::call), for a request that waits until these partitions have replicated a write.
+    /// Like [`call`](Self::call), for a request that writes to `partitions` and waits for replication. Concurrent
+    /// requests for the same partitions are limited, so that a stalled partition cannot occupy every connection.
     pub(super) async fn write_to<R: Request>(
         &self,
         broker: BrokerId,

@@ -37,9 +37,10 @@ const IN_FLIGHT_MAX: usize = 256;
 /// FindCoordinator's key type for a share partition.
 const SHARE_PARTITION: i8 = 2;
 
-/// A private tagged field of ReadShareGroupState. It asks the coordinator to return, instead of the state epoch, a
-/// fencing token that does not repeat when a group is deleted and recreated. Coordinators that do not know the tag
-/// ignore it.
+/// A Plimsoll-specific tagged field of ReadShareGroupState, which asks the coordinator to return a unique fencing
+/// token in place of the state epoch. State epochs start over when a group is deleted and recreated, so they cannot
+/// stop a leader from writing the old group's progress into the new one. Coordinators that do not know the tag ignore
+/// it.
 pub(crate) const WRITE_TOKEN_TAG: i32 = 10_932;
 
 /// The persisted state of a share partition.

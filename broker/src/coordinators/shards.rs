@@ -236,8 +236,8 @@ impl<M: CoordinatorShard> Shards<M> {
         let leadership = Led { shard: Arc::clone(&shard), replica: Arc::clone(&replica), epoch };
         let _background_tasks = AbortOnDropHandle::new(tokio::spawn((self.background_tasks)(leadership)));
         loop {
-            // Let the write finish even if the leader epoch changes. An in-flight append must complete before the
-            // coordinator reloads the log in the next epoch.
+            // Await the write outside the `select!` below, so that a leader epoch change cannot cancel it. A
+            // cancelled append could still reach the log after the next epoch's coordinator had loaded it.
             write(&shard, &replica, epoch).await;
             let deadline = shard.with(|machine, _| machine.deadline());
             tokio::select! {

@@ -72,8 +72,8 @@ pub(super) async fn trim_log(
         }
         tokio::select! {
             () = shard.background_work.notified() => {}
-            // Also wake on metadata changes, to notice when a follower's disk fills. That shows up in the metadata as
-            // a change of the follower's directory assignment.
+            // Also wake on metadata changes, because the log must be trimmed more often once a follower's disk is
+            // full. This broker learns of that from a change in the follower's directory assignment.
             changed = metadata.changed() => if changed.is_err() { return },
         }
     }

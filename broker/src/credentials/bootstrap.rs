@@ -66,8 +66,8 @@ impl RecordFile {
         File::open(metadata_dir)?.sync_all()
     }
 
-    /// Reads the records. If the file is missing, falls back to the bootstrap records of `kafka-storage format`. A
-    /// damaged file is ignored if the controller has run before.
+    /// Reads the records. If the file is missing, falls back to the bootstrap records of `kafka-storage format`. If
+    /// the controller has run before, a damaged file counts as empty, because only a new quorum needs the records.
     fn read<T>(
         &self,
         metadata_dir: &Path,

@@ -16,8 +16,8 @@ type Images = Box<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
 
 /// The SCRAM users and delegation tokens that a broker or a controller knows.
 pub(crate) struct CredentialStore {
-    /// The users from `format --add-scram`. They apply only until metadata arrives, so a deleted user stays
-    /// deleted.
+    /// The users from `plimsoll format --add-scram`. They can log in only until the cluster's metadata is loaded.
+    /// After that only the metadata counts, so that deleting one of these users takes effect.
     first_users: Vec<UserScramCredentialRecord>,
     images: OnceLock<Images>,
 }

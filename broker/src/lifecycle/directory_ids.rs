@@ -1,8 +1,9 @@
 //! The log directory ids that a broker has registered with the controller.
 //!
-//! Reporting a directory id as offline in a heartbeat moves all its leaderships at once. When a directory fills,
-//! the broker reports its id as offline, and registers a second id, the [reserve id](DirectoryId::reserve), for
-//! the replicas that must keep serving.
+//! When a directory fills, the broker reports its id as offline in a heartbeat, which makes the controller move
+//! leadership off all its replicas at once. Some partitions have no other replica to fail over to. To keep those
+//! online, the broker first registers a second id for the directory, the [reserve id](DirectoryId::reserve), and
+//! assigns their replicas to it.
 
 use std::collections::HashSet;
 

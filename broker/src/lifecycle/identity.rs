@@ -32,8 +32,9 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// Creates this process's identity. The incarnation id is derived from `lock`, the device and inode of its
-    /// lock file, or is random without one.
+    /// Creates this process's identity. `lock` is the device and inode of the lock file that the process holds. It is
+    /// encoded in the incarnation id, so that the controller can tell a restart from a second process with the same
+    /// broker id. Without `lock`, the incarnation id is random.
     pub(super) fn new(id: BrokerId, lock: Option<(u64, u64)>) -> Self {
         Self {
             id,

@@ -122,8 +122,8 @@ impl MetadataFetcher {
 
             let before = self.replay.applied();
             let error = self.follow(&address, &mut anchor).await;
-            // Forget the active controller: the next process at this address may have a different metadata log,
-            // and must not get this broker's requests.
+            // Fetching has failed, so stop sending heartbeats and other requests to this address. The controller may
+            // come back with a different metadata log, such as a restored backup, and must be verified again first.
             self.active.send_if_modified(|active| active.take().is_some());
 
             if self.replay.applied() != before {
@@ -209,7 +209,8 @@ impl MetadataFetcher {
         } else if partition.diverging_epoch.end_offset >= 0 {
             let end = &partition.diverging_epoch;
             let end = Position { offset: Offset(end.end_offset), epoch: LeaderEpoch(end.epoch) };
-            // Drop the diverging uncommitted batches. Fail if the divergence is anywhere else, because that means the
+            // The controller's log diverges at `end`, so drop the uncommitted batches after it. If that would drop
+            // applied records, or there is nothing to drop, a leader change cannot explain the divergence: the
             // metadata log was replaced.
             if self.replay.truncate(end).is_err() || self.replay.fetched() == from {
                 return Err(FetchError::OtherHistory);
@@ -254,9 +255,9 @@ impl MetadataFetcher {
         Ok(partition)
     }
 
-    /// Replaces the state with a snapshot. The image is published only after the next fetch, which gives the
-    /// high watermark. Otherwise the snapshot would look caught up, and replicas of newer topics would be
-    /// treated as strays.
+    /// Replaces the state with a snapshot, but does not publish the image until the next fetch has supplied the high
+    /// watermark. Without that, the snapshot would look up to date, and the broker would treat the logs of topics
+    /// created after it as no longer assigned.
     fn load(&mut self, snapshot: Bytes, at: Position) -> Result<(), ReplayError> {
         metadata::long_work::over_records(snapshot.len(), || self.replay.load(snapshot, at))
     }

@@ -181,12 +181,14 @@ impl Registrar {
 
     /// Sends the registration and heartbeats that the current state calls for.
     ///
-    /// Failed directories are reported first, so that their partitions get new leaders quickly. To bring an offline
-    /// directory back, the broker must register again with the updated directory list.
+    /// Failed directories are reported first, in a heartbeat, so that their partitions get new leaders quickly. A
+    /// heartbeat cannot bring a directory back online, so if one has recovered, this then registers again with the
+    /// new directory list.
     async fn report(&mut self) -> Result<(), RequestError> {
         if self.identity.is_copy() {
-            // Report the duplicate broker id by registering without directories, which the controller always
-            // rejects.
+            // This process was started on a copy of a running broker's disk, and must never join the cluster. Keep
+            // sending a registration so that the controller reports the conflict, but list no directories, so that it
+            // is always rejected.
             return Ok(self.controllers.call(self.registration(&HashSet::new())).await.map(drop)?);
         }
         let directories = self.directories();
@@ -238,8 +240,9 @@ impl Registrar {
         DirectoryIds::of(self.config.node_id, &directories, &self.registered, &image)
     }
 
-    /// Registers a second directory id (the reserve id) for each directory that has just filled, and assigns to it
-    /// the replicas whose partitions would otherwise lose their leader.
+    /// Keeps partitions online whose only usable replica is in a directory that has just filled. The directory's id
+    /// is about to be reported as offline, so this registers a second id for it (the reserve id), and assigns those
+    /// replicas to that id.
     async fn open_reserves(&mut self, directories: &DirectoryIds) -> Result<(), RequestError> {
         let filled: HashSet<_> = self.registered.intersection(&directories.saturated).copied().collect();
         if filled.is_empty() {

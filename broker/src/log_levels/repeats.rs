@@ -48,8 +48,9 @@ struct Repeats {
 
 impl Repeats {
     fn admit(&mut self, line: Line, level: Level, is_from_client: bool, now: Instant) -> bool {
-        // Once a client-caused message exceeds its limit, stop tracking its distinct lines, or they would fill the
-        // table.
+        // Each distinct line (message plus fields) gets an entry in `self.lines`. Once a client-triggered message is
+        // over its own limit, it is suppressed anyway, so add no more entries for it: a client could otherwise fill
+        // the table.
         let is_flood = is_from_client
             && self.from_clients.get(&line.message).is_some_and(|it| it.written >= FROM_CLIENTS_MAX);
         (is_flood

@@ -64,8 +64,9 @@ pub(super) fn changed_partitions<'a>(
 /// partition's only replica does not count, because no other replica could have been elected.
 pub(super) fn is_unclean_election(old: &PartitionImage, new: &PartitionImage) -> bool {
     let is_outsider = |leader| !old.isr.contains(&leader) && !old.eligible.contains(&leader);
-    // Also require a recovering or previously leaderless partition. A leader from outside the old ISR may simply
-    // have joined the ISR between the two images.
+    // A leader from outside the old ISR does not prove an unclean election, because it may have joined the ISR
+    // between the two images. Count the election only if the leader is also marked as recovering, or the partition
+    // had no leader and so its ISR could not grow.
     let is_forced = new.recovering || old.leader.is_none();
     new.replicas.len() > 1 && is_forced && new.leader.is_some_and(is_outsider)
 }

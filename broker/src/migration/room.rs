@@ -14,7 +14,7 @@ use crate::api::controller::{FILE_BYTES, free_bytes};
 /// The extra space to free beyond the quorum's files, so that groups can join and commit offsets.
 const RESERVE_BYTES: u64 = 4 << 20;
 const RESERVE_BYTES_MIN: u64 = 128 << 10;
-/// Each of the quorum's four log and snapshot files may take 1/`FILE_SHARE` of the spare space.
+/// Each of the quorum's two log files and two snapshot files may take 1/`FILE_SHARE` of the spare space.
 const FILE_SHARE: u64 = 8;
 
 enum Step {

@@ -66,7 +66,8 @@ pub struct Admission {
     has_response_room: Notify,
     /// The part of `queued_bytes` that is requests other than Produce.
     non_produce_bytes: AtomicUsize,
-    /// Lets one request at a time be read beyond the memory limit, so that partly read requests cannot deadlock.
+    /// A single permit that lets one request be read beyond the memory limit. Without it, partly read requests could
+    /// hold all the memory, and none could complete and release any.
     exception: Arc<Semaphore>,
 }
 
@@ -228,8 +229,8 @@ impl Admission {
 }
 
 impl RequestMemory {
-    /// Waits until more of the request may be read. One request may always continue, or partly read requests
-    /// would deadlock.
+    /// Waits until there is memory to read more of the request. One request at a time may exceed the limit, because
+    /// partly read requests could otherwise hold all the memory and wait for each other forever.
     pub(super) async fn wait_for_capacity(&mut self) {
         let admission = &self.admission;
         while self.exception.is_none() {

@@ -74,8 +74,9 @@ impl<'a> Backlog<'a> {
         }
     }
 
-    /// Returns when this connection has held response memory for too long while others wait for it. The caller
-    /// keeps `timer` between calls, because postponing a timer is cheaper than creating one.
+    /// Completes once this connection's client has left its responses unread for too long while the node's response
+    /// memory is exhausted. The caller keeps `timer` between calls, because postponing a timer is cheaper than
+    /// creating one.
     pub(super) async fn overdue(&self, mut timer: Pin<&mut Sleep>) {
         loop {
             let unsent_bytes = self.unsent_bytes();

@@ -18,8 +18,9 @@ pub(super) const PACE_BYTES_PER_S: u64 = 64 << 10;
 /// Receiving bytes extends a request's read deadline, but to no more than this far in the future.
 const CREDIT_MAX: Duration = Duration::from_secs(2);
 
-/// Reads a frame whose length is known; `None` if the peer is too slow. A short frame that is already buffered does
-/// not wait for memory, so that heartbeats and fetches continue while producers wait.
+/// Reads a request frame of `length` bytes, or returns `None` if the peer sends it too slowly. Reading pauses while
+/// the node's request memory is exhausted. A short frame that is already in the read buffer is returned anyway, so
+/// that heartbeats and fetches are not held up by large Produce requests.
 ///
 /// Time spent waiting for memory counts against `max_wait`. After that deadline, reading continues only while the
 /// peer keeps sending at `PACE_BYTES_PER_S` or faster.

@@ -82,7 +82,8 @@ pub(super) async fn serve<S: Service>(
     };
     let both = async {
         tokio::try_join!(
-            // Poll the writer after the reader, because pushing to `in_flight` does not wake the task.
+            // Always poll the reader before the writer. Pushing to `in_flight` does not wake this task, so the writer
+            // must see a new request during the same poll.
             biased;
             read,
             responses::write(&mut sender, &in_flight, &backlog, &server.metrics, idle_max)
@@ -92,8 +93,8 @@ pub(super) async fn serve<S: Service>(
         biased;
         served = both => served.map(drop),
         () = login_overdue => Err(ConnectionError::Refused(peer.failed("timed out"))),
-        // At shutdown, wait only briefly for pending responses, because some, such as JoinGroup's, wait for other
-        // clients.
+        // At shutdown, give pending responses only `DRAIN_TIMEOUT` to complete. Some could take much longer: a
+        // JoinGroup response, for example, waits for the group's other members.
         () = async { stop.cancelled().await; sleep(DRAIN_TIMEOUT).await } => Ok(()),
     };
 

@@ -32,8 +32,8 @@ impl RequestErrors {
         image: impl Fn() -> Arc<MetadataImage> + Send + Sync + 'static,
     ) -> Arc<Self> {
         use ResponseError::{KafkaStorageError, NotEnoughReplicas, UnknownServerError};
-        // Initialize the counters that alerts use to 0, because Prometheus sees no increase in a series' first
-        // sample.
+        // Export the counters that alerts rely on with an initial value of 0. If a series first appeared with the
+        // value 1, Prometheus would see no increase, and the alert would miss the first error.
         let of_records = apis.iter().filter(|api| ["Produce", "Fetch"].contains(&api.name()));
         let alerted = [KafkaStorageError, NotEnoughReplicas, UnknownServerError];
         let counts = of_records.flat_map(|api| alerted.map(|error| ((api.key, error.code()), 0)));

@@ -57,8 +57,9 @@ impl<'a> InFlightRequest<'a> {
         }
     }
 
-    /// Whether this is a Produce request whose response is ready. Responses of other APIs are not polled until they
-    /// are next to be sent, because they could hold a lock or a lot of memory while the client is not reading.
+    /// Whether this is a Produce request whose response is ready, so that it can share a write with the previous
+    /// response. Other APIs' responses are not polled ahead of their turn: once started, they could hold a lock or a
+    /// lot of memory while a slow client reads the earlier responses.
     async fn is_completed_produce(&mut self, backlog: &'a Backlog<'a>) -> bool {
         self.api_key == ProduceRequest::KEY
             && poll_immediate(self.complete(backlog)).await.is_some()
@@ -109,7 +110,8 @@ pub(super) async fn write<'a>(
                 }
             }
 
-            // Apply the idle timeout to clients that stop reading.
+            // Disconnect a client that stops reading. It gets the idle timeout, plus the time needed to transfer
+            // these responses at `PACE_BYTES_PER_S`.
             let bytes: usize = requests.iter().map(|(_, bytes)| bytes).sum();
             let max_wait = idle_max.saturating_add(Duration::from_secs(bytes as u64 / PACE_BYTES_PER_S));
             timeout(max_wait, sender.send(&mut frames)).await.map_err(|_| ConnectionError::Unread)

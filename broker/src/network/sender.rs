@@ -143,11 +143,13 @@ async fn transfer(
     mut transfer: Transfer,
 ) -> Result<(), SendError> {
     while !transfer.is_over() {
-        // Wait here until the socket is writable, so that a slow client does not tie up an I/O thread.
+        // Wait in this async task until the socket is writable, before handing the transfer to a log directory's I/O
+        // thread, so that a slow client does not tie up that thread.
         stream.async_io(Interest::WRITABLE, || is_writable(socket)).await?;
         let sent = transfer.go_on(socket).await;
         if sent.is_err() {
-            // Shut the socket down: closing it is not enough while a blocked I/O thread holds a duplicate.
+            // The transfer failed, but an I/O thread that is stuck on the disk may still hold a duplicate of the
+            // socket. Closing this descriptor would then leave the connection open, so shut the socket down.
             let _ = rustix::net::shutdown(socket, rustix::net::Shutdown::Both);
         }
         sent??;

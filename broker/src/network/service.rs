@@ -263,7 +263,8 @@ macro_rules! apis {
                 context: $crate::network::RequestContext,
                 body: bytes::Bytes,
             ) -> Result<$crate::network::Reply, wire::request::CodecError> {
-                // Each handler is boxed by itself, so that a request allocates only its own handler's state.
+                // Box each handler's future separately. A single future for the whole `match` would make every
+                // request allocate as much as the largest handler needs.
                 match context.api_key {
                     $(<$request as kafka_protocol::protocol::Request>::KEY => Box::pin(async move {
                         use $module as api;

@@ -311,7 +311,8 @@ async fn a_client_that_pipelines_and_does_not_read_holds_one_large_response() {
 async fn a_client_whose_unread_responses_exhaust_the_budget_is_disconnected() {
     let served = serve(Limits { queued_bytes_max: 1 << 20, ..Limits::default() }).await;
     let _unread = pipeline_large(&served, 2).await;
-    // Send Metadata, because it must wait for response memory to be freed, unlike ApiVersions.
+    // A second client's Metadata request needs response memory, so it is answered only once the first client has been
+    // disconnected. ApiVersions would not show this, because it is exempt from the limit.
     let client = Client::connect(served.address, "test").await.unwrap();
     let metadata = tokio::time::timeout(Duration::from_secs(120), client.call(MetadataRequest::default()));
     metadata.await.unwrap().unwrap();

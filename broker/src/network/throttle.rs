@@ -76,8 +76,8 @@ impl RequestContext {
         use ApiKey::*;
         self.throttle.meter.as_ref()?;
         match ApiKey::try_from(self.api_key) {
-            // Exempt the APIs that brokers send to each other. The Fetch handler applies quotas to consumers
-            // itself.
+            // Exempt ApiVersions and the APIs that brokers send to each other. Consumers send Fetch too, so the Fetch
+            // handler applies their quotas itself.
             Ok(ApiVersions | Fetch | WriteTxnMarkers) => return None,
             Ok(InitializeShareGroupState | ReadShareGroupState | WriteShareGroupState) => return None,
             Ok(DeleteShareGroupState | ReadShareGroupStateSummary) => return None,

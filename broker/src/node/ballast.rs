@@ -42,8 +42,9 @@ impl SharedBallast {
     fn release(&self, path: &Path, cause: &str) -> bool {
         let logs = match &*self.0.lock() {
             Directories::Closed(log_dirs) => {
-                // Release the ballast of every log directory on the same filesystem as `path`, so that they all start
-                // in the saturated (disk full) state.
+                // The broker has not opened its log directories yet. Release the ballast (reserved disk space) of all
+                // that share the full filesystem with `path`, not just the first, so that they all start in the
+                // saturated (disk full) state.
                 return log_dirs.iter().filter(|directory| release_closed(directory, path, cause)).count()
                     > 0;
             }

@@ -135,8 +135,9 @@ impl RunningController {
         }
 
         let is_alone = options.bootstrap_servers.is_empty() && voters.keys().all(|id| id.0 == config.node_id);
-        // The quorum's directory is missing although this node has run before. Fail without creating it, because an
-        // empty directory would get in the way when the operator moves the original back.
+        // Fail if this node has run before, the quorum's directory is missing, and there is no other controller to
+        // fetch the metadata from. Do so before creating the directory, because an empty one would get in the way
+        // when the operator moves the original back.
         if let Some(evidence) = options.prior_state.as_ref().filter(|_| is_alone && !folder.exists()) {
             return Err(quorum::StartError::Lost(format!(
                 "{} holds no metadata although {evidence}",

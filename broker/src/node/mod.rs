@@ -366,7 +366,8 @@ impl RunningBroker {
         self.lifecycle.stop(max_wait).await;
         self.stop.cancel();
         self.shares.stop().await;
-        // This completes pending group requests with NOT_COORDINATOR, so that their connections can drain.
+        // Stop the coordinators before waiting for the connections. That answers pending group requests with
+        // NOT_COORDINATOR, so that their connections can close.
         self.coordinators.stop().await;
         self.connections.close();
         self.connections.wait().await;
@@ -393,7 +394,8 @@ fn controller_addresses(
     let is_plaintext = security.to_controllers().protocol() == SecurityProtocol::Plaintext;
     let mut addresses = node.controllers.clone();
     if !is_plaintext && !node.voters.is_empty() && !node.controllers.is_empty() {
-        // Add no address for this node's own controller, because `controller.quorum.voters` already lists it.
+        // With TLS or SASL in a static quorum, use only the addresses in `controller.quorum.voters`. They already
+        // include this node's own controller, so its bound address is not added.
         return addresses;
     }
 

@@ -45,8 +45,8 @@ pub(super) fn storage(config: &BrokerConfig, cluster_id: &str, defaults: LogConf
     }
 }
 
-/// What to do at start-up if a directory already holds logs and its ballast file does not fit. The default is to
-/// start the directory as saturated.
+/// What to do at start-up if a directory already holds logs and has no room for its ballast file (reserved disk
+/// space). Unless `log.dir.ballast.startup.failure` is set, the directory starts in the saturated (full) state.
 pub(super) fn ballast_failure_with_logs(properties: &Properties, storage: &StorageConfig) -> BallastFailure {
     let is_set = properties.contains_key("log.dir.ballast.startup.failure");
     if is_set { storage.ballast_startup_failure } else { BallastFailure::Saturate }

@@ -9,14 +9,15 @@ use wire::ids::Offset;
 use crate::api::broker::Broker;
 use crate::config::is_cordoned;
 
-/// The interval at which settings are reapplied even if the metadata has not changed. This is needed because
-/// `movements.held` can expire without a metadata change.
+/// The interval at which settings are reapplied even if the metadata has not changed. A pause in `movements.held` can
+/// have an end time, and reaching it causes no metadata change.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Applies the dynamic configs now, and whenever they change.
 pub(super) async fn follow(broker: Arc<Broker>) {
     let mut metadata = broker.metadata.clone();
-    // Wait for the metadata to catch up, because it says which directories are cordoned.
+    // Apply nothing until the metadata has caught up. A stale image could lack the dynamic `cordoned.log.dirs`, and
+    // the broker would then treat cordoned directories as open to new replicas.
     if metadata.wait_for(|known| known.offset > Offset(0) && known.offset >= known.committed).await.is_err() {
         return;
     }

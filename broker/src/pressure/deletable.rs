@@ -47,7 +47,8 @@ pub(super) fn missing_bytes(logs: &LogManager, id: DirectoryId, status: &Directo
 async fn can_free(logs: &LogManager, wanted_bytes: u64) -> bool {
     let mut open = logs.partitions();
     open.retain(|log| !log.topic_partition().topic.is_internal());
-    // Try an estimate first. It usually suffices, needs no I/O, and bounds the number of segments measured below.
+    // Try an estimate first, which needs no I/O and is usually enough. It counts a fixed overhead per segment, so if
+    // it falls short, there are few enough segments to measure them all below.
     if open.iter().map(estimated_bytes).sum::<u64>() >= wanted_bytes {
         return true;
     }

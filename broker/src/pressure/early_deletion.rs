@@ -34,13 +34,13 @@ impl Pressure {
             if self.offload(short) {
                 offloaded_at = Some(Instant::now());
             }
-            // Give offloading time to free space first, because deleting local copies of remote segments loses no
-            // data.
+            // If tiered storage was recently asked to delete local copies of remote segments, wait for that to free
+            // space before deleting any records, because it loses no data.
             if offloaded_at.is_some_and(|at| at.elapsed() < 2 * MEASUREMENT_DELAY) {
                 continue;
             }
-            // Handle one directory at a time: directories on one filesystem report the same excess, which must be
-            // freed once.
+            // Handle one directory at a time, using its latest measurement. Directories that share a filesystem all
+            // report the same excess, so deleting that much from each would delete more than needed.
             for id in ids {
                 let short =
                     directories.borrow().iter().find(|it| it.id == id && it.excess_bytes > 0).cloned();

@@ -36,8 +36,9 @@ pub(super) fn matches(
     if templates.is_empty() {
         templates.extend(common_name(own));
     }
-    // Also check the host itself against the name constraints. Path validation treats a common name or a partial
-    // wildcard literally, so either could bypass them.
+    // Besides matching the certificate, the host must satisfy the issuers' name constraints. Path validation does not
+    // ensure that: it does not expand a wildcard such as `a*.example.com`, so the certificate could match a host that
+    // an issuer excludes.
     templates.iter().any(|template| matches_template(&host, &template.to_ascii_lowercase(), is_public))
         && issuers.iter().all(|issuer| constraints::allow_host(issuer, &host))
 }

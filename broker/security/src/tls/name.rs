@@ -123,8 +123,9 @@ impl Canonical {
         self.0.starts_with(&base.0)
     }
 
-    /// Whether Java might consider this name to be in the subtree `base`. Java normalizes Unicode, so an RDN that
-    /// is not printable ASCII is assumed to match any RDN with the same attribute types.
+    /// Whether Java might consider this name to be in the subtree `base`, for checking excluded subtrees. Java
+    /// normalizes Unicode before comparing and this code does not, so to be safe, an RDN that is not printable ASCII
+    /// is assumed to match any RDN with the same attribute types.
     pub(super) fn may_be_within(&self, base: &Self) -> bool {
         let may_equal = |(own, other): (&BTreeSet<CanonicalAttribute>, &BTreeSet<CanonicalAttribute>)| {
             let mut bytes = own.iter().chain(other).flat_map(|attribute| &attribute.value);

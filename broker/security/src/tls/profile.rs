@@ -118,8 +118,9 @@ fn check_extensions(
     certificate: &X509Certificate<'_>,
     issuers: &[X509Certificate<'_>],
 ) -> Result<(), &'static str> {
-    // Reject qualifiers in a critical policies extension only if every issuer has a policies extension, because
-    // policy processing stops at the first issuer without one.
+    // A critical certificate policies extension is rejected below if it has policy qualifiers. That rule is part of
+    // policy processing, which stops at the first issuer without a policies extension, so it applies only if every
+    // issuer has one.
     let has_policies = |issuer: &X509Certificate<'_>| {
         issuer.iter_extensions().any(|extension| extension.oid == oids::OID_X509_EXT_CERTIFICATE_POLICIES)
     };
@@ -167,8 +168,8 @@ fn check_names(
         return Err("has neither a subject nor critical alternative names");
     }
 
-    // Reject a malformed subject alternative name. Java would ignore all the alternative names and check the
-    // common name instead, so the two could disagree.
+    // Reject a certificate with a malformed subject alternative name. Java would ignore all of its alternative names
+    // and check the common name instead, so using the well-formed names could admit a peer that Kafka refuses.
     if !alternative_names(certificate).iter().all(is_well_formed) {
         return Err("has a malformed alternative name");
     }

@@ -90,7 +90,8 @@ pub(super) fn verify(
     let (_, candidates) = (algorithms.mapping.iter())
         .find(|(known, _)| *known == scheme && !(is_tls13 && TLS12_ONLY.contains(known)))
         .ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
-    // In TLS 1.3, try only the signature scheme's first algorithm, because the scheme also determines the curve.
+    // rustls may list several algorithms for a signature scheme, one for each curve. In TLS 1.3 the scheme also fixes
+    // the curve, so try only the first algorithm, which is the one for that curve.
     let mut candidates = candidates.iter().take(if is_tls13 { 1 } else { usize::MAX });
     let algorithm = candidates.find(|algorithm| algorithm.public_key_alg_id().as_ref() == key_algorithm);
     match algorithm.map(|it| it.verify_signature(&key.subject_public_key.data, message, signed.signature())) {

@@ -24,7 +24,7 @@ const CHAIN_LENGTH_MAX: usize = 10;
 #[derive(Debug)]
 pub(super) struct Trust {
     pub(super) origin: String,
-    /// Whether no store is configured, so that the system's certificate authorities are trusted.
+    /// True if no trust store is configured, in which case the system's certificate authorities are trusted.
     pub(super) is_default: bool,
     /// The subjects of all trusted certificates. They are sent to a client so that it can choose its certificate.
     pub(super) subjects: Vec<DistinguishedName>,
@@ -162,8 +162,9 @@ fn path<'a>(
     now_s: i64,
 ) -> Result<Vec<&'a X509>, Error> {
     match x509::validate(leaf, issuers, anchor, now_s) {
-        // AWS-LC treats a leaf with the same subject as its CA as self-signed. Validate such a leaf on its own,
-        // unless that would skip the CA's name constraints or the leaf's policy constraints.
+        // AWS-LC mistakes a leaf that has the same subject as its CA for a self-signed certificate, and rejects it.
+        // If the CA did sign the leaf, validate again with the leaf as its own trust anchor. That skips the CA's name
+        // constraints and the leaf's policy constraints, so do it only if there are none.
         Err(PathError(sys::X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT))
             if leaf.names_issuer(anchor)
                 && leaf.is_signed_by(anchor)

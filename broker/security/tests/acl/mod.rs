@@ -10,7 +10,8 @@ use security::acl::{
 use uuid::Uuid;
 use wire::records::metadata::AccessControlEntryRecord;
 
-/// An ACL of User:alice from any host, on a topic. A name that ends with `+` is a prefix.
+/// Builds a topic ACL for `User:alice` from any host. A `name` that ends with `+` gives a prefixed pattern instead of
+/// a literal one.
 fn acl(permission: Permission, operation: Operation, name: &str) -> AccessControlEntryRecord {
     let prefix = name.strip_suffix('+');
     AccessControlEntryRecord {

@@ -19,7 +19,8 @@ pub(crate) fn properties(text: &str) -> BTreeMap<String, String> {
     wire::properties::parse(text.as_bytes())
 }
 
-/// The users `alice` and `a=b,c` with the password `pencil`, and the tokens `live` and `expired` of `bob`.
+/// A fixed credential store. It has the users `alice` and `a=b,c`, both with the password `pencil`, and the
+/// delegation tokens `live` and `expired`, both owned by `bob`.
 struct Stored;
 
 impl Credentials for Stored {

@@ -1,4 +1,5 @@
-//! AlterReplicaLogDirs: moves replicas between this broker's log directories, also out of a full one.
+//! AlterReplicaLogDirs: moves replicas between this broker's log directories. A move works even if the source
+//! directory is full.
 
 use std::collections::HashSet;
 use std::path::Path;

@@ -83,8 +83,8 @@ impl Broker {
         Arc::clone(&self.metadata.borrow().image)
     }
 
-    /// Waits until the ACLs are loaded. A broker whose log directories are all full accepts requests while still
-    /// fenced, so it may not have them yet.
+    /// Waits until the ACLs have been loaded from the metadata log. A request can arrive before then, because a
+    /// broker whose log directories are all full accepts requests without waiting to be unfenced.
     pub(crate) async fn await_acls(&self) {
         let mut metadata = self.metadata.clone();
         while !self.authorization.is_loaded() && metadata.changed().await.is_ok() {}

@@ -39,7 +39,8 @@ pub(super) async fn handle(
     DeleteRecordsResponse::default().with_topics(join_all(topics).await)
 }
 
-/// The offsets by topic and partition. As in Kafka, the last entry for a partition counts.
+/// Groups the requested offsets by topic and partition. As in Kafka, if a partition is listed more than once, its
+/// last entry wins.
 fn last_offsets(request: DeleteRecordsRequest) -> BTreeMap<TopicName, BTreeMap<i32, DeleteRecordsPartition>> {
     let mut topics: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
     for topic in request.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
@@ -86,7 +87,8 @@ async fn delete(
     let start = match requested.offset {
         HIGH_WATERMARK => committed,
         offset if (0..=committed.0).contains(&offset) => Offset(offset),
-        // Return a retriable error: the offset may be committed, but a new leader's high watermark can lag behind.
+        // The offset is above the high watermark, but this leader is new and its high watermark has not caught up, so
+        // the offset may in fact be committed. Return a retriable error instead of OFFSET_OUT_OF_RANGE.
         offset if (0..=log.end_offset().0).contains(&offset) && !partition.knows_committed() => {
             return Err(ResponseError::LeaderNotAvailable);
         }

@@ -34,8 +34,9 @@ pub(super) async fn handle(
         topics.into_iter().map(|topic| (topic.topic, topic.partitions.into_iter().collect())).collect()
     });
     let mut logs: HashMap<DirectoryId, Vec<Described>> = HashMap::new();
-    // List the future logs first, and read each log's directory only once. A move that completes concurrently then
-    // appears either as in progress or as finished.
+    // A replica's move between log directories may complete while this runs. List the future logs before the current
+    // ones, and call `log.directory()` only once, so that the response shows the move as either in progress or
+    // finished, never as failed.
     let futures: HashMap<_, _> =
         broker.logs.futures().into_iter().map(|log| (log.topic_partition().clone(), log)).collect();
     for log in broker.logs.partitions().into_iter().filter(|log| is_requested(&requested, log)) {

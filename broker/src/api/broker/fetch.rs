@@ -48,8 +48,9 @@ pub(super) async fn handle(
     let request_time = context.request_time();
     if let Some(account) = context.account(Quota::Fetch) {
         context.charge(Quota::Fetch, 0);
-        // If the client is over its quota, answer a full fetch with only the throttle time, so that reconnecting
-        // does not bypass the quota. An incremental fetch has already been delayed on its connection.
+        // If the client is over its quota, answer a full fetch with the throttle time and no records. Throttling only
+        // delays the next request on the same connection, so a client could otherwise bypass it by reconnecting. An
+        // incremental fetch has already been delayed on its connection, and is served.
         if let (throttle_time_ms @ 1.., ..=0) = (context.throttle.time_ms(), request.session_epoch) {
             return FetchResponse::default().with_throttle_time_ms(throttle_time_ms).into();
         }

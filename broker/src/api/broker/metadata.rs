@@ -110,8 +110,8 @@ fn distinct(mut requested: Vec<MetadataRequestTopic>) -> Vec<MetadataRequestTopi
 /// The outcome of auto-creating the topics that a Metadata request names but that do not exist.
 #[derive(Default)]
 struct Missing {
-    /// The topics that were just auto-created. As in Kafka, they are reported as unknown, and their leaders create
-    /// the logs while the client backs off.
+    /// The topics that were just auto-created. As in Kafka, this response still reports them as unknown, which gives
+    /// their leaders time to create the logs before the client retries.
     created: HashSet<String>,
     /// The missing topics that the client may describe but not create.
     uncreatable: HashSet<String>,

@@ -33,8 +33,9 @@ pub(super) fn check<'a>(
     let added: Vec<_> = added.collect();
     let changes_listeners = added.iter().any(|(key, ..)| LISTENER_KEYS.contains(key));
     if id != broker.node_id {
-        // Kafka rejects configs for another broker's id. Plimsoll forwards them, so that a broker can be
-        // configured while it is down.
+        // The change is for another broker. Kafka rejects that, but Plimsoll forwards it to the controller, so that a
+        // broker can be configured while it is down. Changes that affect listeners are still rejected, because only
+        // the target broker can validate them.
         let is_forwardable =
             image.broker(id).is_some() && !added.iter().any(|(key, ..)| affects_listeners(key));
         return if is_forwardable { Ok(()) } else { check_node(broker.node_id, name) };

@@ -13,7 +13,8 @@ use crate::api::broker::Broker;
 use crate::network::RequestContext;
 use crate::telemetry::CODECS;
 
-/// The APIs that are advertised only if an exporter is configured, as in Kafka.
+/// The keys of the client telemetry APIs (KIP-714). As in Kafka, they are advertised only if a metrics exporter is
+/// configured.
 pub(super) const API_KEYS: [i16; 2] = [GetTelemetrySubscriptionsRequest::KEY, PushTelemetryRequest::KEY];
 
 pub(super) mod subscribe {

@@ -59,8 +59,9 @@ async fn create(broker: &Broker, client: Option<&RequestContext>, names: Vec<Str
     let _ = tokio::time::timeout(WAIT_TIMEOUT, metadata.wait_for(|metadata| created(&metadata.image))).await;
 }
 
-/// Whether a topic may be auto-created. It may not if stray logs have its name, because a new, empty topic would
-/// hide from clients that records are missing.
+/// Whether a topic may be auto-created. It may not if this broker has stray logs of that name, meaning logs on disk
+/// that the metadata does not assign to it. A new, empty topic would hide from clients that those records are
+/// missing.
 fn may_create(broker: &Broker, name: &str) -> bool {
     let has_strays = !broker.logs.strays(|stray| stray.partition.topic.as_str() == name).is_empty();
     if has_strays {
@@ -116,8 +117,8 @@ fn topic(broker: &Broker, name: &str) -> CreatableTopic {
             property("min.insync.replicas", &config.transaction_state_log_min_isr.to_string()),
             property("unclean.leader.election.enable", "false"),
         ]),
-        // The share state topic holds deltas, so it cannot be compacted. The share coordinator deletes old records
-        // itself.
+        // A share state record may hold only the changes since earlier records, so compaction and retention would
+        // both lose state. Disable them: the share coordinator deletes obsolete records itself.
         SHARE_STATE_TOPIC => configs.extend([
             property("cleanup.policy", "delete"),
             property("retention.ms", "-1"),

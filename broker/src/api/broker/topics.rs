@@ -54,9 +54,9 @@ pub(super) fn offline_replicas(image: &MetadataImage, partition: &PartitionImage
     partition.replicas.iter().filter(is_offline).map(|id| KafkaBrokerId(id.0)).collect()
 }
 
-/// The broker to list as the leader of a leaderless partition: a live former in-sync replica whose directory
-/// is full or has failed. Its error tells a producer the cause, whereas without a leader the producer would
-/// just time out.
+/// Chooses a broker to advertise as the leader of a leaderless partition: a running, formerly in-sync replica whose
+/// log directory is full or has failed. That broker rejects writes with an error that names the cause. If no leader
+/// were advertised, producers would time out with no explanation.
 pub(super) fn explaining_broker(image: &MetadataImage, partition: &PartitionImage) -> Option<BrokerId> {
     let last = partition.isr.iter().chain(&partition.eligible).chain(&partition.last_eligible);
     last.copied().find(|id| {

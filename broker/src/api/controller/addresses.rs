@@ -24,8 +24,8 @@ pub(crate) struct AddressBook {
     added: BTreeSet<String>,
     /// The address announced by the controller at each configured address.
     aliases: BTreeMap<String, String>,
-    /// Whether to ignore the addresses stored in the quorum's files. Set after reaching a cluster in which another
-    /// process has this controller's id.
+    /// Whether to ignore the addresses stored in the quorum's files. Set once a peer reports that another process has
+    /// this controller's id: the files are then probably a copy, and their addresses lead to the original cluster.
     distrusts_stored: bool,
 }
 
@@ -51,9 +51,10 @@ impl AddressBook {
 
     /// Whether to connect to `stored`, the address that the quorum's files have for controller `id`.
     ///
-    /// If the bootstrap list contains this controller's address, it is assumed to list all controllers. In that case,
-    /// a stored address missing from the list is used only if an operator added it, or if every entry in the list is
-    /// known to belong to a controller other than `id`.
+    /// After a backup is restored, a stored address may lead to the original cluster. If
+    /// `controller.quorum.bootstrap.servers` contains this controller's own address, it is assumed to list all
+    /// controllers. A stored address that is missing from that list is then used only if an operator added it, or if
+    /// every listed address is known to belong to a controller other than `id`.
     fn trusts(&self, id: BrokerId, stored: &str) -> bool {
         let is_another = |server: &String| self.owners.get(server).is_some_and(|owner| *owner != id);
         let is_unlisted = !self.bootstrap.contains(&self.own) || self.bootstrap.iter().all(is_another);

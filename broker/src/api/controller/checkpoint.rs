@@ -29,7 +29,9 @@ pub(super) async fn maintain(member: Arc<Member>, checkpoint: Checkpoint) {
 /// Removes the marker file left by `--force-new-quorum` once the new quorum has committed its first records.
 pub(super) async fn finish_forced(member: Arc<Member>, directory: PathBuf) {
     let mut committed = member.log().committed();
-    // Wait for `metadata.version`: the batch that sets it also sets the new quorum's first producer id.
+    // The marker must stay until the new quorum has committed its starting producer id, or a restart could reuse the
+    // old quorum's producer ids. That id is committed in the same batch as `metadata.version`, so wait for the
+    // latter.
     if committed.wait_for(|log| log.image.feature(metadata::METADATA_VERSION) > 0).await.is_err() {
         return;
     }

@@ -34,7 +34,8 @@ pub(super) enum Decision {
 /// What was found at the known addresses of a controller id that a connecting process claims.
 enum Holder {
     Process(Process),
-    /// A controller of an earlier release, which cannot identify itself and so is not the process claiming the id.
+    /// A controller of an earlier release, which lacks the Identify API. It cannot be the connecting process, because
+    /// that process has just sent an Identify request.
     Unidentified,
     /// An address that neither responds nor refuses the connection.
     Silent,
@@ -72,8 +73,9 @@ impl ControllerClaims {
                 }
                 return Decision::Duplicate;
             }
-            // A different directory id means a new disk, not a duplicate. That is a separate voter, which must be
-            // added with `kafka-metadata-quorum`.
+            // The running process has the same node id but another directory id, so the connecting process is on a
+            // new disk rather than a copy. Accepting it is safe: it counts as a separate voter, which must be added
+            // with `kafka-metadata-quorum`.
             Holder::Process(_) => return Decision::Accepted,
             Holder::Unidentified => return Decision::Undecided,
             Holder::Silent if self.first_silence(claimant, arrived_at).elapsed() < SILENCE_MAX => {

@@ -157,8 +157,8 @@ impl DiskFile for ReclaimingFile {
     }
 
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
-        // Reclaim space only for overwrites. The quorum can run without growing its files, and growth could
-        // use up all that is freed.
+        // On a full disk, release reserved space and retry only if the write overwrites existing bytes. A write that
+        // extends the file could use up the whole reserve, and the quorum can keep running without growing its files.
         let is_overwrite = || self.length().is_ok_and(|length| at + bytes.len() as u64 <= length);
         loop {
             match self.file.write_at(bytes, at) {
@@ -168,8 +168,9 @@ impl DiskFile for ReclaimingFile {
         }
     }
 
-    /// Syncs the file. On a full disk, it frees reserved space but still returns the error. The controller uses
-    /// that space to rewrite its state when it rejoins the quorum.
+    /// Syncs the file. If the disk is full, this releases reserved space but still returns the error, because a
+    /// failed sync cannot safely be retried. The error takes the controller out of the quorum, and the released space
+    /// lets it rewrite its state when it rejoins.
     fn sync(&self) -> io::Result<()> {
         self.file.sync().inspect_err(|error| {
             if is_full(error) {

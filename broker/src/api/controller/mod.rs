@@ -172,8 +172,8 @@ pub(crate) struct NodeServices {
     pub(crate) security: Option<Arc<NodeSecurity>>,
     pub(crate) release_ballast: Option<ReleaseBallast>,
     pub(crate) addresses: AddressBook,
-    /// The controller's directory id and address in a static quorum, in which case [`ControllerSettings::own`] is
-    /// `None`.
+    /// This controller's directory id and address if the quorum is static (`controller.quorum.voters`). In a dynamic
+    /// quorum they are in [`ControllerSettings::own`] instead.
     pub(crate) static_voter: Option<Voter>,
 }
 
@@ -301,8 +301,8 @@ impl ControllerNode {
         let register = own_registration::register(Arc::clone(&node), incarnation, listener, own.clone());
         tokio::spawn(stop.clone().run_until_cancelled_owned(register));
         if let Some(mut own) = own {
-            // Do not store the directory id in a static quorum, which accepts a voter even after its disk is
-            // replaced.
+            // In a static quorum, announce the address with a nil directory id, which matches any directory. A static
+            // voter must remain a voter after its disk is replaced.
             if settings.own.is_none() {
                 own.directory = uuid::Uuid::nil();
             }

@@ -25,8 +25,8 @@ pub(super) async fn announce(node: Arc<ControllerNode>, id: BrokerId, own: Voter
         let (this, others): (Vec<_>, Vec<_>) = voters.into_iter().partition(|state| state.id == id);
         let is_at = |voter: &Voter| (&voter.host, voter.port) == (&own.host, own.port);
         match this.first() {
-            // The address matches, but keep checking: the local log may be stale, and the quorum may have another
-            // address.
+            // The local voter set already has this controller's address, so there is nothing to send. Keep checking,
+            // because the local log may be behind, and a later entry may hold a different address.
             Some(state) if is_at(&state.voter) => {}
             Some(_) if node.member.update_voter(id, own.clone()).await.is_ok() => {}
             // Send the update to every voter. This controller may not know who the leader is, because the leader
@@ -56,7 +56,8 @@ async fn request_update(node: &ControllerNode, own: &Voter, other: &VoterState) 
     let Ok(link) = node.peers.open_apart(other.id, &other.voter).await else { return };
     let Ok(response) = link.client.call(request.clone()).await else { return };
 
-    // Try the leader named in the response: it may have joined the quorum while this controller was down.
+    // If the response names a leader that is not in the local voter set, send the update to that leader too. It may
+    // have joined the quorum while this controller was down.
     let leader = response.current_leader;
     let id = BrokerId(leader.leader_id.0);
     let is_known = node.member.voters().iter().any(|state| state.id == id);

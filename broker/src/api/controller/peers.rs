@@ -177,8 +177,9 @@ impl Peers {
     }
 
     /// Drops all connections after the peer at `address` reports that another process has this controller's id. If
-    /// `address` is a configured peer, this controller leaves the quorum until it restarts. Otherwise, as after
-    /// restoring a backup on other hosts, it keeps running but connects only to configured addresses.
+    /// `address` is in the configuration, this process is a duplicate in its own cluster, and leaves the quorum until
+    /// it restarts. Otherwise the address probably came from a restored backup and leads to the original cluster, so
+    /// this controller keeps running but connects only to configured addresses from now on.
     fn give_way(&self, address: &str) {
         let mut addresses = self.addresses.lock();
         let is_news = if addresses.is_configured(address) {

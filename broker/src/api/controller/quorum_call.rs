@@ -1,4 +1,4 @@
-//! Carries Raft RPCs between controllers, as a private API over the Kafka wire protocol.
+//! Carries Raft RPCs between controllers, as a Plimsoll-specific API over the Kafka wire protocol.
 
 use std::io;
 use std::sync::{Arc, Once};

@@ -123,8 +123,8 @@ pub(super) mod update {
         let leadership = node.member.leadership().borrow().clone();
         match leadership.leader {
             None => response,
-            // Return the leader's endpoint, because a controller whose address has changed may not have heard from
-            // the leader.
+            // Include the leader's endpoint, so that the sender can retry there. The sender may not know who leads,
+            // because the leader is still trying to reach it at its old address.
             Some((id, leader)) => response.with_current_leader(
                 CurrentLeader::default()
                     .with_leader_id(id.0.into())

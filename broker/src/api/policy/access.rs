@@ -13,8 +13,9 @@ use wire::ids::{TopicId, TopicName};
 use super::authorization::Enforcer;
 use crate::network::{RequestContext, Screening};
 
-/// The maximum number of audit log lines per request. `NAME_CHARS_MAX` limits the length of a logged resource name.
+/// The maximum number of audit log lines per request.
 const AUDITED_MAX: u32 = 100;
+/// The maximum length of a resource name in the audit log.
 const NAME_CHARS_MAX: usize = 300;
 
 /// The permissions of one request's sender. Without an authorizer it allows everything.

@@ -99,7 +99,8 @@ impl Authorization {
         if access.is_decidable() {
             return policy(&access);
         }
-        // Disconnect instead of denying: most clients treat an authorization error as fatal, but retry after a
+        // The ACLs are still loading and the sender is not a super user, so the request cannot be authorized yet.
+        // Disconnect instead of denying it: most clients treat an authorization error as fatal, but retry after a
         // disconnect.
         Screening::Refuse(Answer::Disconnect(format!(
             "the ACLs are not loaded yet, and {:?} is not in super.users, as every controller must be",
@@ -116,7 +117,8 @@ impl Enforcer {
         self.is_loaded.load(Ordering::Acquire)
     }
 
-    /// Applies the changes to the ACLs since the last request, so that the index never lags the image.
+    /// Updates the ACL index with any changes in the latest metadata image, and returns that image. Every request
+    /// calls this, so it is never authorized against older ACLs than its image has.
     fn refresh(&self) -> Arc<MetadataImage> {
         let image = (self.image)();
         if image.access().shares_rules_with(&self.index.read().indexed) {

@@ -37,7 +37,8 @@ impl Invocation {
         self.words(is_agreed).fold("plimsoll".to_owned(), |line, word| format!("{line} {}", quote(word)))
     }
 
-    /// Whether two commands have the same effect. The broker that they connect to matters only for `log-dirs`.
+    /// Whether two commands have the same effect. `log-dirs` acts only on the broker that it connects to, so its
+    /// connection options must match too. The other commands act on the whole cluster.
     pub(in crate::cli) fn is_like(&self, other: &Self) -> bool {
         self.name == other.name
             && self.arguments == other.arguments
@@ -137,13 +138,14 @@ pub(super) fn invocation(remedy: &Remedy, style: &Style<'_>) -> Invocation {
             configure(&["min.cleanable.dirty.ratio=0", "min.compaction.lag.ms=0"])
         }
         Action::DeleteRecords(offsets) => {
-            // Sort the offsets so that the command is identical for every broker, whatever order it lists its
-            // replicas in.
+            // Sort the offsets, so that brokers which list their replicas in different orders suggest an identical
+            // command, and the duplicates can be merged.
             let mut offsets = offsets.clone();
             offsets.sort_unstable();
             let offsets = list(offsets.iter().map(|(partition, offset)| format!("{partition}={offset}")));
-            // Add `--consumed` so that `topic trim` rechecks, when it runs, that every group has consumed the
-            // records. That includes groups without committed offsets.
+            // If the suggestion promises to delete only consumed records, add `--consumed`. The command may be run
+            // much later, and the flag makes it check again that no group, even one without committed offsets, has
+            // yet to read them.
             let consumed = (remedy.risk == Risk::ConsumedRecords).then(|| "--consumed".to_owned());
             let options = consumed.into_iter().chain([format!("--offsets={offsets}")]);
             Invocation::new("topic trim", style, options).on(topic.clone()).asking()
@@ -151,7 +153,8 @@ pub(super) fn invocation(remedy: &Remedy, style: &Style<'_>) -> Invocation {
         Action::Retain { bytes, is_only_compacted: false } => {
             configure(&[&format!("retention.bytes={bytes}")]).asking()
         }
-        // Override `retention.ms` too: adding the `delete` policy would otherwise activate its default.
+        // A compacted topic needs the `delete` policy for `retention.bytes` to apply. That policy would also start
+        // deleting records by age, so turn that off with `retention.ms=-1`.
         Action::Retain { bytes, is_only_compacted: true } => configure(&[
             "cleanup.policy=compact,delete",
             "retention.ms=-1",

@@ -18,8 +18,9 @@ pub(super) async fn fetch(client: &Connection) -> anyhow::Result<GroupOffsets> {
     let mut positions = GroupOffsets::default();
     positions.is_incomplete = !unknown.is_empty();
     for (topic, group, offsets) in readers.iter() {
-        // Insert offset 0 first, so that a group without committed offsets counts as having read nothing of the
-        // topic.
+        // Register the group as a reader of the topic with a placeholder, offset 0 in partition 0, which a real
+        // commit overwrites. A group without committed offsets then counts as having read nothing, instead of being
+        // overlooked.
         positions.insert(group, topic.as_str(), 0, 0);
         for (partition, offset) in offsets {
             positions.insert(group, topic.as_str(), *partition, *offset);

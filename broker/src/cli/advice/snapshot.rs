@@ -109,7 +109,8 @@ fn topics(described: &[DescribeLogDirsResult], report: &Report, short: &[&Direct
     topics
 }
 
-/// Selects additional topics of a directory: those with the most bytes that every group has already consumed.
+/// Selects the topics in `directory`, other than those in `covered`, that have the most bytes which every group has
+/// already consumed.
 async fn most_consumed(
     client: &Client,
     directory: &DescribeLogDirsResult,

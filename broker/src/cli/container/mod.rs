@@ -58,8 +58,8 @@ struct FormatCommand {
 impl Container {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let variables = variables()?;
-        // Treat a dangling symlink as an error rather than as a missing config file. Otherwise the node would
-        // bootstrap an unsecured cluster.
+        // Use `symlink_metadata`, so that a dangling symlink counts as a config file that then fails to load. If it
+        // counted as absent, the node would start on its defaults, which create a new cluster without security.
         let is_absent =
             self.config.symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound);
         if is_absent && !self.check_ready && self.config != Path::new(MOUNTED_CONFIG) {
@@ -111,9 +111,9 @@ fn variables() -> anyhow::Result<Variables> {
     relevant.map(text).collect()
 }
 
-/// Returns whether all directories are unformatted, and the cluster id of the formatted ones. If any directory is
-/// formatted, the node does not count as new, because an empty or unreadable directory may just be an unmounted
-/// volume.
+/// Returns whether the node is new, meaning that all of its directories are readable and unformatted, and the cluster
+/// id of any formatted directory. An empty directory next to a formatted one does not make the node new, because it
+/// may be a volume that failed to mount.
 fn survey(config: &BrokerConfig, cluster_id: Option<&str>) -> anyhow::Result<(bool, Option<String>)> {
     let mut is_new = true;
     let mut formatted_for = None;

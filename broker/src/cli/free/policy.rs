@@ -14,9 +14,10 @@ const GAIN_BYTES_MIN: u64 = 1 << 20;
 
 pub(super) struct Policy {
     risk_max: Risk,
-    /// The bytes and inodes that each directory must still free to get below its high disk watermark. The map is
-    /// empty if any directory was full at the start. It is updated from estimates rather than measurements, because
-    /// an online directory can take minutes to release deleted space.
+    /// The bytes and inodes that each directory must still free to get below its high disk watermark. Each command's
+    /// estimated gain is subtracted, because an online directory can take minutes to release deleted space. If any
+    /// directory was full at the start, the map is empty: the goal is then only to bring the full directories back
+    /// online.
     excess: HashMap<Place, (u64, u64)>,
     taken: Vec<Invocation>,
 }
@@ -50,7 +51,8 @@ impl Policy {
             return Some(first);
         }
 
-        // Prefer the option that frees the most space, so that the fewest topics lose unread records.
+        // Only options that delete unread records are left. Among the least risky of them, pick the one that frees
+        // the most space, so that the fewest topics lose records.
         let alike = permitted.filter(|choice| choice.suggestion.risk == first.suggestion.risk);
         alike.min_by_key(|choice| Reverse(choice.suggestion.freed_bytes))
     }

@@ -16,7 +16,8 @@ use crate::migration::{
     self, Finding, MoveError, Room, Stopped, oldest_kafka, prepare_export, prepare_import,
 };
 
-/// The disk space that an export needs beyond its data: two subdirectories and the last blocks of two files.
+/// The disk space that an export needs in addition to its data: one 4 KiB block for each of its two subdirectories,
+/// and up to one more for rounding up each of its two files.
 const EXPORT_OVERHEAD_BYTES: u64 = 16 << 10;
 
 #[derive(Debug, Args)]
@@ -47,8 +48,8 @@ impl Transfer {
             finish_interrupted(quorum)?;
         }
         if node.directory.owner() == Some(target) {
-            // Unblock Kafka's start-up. An interrupted import leaves Kafka's metadata intact, but prevents Kafka from
-            // starting.
+            // The directory already holds the target's metadata. If the target is Kafka, an interrupted import may
+            // still have left the lockout file that keeps Kafka from starting, so remove that file.
             if target == Owner::Kafka && !self.dry_run {
                 admit_kafka(quorum).with_context(|| format!("cannot write {}", quorum.display()))?;
             }

@@ -65,8 +65,9 @@ impl Brokers {
         result
     }
 
-    /// Creates on the brokers those entries of `strays` that are to be restored from remote storage, as stray logs of
-    /// `topic`. Returns them together with the entries that already existed on disk.
+    /// Some entries of `strays` exist only as plans to restore a replica from remote storage. This has their brokers
+    /// create them as stray logs of `topic`, and returns the new logs together with the entries that were already on
+    /// disk.
     pub(super) async fn create_planned(
         &self,
         topic: &str,

@@ -168,7 +168,8 @@ async fn find(brokers: &Brokers, options: &Options) -> anyhow::Result<BTreeMap<(
             stored.context("remote storage may have more records; repair it, or pass --allow-missing")?
         }
     };
-    // Match by topic id, because the remote manifests of a renamed topic may have its old or its new name.
+    // Pair the partitions in remote storage with the local logs by topic id, not by name. If a topic was once
+    // recovered under a new name, remote storage may know it by either name.
     let mut keys = BTreeMap::new();
     for (key, found) in &topics {
         keys.extend(found.strays.iter().map(|stray| (stray.topic_id.clone(), key.clone())));
@@ -193,8 +194,9 @@ async fn adopt(
     let name = options.new_name.as_deref().unwrap_or(name);
     let existing = describe(client, name).await?;
 
-    // When recovering logs under a new name, check whether an existing topic has their topic id. Remote storage is
-    // keyed by topic id, so that topic keeps the remote segments and only the local records are recovered.
+    // When recovering logs under a new name, check whether an existing topic already has their topic id. If one does,
+    // recover only the local records: remote storage is keyed by topic id, so the remote segments belong to that
+    // topic.
     let owner = if options.new_name.is_some() { topic_with_id_of(client, &strays).await? } else { None };
     if let Some(owner) = &owner {
         println!("{name} gets the local records of these logs; their remote records stay with {owner}");

@@ -52,8 +52,8 @@ pub(super) async fn survey(config: &CommandConfig, address: &str) -> anyhow::Res
     Ok(report.assessed())
 }
 
-/// Describes the quorum over a separate connection, because the request blocks later responses while the broker
-/// looks for a controller.
+/// Sends DescribeQuorum on a connection of its own. The broker may take long to find a controller, and on a shared
+/// connection that would hold up the responses to the other status requests.
 async fn quorum(config: &CommandConfig, address: &str) -> anyhow::Result<Quorum> {
     let log = TopicData::default()
         .with_topic_name(TopicName("__cluster_metadata".into()))
@@ -71,8 +71,9 @@ async fn quorum(config: &CommandConfig, address: &str) -> anyhow::Result<Quorum>
         Some(error) => bail!("no active controller responds ({error})"),
     }
     let log = log.context("the controller's response is empty")?;
-    // Take the current time from the quorum leader's clock. The leader reports its current time as its own last fetch
-    // timestamp, so that is the latest timestamp in the response.
+    // Use the quorum leader's clock as the current time, so that clock skew on this machine cannot make voters look
+    // unresponsive. The leader reports its current time as its own last fetch timestamp, which is therefore the
+    // latest one in the response.
     let now_ms = log.current_voters.iter().map(|voter| voter.last_fetch_timestamp).max().unwrap_or_default();
     let voters = log.current_voters.iter().map(|voter| Voter {
         id: voter.replica_id.0,

@@ -27,8 +27,9 @@ struct State {
     isr: Vec<i32>,
 }
 
-/// Lists all partitions. Uses DescribeTopicPartitions, because Metadata lists a leader even for some leaderless
-/// partitions.
+/// Lists all partitions with DescribeTopicPartitions. Metadata would hide some offline partitions: for one whose
+/// disks are full or have failed, it advertises a replica as the leader, so that producers get an error that names
+/// the cause.
 pub(super) async fn list(client: &Client, address: &str) -> anyhow::Result<Listed> {
     let ids = |brokers: Vec<BrokerId>| brokers.into_iter().map(|id| id.0).collect();
     let mut states = Vec::new();

@@ -66,7 +66,8 @@ impl Admitted {
         sequence: i32,
     ) -> i32 {
         self.with(partition, producer, leadership, |entry| {
-            // Ignore a negative sequence: the log rejects such a batch, and the producer does not retry it.
+            // Do not let a negative sequence become the lowest. The log rejects such a batch and the producer never
+            // retries it, so later batches would be refused for overtaking a batch that will never arrive.
             if sequence >= 0 {
                 entry.lowest_sequence = entry.lowest_sequence.min(sequence);
             }
@@ -94,8 +95,9 @@ impl Admitted {
             state: Arc::new(RwLock::new(VerificationState::Asking)),
         };
         let entry = entries.entry((partition.clone(), producer.id, producer.epoch.0)).or_insert_with(new);
-        // Discard the cached verification after a leader change, unless writes still use it: the transaction
-        // marker must wait for those writes.
+        // After a leader change, this broker may have missed the transaction's marker, so replace the entry to force
+        // a new verification. Keep an entry that writes are still using, because its lock is what makes the marker
+        // wait for them.
         if entry.leadership != leadership && !is_in_use(entry) {
             *entry = new();
         }

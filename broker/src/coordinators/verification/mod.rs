@@ -76,8 +76,9 @@ impl Coordinators {
                 }
             }
         }
-        // Take the guards in partition order, and await nothing else meanwhile, or two requests could
-        // deadlock.
+        // Each guard is a read lock that holds back the transaction's marker, and a waiting marker blocks new
+        // readers. Take the guards in partition order, and await nothing else while holding them, or two requests
+        // could deadlock.
         let mut verifications = VerificationResults::new();
         for (partition, state) in entries {
             let admission = match refused.remove(&partition) {

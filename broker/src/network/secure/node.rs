@@ -26,7 +26,8 @@ pub(crate) struct NodeSecurity {
     listeners: Mutex<Vec<Arc<ListenerSecurity>>>,
     /// The credentials for the broker's listeners.
     pub(crate) broker_credentials: Arc<CredentialStore>,
-    /// The credentials for the controller's listeners, which serve before the broker has any metadata.
+    /// The credentials for the controller's listeners. They are separate from the broker's, because these listeners
+    /// must authenticate peers before the broker has any metadata.
     pub(crate) controller_credentials: Arc<CredentialStore>,
     controller_names: Vec<String>,
     inter_broker_name: String,

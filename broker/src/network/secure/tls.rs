@@ -94,8 +94,9 @@ impl Tls {
         let previous =
             previous.filter(|previous| usage.connects_to_itself || trusts_itself(previous).is_ok());
         match trusts_itself(self) {
-            // Warn instead of failing, because the controller of a single-voter quorum connects to no peer and needs
-            // no trust store.
+            // This controller does not trust its own certificate, so peers with the same settings could not connect.
+            // Only warn, because the sole voter of a quorum has no peers and needs no trust store. A reload that
+            // would break working settings still fails.
             Err(error) if !usage.connects_to_itself && previous.is_none() => {
                 tracing::warn!(listener = usage.name, %error, "other controllers may be unable to connect");
             }

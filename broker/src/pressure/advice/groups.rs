@@ -43,8 +43,9 @@ impl GroupOffsets {
         self.positions(topic, partition).map(|(_, offset)| offset).min().filter(|_| !self.is_incomplete)
     }
 
-    /// The unread records that each group would lose if each replica's log start offset moved to the given offset.
-    /// Any replica can become leader, so each partition counts its largest loss.
+    /// Counts the unread records that each group would lose if each replica in `cuts` advanced its log start offset
+    /// to the paired offset. Where a partition's replicas would lose different amounts, the largest counts, because
+    /// any of them can become the leader.
     pub(super) fn unread<'a>(&self, cuts: impl IntoIterator<Item = (&'a ReplicaUsage, i64)>) -> Vec<Unread> {
         let mut lost = BTreeMap::<&str, BTreeMap<i32, u64>>::new();
         for (replica, start_offset) in cuts {

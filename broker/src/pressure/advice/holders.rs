@@ -114,8 +114,8 @@ impl Holders {
         let large = internal.into_iter().filter(|(_, bytes)| *bytes > notable_bytes);
         advice.notes.extend(large.map(|(topic, bytes)| Note::Internal(topic.to_owned(), bytes)));
 
-        // Log directories that report the same capacity may be on one filesystem. Subtract the logs of all of
-        // them, so that none is reported as another program's files.
+        // The size of other programs' files is estimated as the filesystem's usage minus the broker's logs. Log
+        // directories with the same capacity may share that filesystem, so subtract the logs in all of them.
         let is_alike = |log: &&StoredLog| {
             self.filesystems
                 .iter()

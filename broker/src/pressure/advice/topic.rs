@@ -7,8 +7,8 @@ use wire::ids::TopicPartition;
 use super::usage::{Cut, Freed, ReplicaUsage, SegmentUsage};
 use super::{Action, Advice, Note, Remedy, Risk, Snapshot};
 
-/// The disk usage below which a replica without records counts as empty. Preallocated space or large snapshots can
-/// take a replica without records above it.
+/// A replica without records counts as empty only if it uses less disk space than this. One with preallocated space
+/// or large producer snapshots can use more, and is then still worth deleting.
 const EMPTY_BYTES_MAX: u64 = 1 << 20;
 
 pub(super) struct TopicAdvisor<'a> {
@@ -90,7 +90,8 @@ impl<'a> TopicAdvisor<'a> {
         advice.remedies.extend(drop_damaged(replica));
     }
 
-    /// Suggests enabling tiered storage. In a saturated directory, that frees the active segments too.
+    /// Suggests enabling tiered storage for the topic, and estimates the local space that this frees. Active segments
+    /// count only in a saturated (full) directory, the only case in which they are offloaded too.
     fn tier(&self) -> Remedy {
         let offloaded = |replica: &&ReplicaUsage| {
             let active = replica.segments.last()?;
@@ -180,7 +181,8 @@ impl<'a> TopicAdvisor<'a> {
     }
 }
 
-/// Suggests dropping unrepairable records. That unblocks compaction, so the estimate counts what compaction frees.
+/// Suggests dropping damaged records that no replica can repair. A damaged log cannot be compacted, so the estimated
+/// gain is the space that compaction would free afterwards.
 pub(super) fn drop_damaged(replica: &ReplicaUsage) -> Option<Remedy> {
     let gain = replica.compaction.filter(|_| replica.damage.iter().any(|damage| damage.is_unrepairable))?;
     let offsets = replica.damage.iter().map(|damage| (damage.first_offset, damage.end_offset - 1)).collect();

@@ -4,10 +4,11 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// A saturated (full) directory rewrites a segment without its deleted records only if that frees at least this many
-/// bytes.
+/// When DeleteRecords moves the log start offset into the middle of a segment, a saturated (full) directory rewrites
+/// the segment without the deleted records. It does so only if that frees at least this many bytes.
 const TRIM_BYTES_MIN: u64 = 1 << 20;
-/// A segment is rewritten only if that copies at most this many bytes for each byte freed.
+/// A segment is rewritten without its deleted records only if that copies at most this many bytes for each byte
+/// freed.
 const TRIM_COPY_RATIO_MAX: u64 = 16;
 
 /// The disk usage of one replica.
@@ -170,8 +171,8 @@ impl ReplicaUsage {
         })
     }
 
-    /// Computes the `DeleteRecords` operation that frees the most space without deleting any record at or after
-    /// `offset`. Earlier records are also kept if deleting them would free nothing.
+    /// Computes a `DeleteRecords` operation that keeps every record from `offset` on. It chooses the lowest new start
+    /// offset that frees the same space, usually a segment boundary, so that no record is deleted for nothing.
     pub(super) fn cut_before(&self, offset: i64, is_saturated: bool) -> Option<Cut> {
         let offset = offset.min(self.high_watermark);
         self.cut_while(|segment| segment.next_offset <= offset).or_else(|| {

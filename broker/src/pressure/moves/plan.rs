@@ -39,9 +39,9 @@ pub(crate) struct Targets {
 impl Targets {
     /// Returns the possible targets for replicas that move out of the source broker's log directory at `path`.
     ///
-    /// A target directory that has the same capacity as `path` may be on the same filesystem, in which case moving a
+    /// A target directory with the same capacity as `path` may be on the same filesystem, in which case moving a
     /// replica there frees nothing. Its room is therefore limited to the amount by which its free space exceeds that
-    /// of `path`.
+    /// of `path`, which is zero on a shared filesystem.
     pub(crate) fn leaving(&self, path: &Path) -> Self {
         let mut targets = self.clone();
         let own = targets.directories.iter().position(|it| it.broker == self.source && it.path == path);

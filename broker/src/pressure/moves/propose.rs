@@ -50,8 +50,9 @@ impl Mover<'_> {
         self.pressure.publish(PlannedMove::KEY, Some(planned.to_string())).await
     }
 
-    /// The bytes that must still be moved out of `directory`. Moved replicas that await `file.delete.delay.ms`
-    /// count as freed, except in a saturated directory, which skips that delay and has freed them already.
+    /// The bytes that must still be moved out of `directory`. Replicas that have moved but whose files await
+    /// `file.delete.delay.ms` are subtracted, since their space will soon be free. A saturated (full) directory
+    /// deletes those files at once, so its measured excess already reflects them.
     fn excess_bytes(&self, directory: &DirectoryPressure) -> u64 {
         let leaving =
             self.leaving.iter().filter(|it| it.directory == directory.id && !directory.is_saturated);

@@ -57,7 +57,8 @@ impl KeyCache {
         Ok(Self { endpoint, refresh, backoff_max, current, last_attempt })
     }
 
-    /// The keys for a token with this key id. While the provider is unreachable, the last keys stay in use.
+    /// Returns the keys for verifying a token with this key id, reloading them first if they are stale or lack that
+    /// id. While the identity provider is unreachable, the cached keys stay in use.
     pub(super) fn keys(&self, id: Option<&str>) -> Arc<KeySet> {
         let (keys, loaded) = self.current.lock().clone();
         if id.is_some_and(|id| !keys.has(id)) {

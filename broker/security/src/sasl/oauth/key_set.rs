@@ -18,8 +18,8 @@ struct Key {
     curve: Option<String>,
     algorithm: Option<String>,
     thumbprints: [Option<String>; 2],
-    /// The public key, encoded as in an X.509 certificate. `None` for an unsupported key, which still takes part
-    /// in key selection.
+    /// The public key, encoded as in an X.509 certificate, or `None` if the key is unsupported. An unsupported key
+    /// can still be selected for a token, in which case the token is rejected.
     public: Option<Vec<u8>>,
 }
 
@@ -41,7 +41,9 @@ impl KeySet {
         self.0.iter().any(|key| key.id.as_deref() == Some(id))
     }
 
-    /// Selects the key to verify a token with, as Kafka does. A key's `alg` and curve are used only to break ties.
+    /// Selects the key to verify a token with, as Kafka does: by key type, key id and certificate thumbprints. If
+    /// several keys match, their `alg` and curve break the tie. Returns `None` if the selected key has the wrong
+    /// curve.
     pub(super) fn choose(&self, token: &Token<'_>) -> Option<&[u8]> {
         let algorithm = &token.algorithm;
         let is_named = |key: &&Key| {

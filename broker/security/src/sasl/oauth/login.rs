@@ -35,7 +35,7 @@ struct State {
 struct Token {
     text: Secret,
     refresh_ms: i64,
-    /// The refresh time on the monotonic clock, in case the wall clock is set back.
+    /// When to refresh the token, on the monotonic clock. It keeps the refresh on time if the wall clock is set back.
     refresh_at: Option<Instant>,
     expires_ms: i64,
 }
@@ -57,7 +57,8 @@ impl Login {
         Ok(Self { endpoint, refresh_factor, state: Mutex::default() })
     }
 
-    /// A current token. While the provider is unreachable, the last one is used until it expires.
+    /// Returns an access token, requesting a new one if a refresh is due. While the identity provider is unreachable,
+    /// the cached token is used until it expires.
     pub(super) fn token(&self) -> Result<Secret, String> {
         if let Endpoint::File(_) = self.endpoint {
             return Ok(Secret::new(String::from_utf8_lossy(&self.endpoint.fetch()?).trim()));

@@ -10,7 +10,8 @@ use wire::records::metadata::UserScramCredentialRecord;
 /// The iteration counts that Kafka accepts.
 pub const SCRAM_ITERATIONS: RangeInclusive<i32> = 4096..=16384;
 
-/// The hash function of a SCRAM mechanism, with its number in requests and records.
+/// The hash function of a SCRAM mechanism. The discriminant is the mechanism's code in Kafka's requests and metadata
+/// records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i8)]
 pub enum ScramHash {

@@ -198,7 +198,7 @@ impl Cipher {
 
         // SAFETY: the function has no preconditions.
         let context = unsafe { sys::EVP_CIPHER_CTX_new() };
-        // SAFETY: the context is new.
+        // SAFETY: the context was just allocated, so nothing else frees it.
         let context = unsafe { Owned::new(context, sys::EVP_CIPHER_CTX_free) }?;
         // SAFETY: the context is valid and the cipher is static. The key and the IV may be given later.
         succeeded(unsafe { sys::EVP_DecryptInit_ex(context.get(), self.get(), null_mut(), null(), null()) })?;
@@ -211,7 +211,7 @@ impl Cipher {
 
         let mut plain = vec![0; data.len() + sys::EVP_MAX_BLOCK_LENGTH as usize];
         let mut written = 0;
-        // SAFETY: the input has the given length, and the output has room for one block more.
+        // SAFETY: `data` is `length` bytes long, and `plain` has room for that many bytes plus one cipher block.
         succeeded(unsafe {
             sys::EVP_DecryptUpdate(context.get(), plain.as_mut_ptr(), &raw mut written, data.as_ptr(), length)
         })?;

@@ -86,7 +86,8 @@ impl<'a> Stack<'a> {
     fn new(certificates: &[&'a X509]) -> Option<Self> {
         // SAFETY: the function has no preconditions.
         let stack = unsafe { sys::OPENSSL_sk_new_null() };
-        // SAFETY: the stack is new. This destructor leaves the elements alone.
+        // SAFETY: the stack was just allocated, so nothing else frees it. `OPENSSL_sk_free` does not free the
+        // borrowed certificates in it.
         let stack = unsafe { Owned::new(stack, sys::OPENSSL_sk_free) }?;
         // SAFETY: the stack is valid, and only stores the pointer.
         let push = |item: &&X509| unsafe { sys::OPENSSL_sk_push(stack.get(), item.parsed.get().cast()) } != 0;
@@ -112,11 +113,11 @@ pub(in crate::tls) fn validate<'a>(
     let trusted = Stack::new(&[anchor]).ok_or(PathError::OUT_OF_MEMORY)?;
     // SAFETY: the function has no preconditions.
     let store = unsafe { sys::X509_STORE_new() };
-    // SAFETY: the store is new.
+    // SAFETY: the store was just allocated, so nothing else frees it.
     let store = unsafe { Owned::new(store, sys::X509_STORE_free) }.ok_or(PathError::OUT_OF_MEMORY)?;
     // SAFETY: the function has no preconditions.
     let context = unsafe { sys::X509_STORE_CTX_new() };
-    // SAFETY: the context is new.
+    // SAFETY: the context was just allocated, so nothing else frees it.
     let context = unsafe { Owned::new(context, sys::X509_STORE_CTX_free) }.ok_or(PathError::OUT_OF_MEMORY)?;
 
     // SAFETY: all arguments are valid, and outlive the context.

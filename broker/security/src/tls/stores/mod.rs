@@ -33,7 +33,7 @@ pub(super) struct KeyEntry {
 /// The content of a trust store, with the config key and file that it came from.
 pub(super) struct Trusted {
     pub(super) origin: String,
-    /// Whether no store is configured, so that these are the system's certificate authorities.
+    /// True if no trust store is configured, in which case `certificates` holds the system's certificate authorities.
     pub(super) is_default: bool,
     pub(super) certificates: Chain,
 }

@@ -44,7 +44,8 @@ pub(in crate::api::broker) async fn handle(
     response.unwrap_or_else(|error| refused(error, ""))
 }
 
-/// A filter for the topics that the client may describe. The group stores it, and each call uses the current ACLs.
+/// Returns a filter that keeps only the topics which the client may describe. The group stores the filter to resolve
+/// regex subscriptions later, so it checks the ACLs that are current at each call.
 fn describable_topics(broker: &Broker, context: &RequestContext) -> TopicFilter {
     if !broker.authorization.is_enabled() {
         return TopicFilter::default();

@@ -17,7 +17,8 @@ pub(in crate::api::broker) async fn handle(
     request: HeartbeatRequest,
 ) -> HeartbeatResponse {
     match heartbeat(broker, &request).await {
-        // Report success while the coordinator is loading: session timeouts start only once loading ends.
+        // Report success while the coordinator is loading. The member cannot expire in the meantime, because session
+        // timeouts start only once loading ends.
         Err(ResponseError::CoordinatorLoadInProgress) => HeartbeatResponse::default(),
         outcome => HeartbeatResponse::default().with_error_code(error_code(outcome)),
     }

@@ -68,7 +68,8 @@ fn create_if_allowed(broker: &Broker, context: &RequestContext, topics: Vec<Topi
 
 /// Starts to create internal topics, and returns the failures of earlier attempts.
 fn create(broker: &Broker, context: &RequestContext, topics: Vec<TopicInfo>) -> Vec<String> {
-    // Do not create a topic that has stray logs on disk: a new, empty changelog would hide the loss of state.
+    // Do not create a topic that has stray logs, meaning logs on this broker's disk that the metadata does not assign
+    // to it. They may hold the application's state, and a new, empty changelog would hide that the state is missing.
     let has_strays = |topic: &TopicInfo| {
         !broker.logs.strays(|stray| *stray.partition.topic.as_str() == *topic.name).is_empty()
     };

@@ -71,8 +71,9 @@ async fn confirm(broker: &Broker, request: &[u8]) -> Result<Removal, String> {
     let partition = broker.replicas.find(name.topic.as_str(), Uuid::nil(), name.partition).ok();
     let was_undamaged = broker.logs.get(&name).is_some_and(|log| log.damage().is_empty());
     let released = match partition.as_ref().and_then(|partition| broker.replicas.remote_copies(partition)) {
-        // If remote storage does not respond, mark the removed segments as damaged. They are repaired from it
-        // later.
+        // Ask remote storage up to which offset it has copies, since deleting those segments locally lost nothing. If
+        // it does not respond, assume that it has none: the deleted segments are then marked as damaged, and are
+        // repaired from remote storage later.
         Some(remote) => {
             let confirmed = tokio::time::timeout(STORE_TIMEOUT, remote.confirmed_end()).await;
             let copied_end = confirmed.ok().and_then(Result::ok).unwrap_or_default();
@@ -83,8 +84,9 @@ async fn confirm(broker: &Broker, request: &[u8]) -> Result<Removal, String> {
     let mut released = released.map_err(|error| error.to_string())?;
 
     let mut is_damaged = !released.lost.is_empty();
-    // Drop the deleted segments' records only if no other replica can repair them. Skip a log that was already
-    // damaged, because the operator has not agreed to drop those records too.
+    // The deleted segments' offsets are now marked as damaged. If no other replica exists to repair them from, drop
+    // them so that consumers can read past the gap. Do not do so if the log had damage before: `drop_damaged` would
+    // drop those records as well, and the operator has not agreed to that.
     if let Some(partition) =
         partition.filter(|_| is_damaged && was_undamaged && is_only_replica(broker, &name))
     {

@@ -82,8 +82,9 @@ impl BrokerPolicy for IncrementalAlterConfigsRequest {
     }
 }
 
-/// Authorizes broker and logger resources here, because the broker sets log levels and opens files for validation
-/// before forwarding. The controller authorizes the other resource types.
+/// Requires `AlterConfigs` on the cluster for a `BROKER` or `BROKER_LOGGER` resource. Other resource types are
+/// authorized by the controller, but the broker acts on these two before it forwards the request: it sets log levels,
+/// and opens files to validate new configs.
 fn check_own_configs(access: &Access, kind: i8) -> Result<(), ResponseError> {
     if [configs::BROKER, BROKER_LOGGER].contains(&kind) {
         access.check(AlterConfigs, Resource::CLUSTER)

@@ -66,7 +66,8 @@ impl BrokerPolicy for FetchRequest {
             return Screening::Allow;
         }
         access.require(ClusterAction, Resource::CLUSTER, |_| match self.session_epoch {
-            // Make the follower retry with a full fetch, which gets the authorization error for each partition.
+            // An incremental fetch does not list all of its partitions, so they cannot each be given the
+            // authorization error. Report the session as unknown, which makes the follower retry with a full fetch.
             1.. => FetchResponse::default().with_error_code(ResponseError::FetchSessionIdNotFound.code()),
             _ => refused_fetch(self, ResponseError::TopicAuthorizationFailed),
         })

@@ -70,8 +70,8 @@ async fn await_one(
         response.log_start_offset = replica.log().start_offset().0;
     }
     if error.is_of_directory() || replica.is_some_and(|replica| replica.is_impaired()) {
-        // Wait briefly for leadership to move off the unusable replica. On a timeout, the client just gets the
-        // original error.
+        // This replica cannot take writes, so its leadership is about to move. Delay the error briefly until it has,
+        // so that the client finds the new leader when it retries. If the wait times out, send the error anyway.
         let _ = Box::pin(timeout_at(handover_by, broker.replicas.handed_over(topic.0, topic.1, index))).await;
     }
     refused(broker, topic, response, &error)

@@ -72,8 +72,8 @@ impl Write {
             .any(|(id, known)| *id == header.producer_id && known.epoch > header.producer_epoch)
     }
 
-    /// Queues the batch for appending to its log. The transaction's commit or abort marker must not be queued
-    /// until this returns.
+    /// Queues the batch for appending to its log. For a transactional batch, the verification guard in `self` is held
+    /// until this returns, so that the transaction's commit or abort marker cannot be queued ahead of the batch.
     async fn queue(self, request_bytes: usize, request_batches: usize) -> Result<Queued, ProduceError> {
         let rejected = RejectedRecords::default();
         let mut incoming = Incoming::in_request(self.batch.bytes, request_bytes)
@@ -104,8 +104,8 @@ pub(super) fn resolve(
         let is_internal =
             look_up(broker, context.api_version, topic, data.index).map_err(ProduceError::Replica)?;
         let batch = framing::only_batch(data.records.as_ref(), context.api_version)?;
-        // Reject invalid `acks` here only for non-transactional batches, because Kafka reports transaction
-        // verification errors first.
+        // Reject an invalid `acks` value. For a transactional batch, `Write::queue` does this later, because Kafka
+        // gives precedence to errors from transaction verification.
         if acks.is_none() && !batch.header.attributes.is_transactional() {
             return Err(INVALID_ACKS);
         }

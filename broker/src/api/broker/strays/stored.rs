@@ -67,7 +67,8 @@ pub(super) async fn create_stray(
     let id = TopicIdPartition { topic_id, topic_partition: name.clone() };
     let config = LogConfig { retention_ms: None, retention_bytes: None, ..LogConfig::default() };
     let log = logs.create(&id, Placement::Any, config).await.map_err(|error| failed(&error))?;
-    // Start without producer state, because a cluster that has lost its metadata reuses producer ids.
+    // Start with empty producer state. A cluster that has lost its metadata hands out the same producer ids again, so
+    // the old state would make the log check new producers against their predecessors' epochs and sequences.
     if let Err(error) = log.continue_after(stored.history, ProducerSnapshot::empty()).await {
         // Delete the log that was just created, and ignore any error: the log is empty, and would only show up as a
         // stray log at the next start.

@@ -45,8 +45,9 @@ pub(in crate::api::broker) async fn verify(
     let mut sequences = BTreeMap::new();
     for (partition, header) in batches {
         let lowest = broker.coordinators.note_sequence(partition, producer, header.base_sequence);
-        // With transaction version 2 (KIP-890), each transaction has a new producer epoch, so sequences start at
-        // 0.
+        // Record the highest sequence with which a producer that is new to the log may start. With transaction
+        // version 2 (KIP-890) that is 0, because each transaction has a new producer epoch. Otherwise it is the
+        // lowest sequence seen so far, so that a later batch cannot overtake an earlier one that is being retried.
         sequences.insert((*partition).clone(), if adds_itself { 0 } else { lowest });
     }
     let request = VerificationRequest { transactional_id: transactional_id.clone(), producer, adds_itself };
@@ -68,8 +69,8 @@ const fn for_producer(error: ResponseError, version: i16) -> ResponseError {
         | ResponseError::CoordinatorNotAvailable
         | ResponseError::NotCoordinator => ResponseError::NotEnoughReplicas,
         ResponseError::TransactionAbortable if version < ABORTABLE => ResponseError::InvalidTxnState,
-        // Produce reports a stale epoch as INVALID_PRODUCER_EPOCH, whether InitProducerId or the end of a
-        // transaction bumped the epoch.
+        // Produce never returns PRODUCER_FENCED. It reports any stale producer epoch as INVALID_PRODUCER_EPOCH,
+        // whether a new producer instance or the end of a transaction bumped the epoch.
         ResponseError::ProducerFenced => ResponseError::InvalidProducerEpoch,
         error => error,
     }

@@ -60,8 +60,9 @@ impl Decision for CreateAclsRequest {
     }
 }
 
-/// Generates adjacent ACL ids from a random base. The image keeps ACLs in a copy-on-write tree ordered by id, so
-/// fully random ids would copy one tree node per ACL.
+/// Generates ACL ids that sort next to each other, from a random base. The metadata image keeps ACLs in a
+/// copy-on-write tree ordered by id. Adjacent ids go into the same few tree nodes, whereas fully random ids would
+/// make each insertion copy a different node.
 fn adjacent_ids() -> impl Iterator<Item = Uuid> {
     let base = wire::ids::random_uuid().as_u128();
     (0..).map(move |number: u128| Uuid::from_u128(base ^ number))

@@ -44,8 +44,9 @@ impl ControllerPolicy for CreateTopicsRequest {
 }
 
 fn check_creation(access: &Access, topic: &CreatableTopic) -> Result<(), ResponseError> {
-    // Creating a topic with a chosen id gives access to the stray logs with that id, so it needs Alter on the
-    // cluster.
+    // A request may specify the topic id in order to adopt stray logs: logs on the brokers' disks that belong to no
+    // current topic. That would expose their records under a name of the client's choice, so also require Alter on
+    // the cluster.
     if Adoption::of(topic).is_some() {
         access.check(Alter, Resource::CLUSTER)?;
     }
@@ -83,8 +84,8 @@ impl ControllerPolicy for DeleteTopicsRequest {
         refused.extend(extract(
             &mut self.topics,
             |topic| match &topic.name {
-                // No check is needed here for an entry with both a name and an id, or with neither: the handler
-                // rejects it.
+                // Authorize by name if the entry has one, and otherwise by id. An entry with both or with neither
+                // cannot bypass the check, because the handler rejects it as invalid.
                 Some(name) => check_deletion(access, name),
                 None if topic.topic_id.is_nil() => Ok(()),
                 None => access.check_topic_id(Delete, TopicId(topic.topic_id)),
