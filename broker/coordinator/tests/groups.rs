@@ -148,8 +148,9 @@ impl World {
         for group in self.groups.list() {
             assert!(["Stable", "Empty"].contains(&&*group.group_state), "{group:?}");
         }
-        // Allow the replayed state to differ for an empty classic group: losing the record that emptied it is
-        // harmless.
+        // Skip the comparison with the replayed coordinator if the group is an empty classic group. The write that
+        // recorded it as empty may have failed, so replay can restore members that have left. That is harmless,
+        // because their sessions expire.
         let may_lag =
             self.groups.list().any(|group| (&*group.group_state, &*group.group_type) == ("Empty", "classic"));
         let with_members = |groups: &Groups| -> Vec<_> {
@@ -210,8 +211,8 @@ fn upgrading() -> Vec<Box<dyn Consumer>> {
     ]
 }
 
-/// The classic member's session expires before its SyncGroup, while the write of its removal is still in
-/// flight.
+/// A classic member's session expires, and it sends `SyncGroup` before its removal is committed. It must not receive
+/// an assignment, because its partitions are about to go to another member.
 #[test]
 fn a_member_that_is_being_removed_gets_no_assignment() {
     use Event::{Start, Step, Wait};

@@ -11,7 +11,8 @@ use wire::ids::BrokerId;
 const INITIAL_VOTERS: &str = "00000000000000000000-0000000000.checkpoint";
 const NAMES: [&str; 7] =
     ["vote.0", "log.0", "snapshot.0", "log.1", INITIAL_VOTERS, "force-new-quorum", "../quorum-checkpoint"];
-/// The number of leading `NAMES` that get a valid header and checksums. `log.1` gets none, to fuzz header parsing.
+/// The fuzz input is wrapped in a valid header and checksums for this many files at the start of `NAMES`. The later
+/// files get the raw input, so `log.1` exercises the parsing of the header itself.
 const SEALED: usize = 3;
 const HEADER_BYTES: usize = 4096;
 

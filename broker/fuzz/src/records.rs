@@ -6,7 +6,8 @@ use wire::records::share_state::ShareStateRecord;
 use wire::records::streams_group::StreamsGroupRecord;
 use wire::records::transaction::TransactionRecord;
 
-/// Seeds for each record type and version: the header, padded with zeros or ones that decode as short lengths.
+/// Returns seed inputs for each record type and version. Each is a valid header followed by bytes that are all 0 or
+/// all 1, so that every length field decodes as a small number.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
     for (kind, version, filler) in

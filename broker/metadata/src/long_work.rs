@@ -5,7 +5,8 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::MetadataImage;
 
-/// The thresholds for using `block_in_place`: this many partitions or record bytes take tens of milliseconds.
+/// Work on at least this many partitions, or this many bytes of records, can take tens of milliseconds. It runs in
+/// `block_in_place` so that it does not delay other Tokio tasks.
 const LONG_PARTITIONS: usize = 2_000;
 const LONG_BYTES: usize = 64 << 10;
 
@@ -26,7 +27,8 @@ pub fn over_records<T>(size_bytes: usize, work: impl FnOnce() -> T) -> T {
 }
 
 fn run<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
-    // Tasks can be moved only on a multi-threaded runtime. Simulation tests use a single thread.
+    // `block_in_place` panics on a single-threaded runtime, which the simulation tests use, so run the work directly
+    // there.
     let has_threads =
         || Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread);
     if is_long && has_threads() { tokio::task::block_in_place(work) } else { work() }

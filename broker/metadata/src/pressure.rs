@@ -124,8 +124,9 @@ impl PlannedMove {
         })
     }
 
-    /// The planned replica moves to `target`. A move is skipped if it has not started and its source broker is
-    /// down.
+    /// Returns the replica moves that brokers have planned onto the broker `target` to relieve disk pressure. A move
+    /// from another broker is omitted if it has not started and that broker is fenced, because a fenced broker cannot
+    /// start it.
     pub fn onto(image: &MetadataImage, target: BrokerId) -> impl Iterator<Item = Self> {
         image.brokers().filter_map(move |source| {
             let planned = Self::of(image, source.id).filter(|planned| planned.broker == target)?;

@@ -42,8 +42,9 @@ const TLS_RESTRICTIONS: [&str; 10] = [
     "-Djdk.tls.server.",
     "-Docsp.",
 ];
-/// Suffixes of the options that match `TLS_RESTRICTIONS` but restrict no peer. `.protocols` is listed because
-/// Kafka overrides it with `ssl.enabled.protocols`.
+/// Suffixes of JVM options that are safe to ignore although they start with a prefix in `TLS_RESTRICTIONS`, because
+/// they do not affect which TLS peers are accepted. `.protocols` is among them because Kafka overrides it with
+/// `ssl.enabled.protocols`.
 const HARMLESS: [&str; 5] = [
     ".protocols",
     "disableExtensions",
@@ -92,10 +93,11 @@ pub fn settings(variable: impl Fn(&str) -> Option<String>) -> Result<Settings, O
     Ok(settings)
 }
 
-/// Splits an environment variable into JVM options. Quotes are stripped from the variables that the JVM reads itself.
-/// Kafka's start scripts do not strip quotes, so in their variables a quote is kept, as it may be part of a password.
-/// The exception is a variable that quotes a whole option or the JAAS file's path: Kafka could not start with it, so
-/// its quotes are stripped.
+/// Splits the value `text` of an environment variable into JVM options. Returns `None` for an unclosed quote. The JVM
+/// interprets quotes in its own variables, such as `JAVA_TOOL_OPTIONS`, so they are removed there. Kafka's scripts
+/// pass quotes in variables such as `KAFKA_OPTS` through literally, so they are kept, since they may be part of a
+/// password. However, if such a variable quotes a whole option or the JAAS file's path, literal quotes could never
+/// work, so they are removed.
 fn split(variable: &str, text: &str) -> Option<Vec<String>> {
     const QUOTES: [char; 2] = ['"', '\''];
     let is_quoted =
@@ -123,7 +125,8 @@ fn split(variable: &str, text: &str) -> Option<Vec<String>> {
     }
 }
 
-/// Finds a JVM option that refers to a file of further settings. Plimsoll does not read such files.
+/// Finds a JVM option that names a file of further options or security properties. Plimsoll does not read such files,
+/// so callers reject the option instead of silently ignoring any security settings in the file.
 pub(crate) fn indirect(settings: &Settings) -> Option<&str> {
     settings.keys().map(String::as_str).find(|key| INDIRECT.iter().any(|option| key.starts_with(option)))
 }

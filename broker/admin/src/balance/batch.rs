@@ -92,8 +92,8 @@ pub(super) fn batches(moves: Vec<Move>, bytes_per_second: u64) -> Vec<Vec<Move>>
 /// Tracks the free space of target directories. Each move reserves the bytes that it has yet to copy.
 pub(super) struct Rooms<'a> {
     measured: &'a BTreeMap<BrokerId, Vec<Measured>>,
-    /// The reserved bytes, keyed by broker and filesystem size. Directories that report the same size may be on the
-    /// same filesystem, so they share one entry.
+    /// The reserved bytes, keyed by broker and filesystem size. Two directories of a broker that report the same size
+    /// may be on one filesystem. They share an entry, so that the same free space is not reserved twice.
     taken: BTreeMap<(BrokerId, Option<u64>), u64>,
 }
 

@@ -22,7 +22,8 @@ pub(super) struct Measured {
 }
 
 impl Session<'_> {
-    /// Reads which automatic movements `plimsoll hold` has paused. An Apache Kafka cluster has no such pauses.
+    /// Reads which kinds of partition movement, such as reassignments, an operator has paused with `plimsoll hold`.
+    /// The result is empty for an Apache Kafka cluster, which lacks this feature.
     pub(super) async fn holds(&self) -> anyhow::Result<Holds> {
         let configs = client::only(self.admin.configs([Resource::Cluster], &[Holds::KEY]).await)?;
         let value = configs.get(Holds::KEY).and_then(|config| config.value.as_deref());

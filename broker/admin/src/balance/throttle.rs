@@ -1,8 +1,9 @@
 //! Sets and removes the replication throttles of a batch (KIP-73).
 //!
-//! The topics' lists of throttled replicas are set before the brokers' throttle rates, and cleared after them. A
-//! non-empty list therefore means that a killed command may have left its rates behind. If there are rates but no
-//! lists, the operator set the rates, and they are kept.
+//! A command must be able to tell throttle rates that a killed command left behind from rates that the operator set.
+//! It therefore sets the topics' lists of throttled replicas before the brokers' rates, and clears the lists last. If
+//! a later command finds a non-empty list, the rates may be leftovers. If it finds rates but no lists, the operator
+//! set the rates, and they are kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 

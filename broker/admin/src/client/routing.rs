@@ -16,8 +16,9 @@ const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// The most items in one request. Kafka's controller refuses operations of more than 10,000 records.
 const SUBJECTS_MAX: usize = 2000;
-/// The timeout is divided by this number to get the retry period for an offline partition or a fenced broker. These
-/// requests give up early because recovery usually needs an operator.
+/// A request for an offline partition or a fenced broker is retried only for the overall timeout divided by this
+/// number, because recovery usually needs an operator. The same fraction limits the wait for brokers to apply a
+/// metadata change.
 const OFFLINE_DIVISOR: u32 = 6;
 
 /// The key types of FindCoordinator.

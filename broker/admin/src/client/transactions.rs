@@ -56,7 +56,8 @@ impl Admin {
     /// Returns whether an authorizer may be hiding transactional ids from this user. `ListTransactions` omits
     /// unauthorized ids silently, so a separate check is needed.
     pub(crate) async fn may_hide_transactions(&self) -> bool {
-        // Probe for an authorizer with DescribeAcls. The default, empty resource name matches no ACL.
+        // Send DescribeAcls only for its error code, which is SECURITY_DISABLED if the cluster has no authorizer. The
+        // filter's empty resource name matches no ACL, so the response stays small.
         let request = DescribeAclsRequest::default()
             .with_resource_type_filter(AclFilter::ANY)
             .with_pattern_type_filter(AclFilter::ANY)
@@ -152,7 +153,8 @@ impl Admin {
             producer_epoch: ProducerEpoch(open.producer_epoch),
             transaction_result: false,
             topics: vec![WritableTxnMarkerTopic { name: topic, partition_indexes: vec![partition] }],
-            // Clamp to 0: DescribeProducers reports -1 until the producer's first transaction marker.
+            // Clamp the coordinator epoch to 0, because DescribeProducers reports -1 if the partition has no
+            // transaction marker for this producer yet.
             coordinator_epoch: LeaderEpoch(open.coordinator_epoch.max(0)),
             transaction_version: 0,
         };

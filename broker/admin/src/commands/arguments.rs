@@ -64,7 +64,8 @@ fn config_value(key: &str, value: &str) -> anyhow::Result<String> {
         return Ok(units::duration(value)?.as_millis().to_string());
     }
     if [".bytes", ".bytes.per.second", ".throttled.rate"].iter().any(|suffix| key.ends_with(suffix)) {
-        // Pass plain numbers through unchanged, because one size config takes a floating-point value.
+        // Pass a number without a unit through unchanged, even if it is not an integer:
+        // `log.cleaner.io.max.bytes.per.second` takes a floating-point value.
         let is_number = value.parse::<f64>().is_ok();
         return Ok(if is_number { value.to_owned() } else { units::size(value)?.to_string() });
     }

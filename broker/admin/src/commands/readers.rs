@@ -50,8 +50,9 @@ impl Readers {
         readers
     }
 
-    /// Discards committed offsets beyond the log end, which predate a truncation. `bounds` must have been fetched
-    /// after the committed offsets.
+    /// Discards committed offsets beyond the log end. They were committed before the log was truncated, so they do
+    /// not show that the group has read the current records. `bounds` must be fetched after the committed offsets, or
+    /// a valid recent commit could appear to be beyond the end.
     pub(super) fn discard_past(&mut self, bounds: &Bounds) {
         for (name, range) in bounds {
             for offsets in self.0.get_mut(&name.topic).into_iter().flat_map(BTreeMap::values_mut) {

@@ -100,7 +100,8 @@ impl Groups {
         let is_overtaking =
             |group: &&mut Group| commit.offsets.iter().any(|(it, _)| group.awaits_deletion_of(it));
         if group.as_ref().is_some_and(is_overtaking) {
-            // Make the client retry: a queued deletion would be written after this commit, and would erase it.
+            // A DeleteGroups or OffsetDelete request for these offsets arrived earlier and is still queued. Its
+            // tombstones would be written after this commit and erase it, so return a retriable error.
             return Err(ResponseError::CoordinatorNotAvailable);
         }
 
@@ -144,9 +145,9 @@ impl Groups {
         }
     }
 
-    /// Calls `read` on a view in which the group's in-flight offset writes are already applied. `reply` later
-    /// receives the outcome of those writes, and an `OffsetFetch` that requires stable offsets must wait for that
-    /// outcome before responding.
+    /// Calls `read` as if the group's in-flight offset writes were already committed, and later sends the outcome of
+    /// those writes to `reply`. An `OffsetFetch` that requires stable offsets must wait for `reply` before it
+    /// responds, because the offsets that it read are invalid if a write fails.
     pub fn read_latest_offsets<T>(
         &mut self,
         group_id: &StrBytes,

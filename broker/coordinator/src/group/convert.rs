@@ -129,8 +129,9 @@ impl ClassicGroup {
 impl ConsumerGroup {
     fn downgrade(&self, context: &mut Context<'_>) -> ClassicGroup {
         let mut group = ClassicGroup::new(self.id.clone(), context.wall);
-        // Use the target assignment epoch as the generation. The group epoch was bumped when the last
-        // consumer-protocol member left, but no remaining member has seen it.
+        // Use the target assignment epoch as the classic generation. The group epoch is unsuitable: it was bumped
+        // when the last consumer-protocol member left, so it would not match the generation that the remaining
+        // members send in their requests.
         group.generation = self.state.target_epoch;
         group.protocol_type = Some(CONSUMER.into());
         group.state = State::Stable;

@@ -211,8 +211,9 @@ impl Groups {
         let partitions = group.offsets.all_partitions();
         let mut records = tombstones(group_id, &partitions);
         if matches!(group.runtime.committed(), Stored::Nothing) {
-            // On replay, Kafka creates a classic group for offsets that have no group, so write a tombstone for
-            // that group too.
+            // This group has no metadata record in the log. When Apache Kafka replays offset commits of such a group,
+            // it implicitly creates a classic group. Write a classic group tombstone, so that the deleted group does
+            // not reappear if Kafka loads this log.
             records.extend(classic::tombstones(group_id).into_iter().map(Record::from));
         }
         group.offsets.begin_write(OffsetWrite::Delete(partitions));

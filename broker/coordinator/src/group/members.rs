@@ -152,10 +152,11 @@ pub(crate) struct Difference<'a, V> {
     pub(crate) after: Option<&'a V>,
 }
 
-/// The entries that differ between two maps. Shared tree nodes are skipped, so the cost depends on the changes.
+/// Returns the entries that differ between two maps. When one map is a modified clone of the other, the tree nodes
+/// that they still share are skipped, so the cost grows with the number of changes instead of the size of the maps.
 ///
-/// Some unchanged values are still compared. The `Eq` bound lets [`Arc`] compare those by pointer, which avoids
-/// deep comparisons of large assignments.
+/// Unchanged values are still compared if they share a tree node with a changed one. `V` must be `Eq` so that [`Arc`]
+/// checks pointer equality first, which avoids deep comparisons of large assignments.
 pub(crate) fn differences<'a, V: Eq>(
     former: &'a ByMember<V>,
     next: &'a ByMember<V>,

@@ -69,7 +69,8 @@ enum Step {
     State { group_id: StrBytes },
     /// Completes the oldest pending write of the group's offsets.
     Offsets { group_id: StrBytes, producer: Option<ProducerId>, reply: Option<ResultReply> },
-    /// A transaction marker was written. This completes the oldest pending offset write of each of these groups.
+    /// A transaction marker was written for `producer`. Each group in `group_ids` has the marker at the front of its
+    /// queue of in-flight offset writes, and must now be given the outcome.
     Marker { producer: ProducerId, group_ids: Vec<StrBytes>, reply: ResultReply },
 }
 

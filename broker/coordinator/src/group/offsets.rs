@@ -231,8 +231,9 @@ impl Offsets {
         offsets.insert(partition, Recorded { at, offset });
     }
 
-    /// Applies an offset tombstone. This also removes the partition's pending offsets from open transactions, because
-    /// log compaction would remove those earlier records too.
+    /// Applies an offset tombstone. It also removes the partition's offsets from open transactions: their records
+    /// have the same key, so log compaction will delete them, and the state must be the same whether the log is
+    /// replayed before or after compaction.
     pub(crate) fn forget(&mut self, partition: &TopicPartition) {
         self.committed.remove(partition);
         self.open.retain(|_, offsets| {

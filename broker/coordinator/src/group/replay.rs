@@ -111,8 +111,9 @@ impl Groups {
                 *kind = Kind::unused(kind.id().clone(), now);
             }
             Kind::Consumer(group) => group.replay(record),
-            // Do not create a consumer group for a tombstone. Such tombstones are written when a classic group
-            // replaces an empty consumer group.
+            // Ignore a consumer group tombstone if the group is not currently a consumer group. The next arm would
+            // otherwise replace the group, such as a classic group that took over the id, with an empty consumer
+            // group.
             _ if record.is_tombstone() => {}
             _ => {
                 let mut group = ConsumerGroup::new(kind.id().clone(), Arc::default());

@@ -2,7 +2,8 @@
 
 use crate::journal::Millis;
 
-/// A group's effective settings beyond [`GroupConfig`](super::GroupConfig). The defaults are Kafka's.
+/// A group's effective protocol settings, such as its assignment intervals and migration policy. The remaining group
+/// settings are in [`GroupConfig`](super::GroupConfig). The defaults are Kafka's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ProtocolSettings {

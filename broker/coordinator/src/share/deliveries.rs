@@ -262,8 +262,10 @@ impl Deliveries {
 
         for (first, last) in batches {
             let is_full = last.0 >= self.end && self.end - self.start >= self.limits.in_flight_max;
-            // Apply the in-flight limit only to batches that start at or after the end offset. After a restart, a
-            // batch can straddle that offset, and must still be delivered so that the start offset can advance.
+            // Stop when the fetch has enough records, or when the in-flight limit is reached and this batch has only
+            // undelivered records. After a restart, a batch can straddle the share partition's end offset. Its
+            // records below that offset are already in flight and must still be offered, or the start offset could
+            // never advance.
             if count >= size.records_max || (is_full && first.0 >= self.end) {
                 self.advance();
                 return acquired;
@@ -468,7 +470,8 @@ impl Deliveries {
     }
 }
 
-/// Extends the last range by `next` if they are adjacent and compatible, or else appends it.
+/// Adds the acquired range `next` to `portions`. It is merged into the last range if the two are adjacent, have the
+/// same delivery count, and together span at most `portion` offsets.
 fn push(portions: &mut Vec<Acquired>, next: Acquired, portion: i64) {
     match portions.last_mut() {
         Some(last)

@@ -46,8 +46,9 @@ impl ShareState {
         }
     }
 
-    /// A fencing token that a leader sends in place of the state epoch. Unlike the epoch, it does not repeat
-    /// when a group is deleted and recreated.
+    /// Returns a token that identifies this initialization of the share partition. The partition leader sends it in
+    /// the state epoch field of its writes. State epochs start over when a group is deleted and recreated, so an
+    /// epoch alone could let a leader write the deleted group's progress into the new group.
     #[must_use]
     pub fn write_token(&self) -> i32 {
         TOKEN_MAX - (self.created_at.rem_euclid(1 << 30) as i32)

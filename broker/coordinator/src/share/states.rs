@@ -324,8 +324,9 @@ impl Slot {
             }
             (Operation::Write { reply, .. }, None) => reply.send(Err(UNKNOWN)),
             (Operation::Write { write, complete_count, reply }, Some(state)) => {
-                // Writes can arrive out of order, so keep the completed count that came with the highest start
-                // offset.
+                // `complete_count` counts the acknowledged or archived records from the start offset on, so it is
+                // valid only together with that offset. Writes can arrive out of order, so keep the count that came
+                // with the highest start offset.
                 let complete_count = match write.start.cmp(&state.start) {
                     Ordering::Less => state.complete_count,
                     Ordering::Equal => complete_count.max(state.complete_count),
@@ -444,8 +445,9 @@ impl CoordinatorShard for ShareStates {
         if let Some(slot) = self.slots.get_mut(&key) {
             debug_assert!(slot.writing, "a share partition has one append in flight at a time");
             slot.writing = false;
-            // Drop the queued operations: the next leader may still commit the failed write, so the state here may
-            // be stale.
+            // This broker has lost the leadership, but the next leader may still commit the write, which would make
+            // the state here stale. Drop the queued operations instead of answering them from that state. Their
+            // senders then look for the new coordinator.
             if appended == Err(AppendError::NotLeader) {
                 slot.waiting.clear();
             }

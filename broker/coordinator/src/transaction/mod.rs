@@ -188,8 +188,9 @@ impl Transactions {
         producer: Producer,
         partition: &TopicPartition,
     ) -> Result<(), ResponseError> {
-        // Check the committed state even if a write is in flight. This is safe because the partition leader orders
-        // the verified append before any transaction marker.
+        // Use the committed state, even though a write that ends the transaction may be in flight. The producer's
+        // records still cannot land after the marker: the partition leader either delays the marker until they are
+        // appended, or rejects them if the marker arrived first.
         let known = &self.slot(transactional_id)?.transaction;
         known.accept(producer)?;
         let is_part = known.settled()?.status == Status::Ongoing && known.partitions.contains(partition);

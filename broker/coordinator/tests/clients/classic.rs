@@ -163,8 +163,9 @@ impl Consumer {
         self.member_id = response.member_id;
         self.generation = response.generation_id;
         let leads = response.leader == self.member_id && !response.skip_assignment;
-        // If the leader was told to skip assignment, record an invalid version to force a rejoin: topics may have
-        // gained partitions while it was down.
+        // A restarted static leader is told to skip assignment, but topics may have gained partitions while it was
+        // down. Record the metadata version as -1, which never matches the current one, so that the leader rejoins
+        // and assigns them.
         let version = if response.skip_assignment { -1 } else { topics.version() };
         self.assigned = (response.leader == self.member_id).then_some(version);
         let readers: Vec<_> =

@@ -159,8 +159,9 @@ impl Offsets {
         self.writes.iter().map(|write| &write.request).chain(markers)
     }
 
-    /// Checks the offset commit that the last append completed. The commit must not come after its member's
-    /// removal, or after another member fetched the previous offset. Either would cause duplicate processing.
+    /// Checks that the offset commits which just succeeded did not come from a member that should have been fenced.
+    /// The member must still be in the group, and no other member may have taken over one of the partitions and
+    /// fetched its offset, because that member would process the same records again.
     pub(super) fn check_commits(&mut self, groups: &Groups, faults: &mut Faults) {
         let completed = self.member_commits.extract_if(.., |it| it.request.outcome() != Outcome::Pending);
         for commit in completed.filter(|it| it.request.outcome() == Outcome::Done) {
@@ -288,7 +289,8 @@ impl Offsets {
         if fetched.is_none() { Ok(()) } else { Err("offset-wrong") }
     }
 
-    /// Whether a commit for the partition from before `position` is old enough to have expired.
+    /// Whether any commit for the partition before index `position` of `writes` is older than the offset retention
+    /// period. If the commit at `position` was lost, this suggests that the expiry of the older commit deleted it.
     fn had_expired_before(&self, position: usize, partition: Partition, now: Millis) -> bool {
         self.writes[..position].iter().any(|write| match &write.change {
             Change::Commit { partitions, at, .. } => {

@@ -54,8 +54,8 @@ impl World {
         Ok(())
     }
 
-    /// Runs healthy members until they have their partitions and nothing is written. Returns whether that
-    /// happened.
+    /// Runs rounds of member requests until every partition is assigned and the coordinators have stopped writing.
+    /// Reports a violation and returns `false` if that takes more than `ROUNDS_MAX` rounds.
     fn run_until_idle(&mut self) -> Result<bool, Aborted> {
         let mut idle_rounds = 0;
         for _ in 0..ROUNDS_MAX {

@@ -14,8 +14,8 @@ pub(super) struct Shard<M: CoordinatorShard> {
     pub(super) machine: Option<M>,
     pub(super) log: Log,
     pub(super) health: Health,
-    /// The number of batches that the state machine has submitted. Batches of only tombstones do not count,
-    /// because offsets expire in an idle coordinator too.
+    /// The number of batches that the state machine has submitted, used to check that it becomes idle. Batches that
+    /// hold only tombstones are not counted, because even an idle coordinator writes those when offsets expire.
     pub(super) writes: usize,
     in_flight: Vec<Entry<M::Then>>,
     /// The start time of the current round of appends, if one is running. With `Health::Lagging`, a round can run

@@ -239,7 +239,8 @@ impl World {
         records_max: i64,
         is_limit_strict: bool,
     ) -> Result<bool, Aborted> {
-        // The first pass loads the state of the partitions, and the second adds them to the session.
+        // Call `open` twice, because a partition joins the member's share session only once its leader has loaded the
+        // share state, and the first call may only start that load.
         for _ in 0..2 {
             let Some((member_id, partitions)) = self.share_assignment(at) else { return Ok(false) };
             if let Some(states) = &mut self.states.machine {

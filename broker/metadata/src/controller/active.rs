@@ -165,8 +165,9 @@ impl Active {
         let first_records = self.first_records.clone();
         self.commit(vec![internal_event(move |draft| {
             bootstrap_with(draft, first_records);
-            // Skip the producer ids issued before the quorum's metadata was lost. Partitions still have state for
-            // those ids, and would drop a new producer's records as duplicates.
+            // If the operator forced a new quorum after losing the metadata, skip past all producer ids that the old
+            // quorum could have issued. Partitions still hold sequence numbers for those ids, and would drop a new
+            // producer's records as duplicates.
             if draft.image().next_producer_id().0 < next_producer_id.0 {
                 draft.push(ProducerIdsRecord {
                     broker_id: BrokerId::NONE,

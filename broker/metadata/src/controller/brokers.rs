@@ -73,7 +73,8 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
     });
 
     if is_new {
-        // Detect an unclean shutdown, after which the broker's replicas may have lost unsynced records.
+        // A broker reports its previous epoch only after a clean shutdown. After an unclean one, its replicas may
+        // have lost unsynced records, so they are removed from the ELR as well as the ISR.
         let is_clean = registered.is_some_and(|broker| broker.epoch == previous_epoch);
         draft.sessions.end(id);
         draft.sessions.record_heartbeat(id, Offset(-1), draft.now);
@@ -165,8 +166,9 @@ pub fn heartbeat(
     let is_caught_up = applied.0 >= epoch.0;
     let broker = |draft: &Draft<'_>| draft.image().broker(id).cloned();
     let Some(registered) = broker(draft) else { return Err(unregistered(id)) };
-    // When the session of a broker with full disks expires, its disk-full marker is replaced with `LOST`. This
-    // heartbeat shows that the broker is still alive, so restore the marker.
+    // A broker whose disks are all full registers the placeholder directory `none_usable`, so that clients can still
+    // reach it and learn why their writes fail. The controller replaces the placeholder with `LOST` when the broker's
+    // session expires. This heartbeat shows that the broker is alive, so restore the placeholder.
     if registered.directories == [DirectoryId::LOST] {
         draft.change_registration(&registered, |change| change.log_dirs = vec![DirectoryId::none_usable(id)]);
     }
@@ -250,9 +252,9 @@ impl Draft<'_> {
     fn end_session(&mut self, id: BrokerId) {
         self.sessions.end(id);
         self.fence(id);
-        // Clear the dead broker's disk-full marker, so that clients are no longer sent to it. Metadata responses
-        // include a broker with that marker even though it is fenced, so that it can tell clients why their writes
-        // fail.
+        // A broker that is fenced because its disks are full stays in Metadata responses, so that it can tell clients
+        // why their writes fail. This broker's session has ended, so mark its directories as `LOST` instead of full,
+        // which stops clients from being sent to it.
         if let Some(broker) = self.image().broker(id).filter(|broker| broker.is_full()).cloned() {
             self.change_registration(&broker, |change| change.log_dirs = vec![DirectoryId::LOST]);
         }

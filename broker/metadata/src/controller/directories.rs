@@ -58,8 +58,9 @@ fn assign(
 
     let is_registered = |id| draft.image().broker(broker).is_some_and(|broker| broker.has_directory(id));
     let works = is_registered(directory);
-    // Detect a replaced disk on a broker that does not report missing logs: after an unclean shutdown, the replica
-    // appears in a new directory and its previous directory is gone.
+    // Apache Kafka's brokers and older releases do not report missing logs, so infer that the disk was replaced: the
+    // replica is in neither the ISR nor the ELR, it appears in a new directory, and its previous directory is no
+    // longer registered. Treat the replica as empty, so that it is not elected as the last known leader.
     let is_replaced = works
         && !draft.reports_logs(broker)
         && !partition.isr.contains(&broker)

@@ -16,7 +16,8 @@ pub(super) enum Loss {
     Everything(BrokerId),
 }
 
-/// Before an election, moves replicas that left the ISR to the ELR, and makes the replica in `loss` ineligible.
+/// Updates the ELR and the last known ELR of `next` ahead of a leader election. Replicas that have left the ISR since
+/// `before` join the ELR. `loss` names a replica that may have lost records, which is then removed from the ELR.
 pub(super) fn track(before: &PartitionImage, next: &mut PartitionImage, has_elr: bool, loss: Option<Loss>) {
     let was_complete = |broker: &BrokerId| before.isr.contains(broker) || next.eligible.contains(broker);
     let outside = next.replicas.iter().copied().filter(|broker| !next.isr.contains(broker));
@@ -35,7 +36,8 @@ pub(super) fn track(before: &PartitionImage, next: &mut PartitionImage, has_elr:
         }
         Some(Loss::Unsynced(_)) | None => {}
     }
-    // With ELR disabled, the last replica that has all committed records stays in the ISR.
+    // With ELR disabled, only the ISR records which replica is safe to elect. If it has become empty, put back one
+    // replica that has all committed records, preferably the last leader.
     if !has_elr && next.isr.is_empty() {
         let mut last_leader_first = next.last_eligible.iter().chain(&next.eligible);
         next.isr.extend(last_leader_first.find(|broker| next.eligible.contains(broker)));

@@ -48,8 +48,8 @@ pub(super) fn bootstrap_with(draft: &mut Draft<'_>, first_records: Vec<MetadataR
         }
     }
     draft.review_inherited_min_isr();
-    // Retry leaderless partitions: this controller's static config may allow elections that its predecessor's did
-    // not.
+    // Retry the elections of leaderless partitions. This controller's properties file may allow unclean elections
+    // although the previous active controller's did not.
     draft.elect_missing(None);
 }
 

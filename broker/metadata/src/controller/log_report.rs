@@ -57,7 +57,8 @@ pub struct LogReport {
     pub topic: TopicId,
     /// The partition index.
     pub partition: i32,
-    /// The partition's leader epoch as the broker knows it. A log end is valid in that epoch only.
+    /// The partition's leader epoch as the broker knows it. The controller trusts the reported log end only while
+    /// this epoch is current, because the log can change under a later leader.
     pub leader_epoch: LeaderEpoch,
     /// The state of the log.
     pub state: LogState,

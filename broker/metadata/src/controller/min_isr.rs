@@ -21,7 +21,8 @@ pub(super) fn has_elr(image: &MetadataImage) -> bool {
     image.feature(ELR_FEATURE) > 0
 }
 
-/// The smallest ISR with which any of `replicas` might commit records as the leader.
+/// Returns the effective `min.insync.replicas` for maintaining a partition's ELR. Any of `replicas` could become the
+/// leader, so this is the lowest value that applies on any of their brokers, capped at the replica count.
 pub(super) fn min_isr(image: &MetadataImage, topic: &str, replicas: &[BrokerId]) -> usize {
     if !has_elr(image) {
         return 1;
@@ -81,23 +82,26 @@ impl Draft<'_> {
             only.is_none_or(|name| *name == topic.name) && value(before) != value(self.image())
         });
         for (topic_id, partition_id) in changed {
-            // Move the ELR members to the last known ELR, because they may lack records committed under the new
-            // minimum. Skip this for a leaderless partition, which cannot commit anything.
+            // With a lower `min.insync.replicas`, the leader could commit records that the ELR members lack, so they
+            // are no longer safe to elect. Move them to the last known ELR. A leaderless partition keeps its ELR,
+            // because it cannot commit anything.
             let is_changed = self.change_partition(topic_id, partition_id, Election::Needed, |partition| {
                 let has_leader = partition.leader.is_some();
                 demote(partition, |_| has_leader);
             });
-            // Bump the partition epoch, so that the leader cannot shrink the ISR until it sees the new
-            // `min.insync.replicas`.
+            // Bump the partition epoch even if nothing else changed, so that the leader's ISR changes are rejected
+            // until it has seen the new `min.insync.replicas`. Otherwise a replica could enter the ELR under the new
+            // value while the leader keeps committing without it under the old one.
             if !is_changed {
                 self.push(PartitionChangeRecord { topic_id, partition_id, ..Default::default() });
             }
         }
     }
 
-    /// Moves ELR members to the last known ELR if an older release may have chosen them with a different
-    /// `min.insync.replicas` than the leader's. It sets no cluster-wide value, because that would override, and
-    /// could lower, the brokers' static values.
+    /// Moves ELR members that may be unsafe to elect to the last known ELR. Older releases allowed a leader to use a
+    /// lower `min.insync.replicas` than the controller, so it may have committed records that these members lack.
+    /// Also warns the operator to set a cluster-wide value. The controller does not set one itself, because that
+    /// could override a higher value in the brokers' properties files.
     pub(super) fn review_inherited_min_isr(&mut self) {
         if !has_elr(self.image()) || (self.has_min_isr(&CLUSTER) && self.brokers_with_min_isr().is_empty()) {
             return;

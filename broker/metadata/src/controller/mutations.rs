@@ -9,7 +9,8 @@ use super::draft::{ApiError, Draft};
 pub struct MutationBudget {
     /// The remaining quota, in partitions. A single topic may overdraw it.
     pub partitions: f64,
-    /// Whether to refuse topics while the quota is overdrawn. Older clients do not know THROTTLING_QUOTA_EXCEEDED.
+    /// Whether to reject topics with `THROTTLING_QUOTA_EXCEEDED` while the quota is exceeded. It is `false` for older
+    /// request versions, whose clients do not know that error and are only throttled.
     pub is_strict: bool,
 }
 

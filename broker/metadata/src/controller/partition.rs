@@ -63,8 +63,9 @@ impl Draft<'_> {
         true
     }
 
-    /// Asserts the invariants of a partition change. `before` may come from another controller's log, so it is not
-    /// assumed to be consistent.
+    /// Asserts the invariants of the changed partition `next`. An ISR member that is not a replica is tolerated if
+    /// `before` already had one, because `before` may come from metadata that another controller implementation
+    /// wrote.
     fn debug_check(&self, before: &PartitionImage, next: &PartitionImage, min_isr: usize) {
         let has_isr_of_replicas =
             |it: &PartitionImage| it.isr.iter().all(|broker| it.replicas.contains(broker));

@@ -32,7 +32,8 @@ impl Draft<'_> {
         }
 
         let up = self.least_pressured(up, replicas);
-        // Start each topic at a different broker. Using the log offset keeps the choice deterministic.
+        // Vary the first broker from topic to topic, so that leaders spread evenly. The metadata log offset stands in
+        // for a random number, which keeps the controller deterministic.
         let start = usize::try_from(self.next_offset().0).unwrap_or_default();
         let partitions = 0..usize::try_from(count).unwrap_or_default();
         let choose = |turn: usize| {
@@ -66,8 +67,9 @@ impl Draft<'_> {
         subsets.find(|subset| subset.len() >= replicas && racks(subset) == racks(&brokers)).unwrap_or(brokers)
     }
 
-    /// Chooses one partition's replicas: the leader round-robin, then the followers, unused racks first. The
-    /// followers shift after each round of leaders, so that the pairings vary.
+    /// Chooses `count` replicas for one partition. The leader is picked round-robin from `brokers` by `turn`, and
+    /// followers come from unused racks first. Each time the round-robin wraps around, the followers shift by one, so
+    /// that a broker's partitions do not all have the same followers.
     fn replicas(&self, brokers: &[BrokerId], turn: usize, count: usize) -> Vec<BrokerId> {
         let first = turn % brokers.len();
         let shift = turn / brokers.len() % brokers.len().max(2).saturating_sub(1);

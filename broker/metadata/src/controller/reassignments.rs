@@ -85,8 +85,8 @@ fn reassign(
     }
 
     let adding = sorted_difference(&wanted, &original);
-    // Keep the replicas that an earlier reassignment added until this one completes: they may be the only ones
-    // with all records.
+    // List every current replica outside the new target as removing, even one that a superseded reassignment added.
+    // It may be the only replica with all records, so it must stay until the new reassignment completes.
     let removing = sorted_difference(&partition.replicas, &wanted);
     let replicas = wanted.into_iter().chain(removing.iter().copied()).collect();
     draft.change_partition(id, index, Election::Needed, |partition| {

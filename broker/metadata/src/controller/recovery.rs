@@ -66,8 +66,9 @@ impl Recovery<'_> {
         self.partition.isr.iter().chain(&self.partition.eligible).copied()
     }
 
-    /// Whether the election must wait for a replica with all committed records. Damaged replicas do not count,
-    /// because their repair may need a leader.
+    /// Whether unclean recovery must wait for an ISR or ELR member to return, since those have all committed records.
+    /// It does not wait for a member whose log is damaged: repairing that log may require fetching from a leader, so
+    /// the wait could last forever.
     fn awaits_complete_replica(&self) -> bool {
         self.complete().any(|broker| !self.may_be_damaged(broker))
     }
@@ -123,8 +124,9 @@ impl Draft<'_> {
             partition.is_some_and(|partition| partition.replicas.contains(&broker))
         });
         let is_changed = self.sessions.replace_log_reports(broker, &reports);
-        // Treat a missing log as lost only while the broker is fenced. Brokers report missing logs before they are
-        // unfenced, so a later report is a delayed duplicate.
+        // Treat a replica as having lost its log only if the report arrives while the broker is fenced. Brokers
+        // report missing logs before they are unfenced, so a later report is a delayed duplicate, and the replica may
+        // have caught up since.
         let is_fenced = self.image().broker(broker).is_some_and(|broker| broker.fenced);
         for LogReport { topic, partition, state, .. } in reports {
             let loss = (is_fenced && state == LogState::Missing).then_some(Loss::Everything(broker));

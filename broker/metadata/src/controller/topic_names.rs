@@ -8,7 +8,8 @@ use crate::image::MetadataImage;
 
 /// The maximum length of a topic name. It leaves room for the partition suffix in the name of a partition directory.
 const NAME_BYTES_MAX: usize = 249;
-/// The metadata log's own name. A topic of that name would share its directory.
+/// The topic name of the metadata log. Clients cannot create a topic with this name, because its partition 0 would
+/// use the same directory as the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 /// The characters that collide in topic names, because Kafka's metric names replace `.` with `_`.
 const SEPARATORS: [char; 2] = ['.', '_'];

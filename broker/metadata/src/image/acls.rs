@@ -12,7 +12,8 @@ use super::{AccessImage, MetadataImage};
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct AclIndex {
     by_name: OrdSet<(Arc<str>, Uuid)>,
-    /// The ACL ids of each principal. Grouping them stores and compares each name only once. No set is empty.
+    /// The ACL ids of each principal. With one set per principal, a principal's name is stored once instead of once
+    /// per ACL. A principal without ACLs has no entry.
     by_principal: OrdMap<Arc<str>, OrdSet<Uuid>>,
 }
 

@@ -15,7 +15,8 @@ pub(super) struct BrokerPartitions {
     pub(super) leaderless: Index,
 }
 
-/// The partition indexes by broker and topic. It has no empty sets, so equal images have equal indexes.
+/// Maps a broker and a topic to the numbers of that topic's partitions on the broker. An entry is removed when its
+/// set becomes empty, so that images with the same metadata compare equal regardless of their history.
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct Index(OrdMap<(BrokerId, TopicName), OrdSet<i32>>);
 

@@ -35,8 +35,8 @@ impl fmt::Debug for MetadataImage {
     }
 }
 
-/// Prints only the user and mechanism of a SCRAM credential, and only the owner of a delegation token, because a
-/// token's password is derived from its id.
+/// Omits secrets. A SCRAM credential shows only its user and mechanism. A delegation token shows only its owner, and
+/// not its id, because the token's password is derived from the id.
 impl fmt::Debug for AccessImage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { rules, credentials, tokens, quotas } = self;

@@ -40,8 +40,9 @@ impl AppliedState {
         }
     }
 
-    /// Applies the next entry, and returns the batch that it adds to `__cluster_metadata`, if any. A proposal
-    /// takes effect only if its base offset is the log end offset.
+    /// Applies the next Raft entry, and returns the batch that it adds to `__cluster_metadata`, if any. A proposed
+    /// batch is ignored unless its base offset equals the log end offset, because otherwise its records were computed
+    /// from outdated metadata.
     pub(super) fn apply(&mut self, entry: Entry) -> (ApplyResult, Option<Batch>) {
         self.last = Some(entry.log_id);
         let mut bytes = match entry.payload {
@@ -80,7 +81,8 @@ pub(super) fn snapshot_image(snapshot: Bytes) -> MetadataImage {
     image
 }
 
-/// Decodes the metadata records of a batch. Earlier checksum checks have ruled out corruption.
+/// Decodes the metadata records of a batch. A control batch yields none. The caller must already have verified the
+/// data's checksum, because decoding errors are not returned.
 pub(super) fn records(batch: &Batch) -> impl Iterator<Item = MetadataRecord> + use<> {
     let records = match batch.header.attributes.is_control() {
         true => Vec::new(),

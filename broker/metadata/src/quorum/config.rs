@@ -11,8 +11,9 @@ use super::disk::Disk;
 /// A follower becomes a candidate after this many heartbeats without a leader.
 pub(super) const ELECTION_TIMEOUT_HEARTBEATS: u32 = 10;
 
-/// The timeout of a Raft RPC, in heartbeat intervals. It is also the length of the leader's lease, so it is shorter
-/// than the election timeout: the lease must expire before a candidate asks for votes.
+/// The timeout of a Raft RPC, in heartbeat intervals. It is also the length of the leader lease: the time after
+/// hearing from a leader during which a follower rejects vote requests. It must be shorter than the election timeout,
+/// or followers would still reject the first candidate after the leader fails.
 pub(super) const RPC_TIMEOUT_HEARTBEATS: u32 = ELECTION_TIMEOUT_HEARTBEATS - 1;
 
 /// The settings of a quorum member.
@@ -39,8 +40,8 @@ pub struct StartOptions {
     pub stall_timeout: Option<Duration>,
     /// Addresses of other controllers whose ids are unknown.
     pub bootstrap_servers: Vec<Voter>,
-    /// Describes data that shows the cluster has run before. If set, empty quorum files mean that the state was
-    /// lost, and no new quorum is bootstrapped.
+    /// A description of evidence that the cluster has run before, such as existing partition data. If it is set,
+    /// empty quorum files mean that the Raft state was lost, so the member does not bootstrap a new quorum.
     pub prior_state: Option<String>,
     /// The index of a Raft entry that this member applied in an earlier run. It is used to detect that the log has
     /// lost entries.

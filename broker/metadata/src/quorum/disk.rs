@@ -96,8 +96,9 @@ impl Folder {
         Ok(Self::new(path))
     }
 
-    /// Recreates the open files that were unlinked or replaced, and returns their paths. Otherwise a restart
-    /// would lose votes and entries that other voters rely on.
+    /// Recreates any open quorum file that was deleted or replaced on disk, by copying from its file descriptor, and
+    /// returns the restored paths. Writes to an unlinked file still succeed, so without this a restart would lose
+    /// votes and log entries that other voters rely on.
     ///
     /// # Errors
     /// When a file cannot be written.

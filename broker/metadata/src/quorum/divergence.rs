@@ -9,7 +9,8 @@ use super::inspect::Inspection;
 /// The facts in a member's files with which every later leader must agree.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct History {
-    /// The member's vote. `elected` is also set if the log shows that the candidate won.
+    /// The member's stored vote. It is marked as `elected` if the log has an entry from the vote's term, because such
+    /// an entry shows that the term had a leader.
     vote: Vote,
     /// The last entry that the member is known to have applied.
     applied: Option<LogId>,
@@ -30,8 +31,9 @@ impl Divergence {
         term
     }
 
-    /// The vote with which the member rejoins after discarding its log. It cannot vote again in its current term,
-    /// nor for a candidate that lacks the entries with which the leader was elected.
+    /// Returns the vote to store when the member discards its diverged log to copy the leader's. It records a vote
+    /// for the member itself, which prevents a second vote in this term. Its `floor` stops the member, whose log is
+    /// now empty, from voting for a candidate whose log ends before the leader's term.
     pub(super) fn rejoin_vote(self, own_id: u64, stored: Option<StoredVote>) -> StoredVote {
         let term = self.term().max(stored.map_or(0, |stored| stored.vote.term));
         let floor = Some(LogId { term: self.term(), index: 0 }).max(stored.and_then(|stored| stored.floor));
@@ -48,14 +50,16 @@ impl History {
         Self { vote, applied: logged.max(found.snapshot_last()) }
     }
 
-    /// The history up to `applied`; `None` unless the member has applied that entry since its files were read.
+    /// Returns a copy of this history with `applied` as its last applied entry. Returns `None` if `applied` is not
+    /// newer, which means that the member has applied nothing new since it read its files.
     pub(super) fn extended_to(self, applied: Option<LogId>) -> Option<Self> {
         (applied > self.applied).then_some(Self { applied, ..self })
     }
 
     /// Checks a request's vote, and the ids of some entries in its sender's log.
     pub(super) fn check(&self, sender: Vote, mut ids: impl Iterator<Item = LogId>) -> Result<(), Divergence> {
-        // Raft itself deals with candidates and with leaders of earlier terms.
+        // Check only requests from an elected leader of the current or a later term. Candidates and stale leaders may
+        // legitimately lack committed entries, and Raft's own rules reject them if they do.
         if !sender.elected || sender.term < self.vote.term {
             return Ok(());
         }
@@ -64,7 +68,9 @@ impl History {
         }
 
         let Some(applied) = self.applied else { return Ok(()) };
-        // Terms never decrease along a log, so no log holds two entries whose terms and indexes are out of order.
+        // Check whether one of the leader's entries proves that its log lacks `applied`. Terms never decrease along a
+        // log, so a log with `applied` cannot have a higher term at or before that index, or a lower term at or after
+        // it.
         let excludes_applied = |id: LogId| {
             (id.index <= applied.index && id.term > applied.term)
                 || (id.index >= applied.index && id.term < applied.term)

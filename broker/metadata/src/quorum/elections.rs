@@ -48,7 +48,9 @@ impl<T: Transport> Supervisor<T> {
         let heartbeat = self.member.config.heartbeat;
         let timeout = heartbeat * ELECTION_TIMEOUT_HEARTBEATS;
         if self.must_skip_terms(instance).await {
-            // Let voters that kept running campaign first, so that restarting one voter skips no terms.
+            // This member has just restarted, possibly from a backup, so its first election would jump ahead by many
+            // terms to avoid reusing one. Wait out an election timeout first: if other voters kept running, one of
+            // them leads by then, and the jump is unnecessary.
             sleep(timeout + heartbeat * (JITTER_HEARTBEATS + 1)).await;
         }
 
@@ -110,7 +112,8 @@ impl<T: Transport> Supervisor<T> {
             let may_campaign = matches!(state.server_state, ServerState::Follower | ServerState::Candidate);
             may_campaign.then(|| (*state.vote_ref(), state.membership_state.effective().membership().into()))
         });
-        // Check again for recent contact: openraft may have been writing a peer's vote or entries meanwhile.
+        // Check again that no leader or candidate has been in contact. The state query above may have waited while
+        // openraft handled such a peer's request, and an election would then be needless.
         due.await.ok()?.filter(|_| !instance.had_contact_within(timeout))
     }
 

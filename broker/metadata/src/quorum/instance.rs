@@ -37,9 +37,12 @@ pub(super) struct Instance {
     refused: Mutex<BTreeSet<u64>>,
     pub(super) reversions: Arc<Reversions>,
     history: History,
-    /// Set when a leader contradicts `history`. The member must then discard its files and copy the leader's log.
+    /// Set when a leader's log or vote contradicts the files that this member started with, which happens if the
+    /// voters were restored from backups of different times. The member must then discard its files and copy the
+    /// leader's log.
     pub(super) divergence: SetOnce<Divergence>,
-    /// The vote of the last leader that contradicted entries which this instance has applied.
+    /// The vote that identifies a leader whose requests are ignored. That leader's log contradicts entries which this
+    /// instance has applied, so it must have been restored from an old backup.
     ignored_leader: Mutex<Option<records::Vote>>,
     /// Cancelled to abort the requests that wait for this instance, because a stalled disk could block them
     /// forever.
@@ -62,8 +65,8 @@ impl Instance {
         let raft = Raft::new(raft_id(config.id), settings, network, store.clone(), machine.clone()).await;
         let raft = raft.map_err(Box::new)?;
         reversions.metrics.get_or_init(|| raft.metrics());
-        // Count start-up as contact with the last known leader, because openraft grants that leader a lease at
-        // start-up.
+        // If the stored vote names an elected leader, act as if that leader had just been heard from. openraft does
+        // the same at start-up, and rejects vote requests until the leader's lease has expired.
         let contact = Mutex::new(vote.is_some_and(|stored| stored.vote.elected).then(Instant::now));
         let floor = vote.and_then(|stored| stored.floor);
         Ok(Self {
@@ -113,10 +116,12 @@ impl Instance {
             && vote.term >= self.raft.metrics().borrow().current_term
     }
 
-    /// Checks a request against the member's history, and returns whether the request must be ignored.
+    /// Checks whether a leader's request contradicts this member's vote or applied entries, as can happen after a
+    /// restore from backups. Returns whether the request must be ignored.
     ///
-    /// If a leader contradicts only the files that the member started with, the member gives them up. If the member
-    /// has since applied entries, a running majority has committed them, so it ignores the leader instead.
+    /// If the member has applied nothing new since it started, its own files are taken to be wrong, and `divergence`
+    /// is set so that it discards them and copies the leader's log. Otherwise a live majority has committed the
+    /// member's entries, so the member keeps them and ignores this leader.
     pub(super) fn detect_divergence(&self, request: &Request) -> bool {
         let Some(sender) = request.vote() else { return false };
         let seen = self.raft.metrics();
@@ -150,7 +155,8 @@ impl Instance {
         let mut metrics = self.raft.metrics();
         let mut requested = None;
         loop {
-            // Triggering a snapshot also changes the metrics, so trigger at most one per applied entry.
+            // Request at most one snapshot for each last applied entry. The request itself updates openraft's
+            // metrics, which would otherwise wake this loop and make it request the same snapshot again.
             let due = metrics.wait_for(|seen| {
                 ![seen.snapshot, requested].contains(&seen.last_applied) && self.store.is_long()
             });

@@ -36,8 +36,10 @@ pub(super) enum Opened {
 }
 
 impl<T: Transport> Supervisor<T> {
-    /// Opens the Raft state files. Unless `keeps_leadership` is set, a former leader must win a new election. This
-    /// is required at process start: a leader restored from an older copy of its files would reuse log ids.
+    /// Opens the Raft state files. If this member was the leader, it resumes leading only if `keeps_leadership` is
+    /// set, and must otherwise win a new election. Pass `false` at process start: the files may have been restored
+    /// from a backup, and a leader that resumed its old term would write new entries under log ids that it had
+    /// already used.
     pub(super) async fn open(&self, keeps_leadership: bool) -> Result<Opened, StartError> {
         let mut found = self.inspect().await?;
         if let Some(stored) = found.vote.as_mut().filter(|stored| stored.vote.voted_for == Some(self.id())) {
@@ -139,8 +141,9 @@ impl<T: Transport> Supervisor<T> {
         Ok(instance)
     }
 
-    /// Replaces intact files with the leader's log. They may be the only copy of their entries, so nothing is
-    /// changed unless they can be backed up.
+    /// Discards this member's Raft state, which contradicts the leader's, and restarts Raft to copy the leader's log.
+    /// The old files are backed up first, because they may hold the only copy of some entries. If the backup fails,
+    /// nothing is changed.
     async fn replace_diverged(&self, divergence: Divergence) -> Result<Arc<Instance>, StartError> {
         self.member.storage.send_replace(StorageState::Repairing);
         tracing::error!("{divergence}; the controllers were restored from backups of different times");
@@ -152,7 +155,8 @@ impl<T: Transport> Supervisor<T> {
 
         let stored = self.inspect().await?.vote;
         let instance = self.rejoin(divergence.rejoin_vote(self.id(), stored)).await?;
-        // Overwrite the checkpoint file, whose index may lie beyond the end of the leader's log.
+        // Reset the applied index that is saved in the checkpoint file. The old index may lie beyond the end of the
+        // leader's log, and the next start would then conclude that log entries were lost.
         self.member.applied_index.send_replace(Some(0));
         Ok(instance)
     }
@@ -182,8 +186,9 @@ fn reset(disk: &dyn Disk, file_bytes: u64, found: &Inspection, vote: StoredVote)
             Err(error) => tracing::warn!(%error, "cannot keep a copy of the damaged metadata files"),
         }
     }
-    // Reset the vote files first. After a crash, either the damage is detected again, or the vote's `floor` stops
-    // this voter from electing a candidate that lacks the lost entries.
+    // Write the vote before clearing the log. The vote's `floor` stops this voter from electing a candidate that
+    // lacks the discarded entries. In the other order, a crash in between could leave a valid but empty log without
+    // that protection.
     Slots::reset(disk, &found.vote_files, VOTE_BYTES, &encode(&vote))?;
     Slots::reset(disk, &found.log_files, file_bytes, &encode(&None::<LogId>))?;
     Slots::reset(disk, &found.snapshot_files, file_bytes, &[])

@@ -50,8 +50,9 @@ impl Poll {
         self.responses.iter().any(|status| status.vote.elected) || self.intact().any(has_other_log)
     }
 
-    /// The initial vote of a member that discards its imported snapshot to join an existing quorum. The member has
-    /// never voted or acknowledged an entry, so a response from one voter with a log is enough.
+    /// Returns the initial vote for a member that discards its snapshot imported from Kafka, because the quorum has
+    /// formed without it. Returns `None` until a running voter has responded. One response is enough: unlike a member
+    /// that lost its files, this one has no forgotten votes or acknowledgements to account for.
     pub(super) fn late_import_vote(&self, import: LogId) -> Option<StoredVote> {
         let running = || self.intact().filter(|status| !status.membership.voter_sets.is_empty());
         let term = running().map(|status| status.vote.term).max()?;

@@ -56,8 +56,9 @@ impl Journal {
         self.log.write_mark()
     }
 
-    /// Replaces the log with `entries`, which follow `purged`. Truncation also rewrites the log, so that the
-    /// recorded synced position never decreases.
+    /// Writes a new generation of the log that holds only `entries`. `purged` is the id of the entry before them.
+    /// Truncation uses this too, because a log that was shortened in place would end before its recorded synced
+    /// position and look corrupt.
     pub(super) fn rewrite(
         &mut self,
         purged: Option<LogId>,

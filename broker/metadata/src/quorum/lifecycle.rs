@@ -155,7 +155,8 @@ impl<T: Transport> Supervisor<T> {
             self.campaign(instance, random).await;
         };
         tokio::select! {
-            // `publish` comes first because it logs why openraft has stopped.
+            // When openraft stops, several of these branches complete at once. Poll `publish` first, because it is
+            // the one that logs the cause.
             biased;
             () = instance.publish(member) => Exit::Failed,
             () = instance.take_snapshots(member.disk.is_slow()) => Exit::Failed,

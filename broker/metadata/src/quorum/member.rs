@@ -65,14 +65,16 @@ pub struct Member {
     pub(super) leadership: watch::Sender<Leadership>,
     pub(super) storage: watch::Sender<StorageState>,
     pub(super) applied_index: watch::Sender<Option<u64>>,
-    /// See [`StartOptions::first_producer_id`]. Voters share the value in status responses, because any initial
-    /// voter may become the first leader.
+    /// The lowest producer id that may be issued after `--force-new-quorum`; see [`StartOptions::first_producer_id`].
+    /// Voters exchange it in status responses, because the first leader needs it and may not be the controller on
+    /// which the operator used that option.
     pub(super) first_producer_id: AtomicI64,
     /// The last entry of the imported snapshot. Set only until a majority confirms that it imported the same
     /// snapshot.
     pub(super) import: Mutex<Option<LogId>>,
-    /// Whether the member's term may come from a backup. True from process start until the member follows a leader,
-    /// becomes the leader or skips terms.
+    /// Whether the member's files may have been restored from a backup, so that the terms after its stored term may
+    /// already have been used. If so, its next election jumps ahead by many terms. True from process start until the
+    /// member follows a leader, becomes the leader or makes that jump.
     pub(super) may_be_restored: AtomicBool,
     /// The running Raft instance; `None` while the member is out of the quorum.
     instance: Mutex<Option<Arc<Instance>>>,

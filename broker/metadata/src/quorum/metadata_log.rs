@@ -108,8 +108,9 @@ impl MetadataLog {
     #[must_use]
     pub fn read(&self, from: Offset, last: LeaderEpoch, bytes_max: usize) -> Read {
         let parts = self.parts();
-        // Also send the snapshot if the broker's last epoch precedes the log's first. At or after the log start
-        // offset, that happens only after `plimsoll migrate import`.
+        // Send the snapshot if the fetch offset is before the log start, or if the broker's last fetched epoch is
+        // older than any in the log. The second check matters after `plimsoll migrate import`, when a broker's offset
+        // can be in range but refer to the old quorum's log.
         if from < parts.start.end || (LeaderEpoch(0)..parts.start.epoch).contains(&last) {
             return Read::Snapshot(parts.snapshot.id);
         }

@@ -49,7 +49,8 @@ pub trait Transport: Send + Sync + 'static {
         async { Ok(FORMAT_VERSION) }
     }
 
-    /// Like [`version`](Self::version), for a transport that finds a controller by its id.
+    /// Returns the newest RPC format version that both this controller and `voter` support. Override this instead of
+    /// [`version`](Self::version) if the transport needs the peer's node id to reach it.
     fn version_of(&self, _to: BrokerId, voter: &Voter) -> impl Future<Output = Result<u8, CallError>> + Send {
         self.version(voter)
     }

@@ -21,7 +21,9 @@ const PROBE_INTERVAL_HEARTBEATS: u32 = 5;
 const UNREACHABLE_HEARTBEATS: u32 = 30;
 
 impl<T: Transport> Supervisor<T> {
-    /// Probes the leader, and maintains the set of leaders to ignore as unreachable. Runs until openraft stops.
+    /// Periodically checks that this member can connect to the leader. A leader that stays unreachable is added to
+    /// the set of voters whose requests are ignored, so that another leader can be elected. Runs until openraft
+    /// stops.
     pub(super) async fn probe_leader(&self, instance: &Instance) {
         let heartbeat = self.member.config.heartbeat;
         let mut silent_since = BTreeMap::<u64, Instant>::new();

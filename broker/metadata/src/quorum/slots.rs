@@ -53,8 +53,9 @@ impl Slots {
         value: &[u8],
     ) -> Result<(), SlotError> {
         let mut slots = Self::allocate(disk, found, capacity_bytes)?;
-        // Write zeros after the value to invalidate old appended entries. They could otherwise look valid, because
-        // a generation number may be reused after its header was lost.
+        // Write the value to both files, followed by zeros that overwrite the first old log entry. Entry checksums
+        // depend on the file's generation number, but a lost header can cause that number to be reused, and the old
+        // entries would then look valid again.
         (0..2).try_for_each(|_| slots.replace_with_additions(value, &[0; 64], 0))
     }
 
@@ -83,7 +84,8 @@ impl Slots {
     /// Writes `bytes` at offset `at` past the end of the stored value. They are durable after
     /// [`sync`](Self::sync).
     pub(super) fn add(&mut self, at: u64, bytes: &[u8]) -> Result<(), SlotError> {
-        // Extend the spare file too: the next start copies all data into it, and the disk may be full by then.
+        // Reserve the space in both files of the pair. The next start rewrites the whole log into the other file, and
+        // the disk may be full by then.
         self.reserve(self.value_bytes + at + bytes.len() as u64)?;
         debug_assert!(at >= self.mark.appended_bytes, "durable additions are never overwritten");
         self.current.write(HEADER_BYTES + self.value_bytes + at, bytes)
@@ -117,8 +119,9 @@ impl Slots {
         self.replace_with_additions(value, &[], 0)
     }
 
-    /// Like [`Self::replace`], but atomically appends `additions` too. Their first `appended_bytes` are recorded
-    /// as synced.
+    /// Durably replaces the stored value and writes `additions` (log entries) after it, in one atomic step. The first
+    /// `appended_bytes` of `additions` are recorded as synced; the rest is an end marker that the next append
+    /// overwrites.
     pub(super) fn replace_with_additions(
         &mut self,
         value: &[u8],
@@ -130,7 +133,8 @@ impl Slots {
         self.other.ensure(length + additions.len() as u64)?;
         self.other.write(HEADER_BYTES, value)?;
         if !additions.is_empty() {
-            // Sync `additions` before writing the header, because the header's checksum does not cover them.
+            // Sync `additions` before writing the header that makes this file the current one. The header's checksum
+            // does not cover them, so a crash could otherwise leave a valid header with incomplete additions.
             self.other.write(HEADER_BYTES + length, additions)?;
             self.other.sync()?;
         }

@@ -98,9 +98,9 @@ impl StateMachine {
 
     /// Preallocates space for the next snapshot, and returns its expected maximum size.
     ///
-    /// The size of the last snapshot plus the size of the log is an upper bound for the next snapshot, and twice that
-    /// is reserved if possible. If the disk is too full even for the upper bound, the actual snapshot size is
-    /// computed. That usually fits in the existing files, because many records only replace older ones.
+    /// The next snapshot cannot be larger than the last snapshot plus the log, so this reserves twice that sum, or
+    /// just the sum if the disk is nearly full. If even that fails, it encodes a snapshot to find the actual size.
+    /// That usually fits into the space already allocated, because many log records only replace older ones.
     pub(super) fn reserve(&self, logged_bytes: u64) -> Result<u64, SlotError> {
         let mut slots = self.slots.lock();
         let needed = self.newest().map_or(0, |stored| stored.bytes.len() as u64) + logged_bytes;

@@ -135,8 +135,9 @@ impl Member {
     /// See [`MembershipError`].
     pub async fn update_voter(&self, id: BrokerId, voter: Voter) -> Result<(), MembershipError> {
         if self.voter(id, voter.directory)? != voter {
-            // Change only the endpoint, not the voter set. The leader may need the new endpoint to reach a
-            // majority.
+            // Submit the new endpoint directly, without waiting for other membership changes or for contact with a
+            // majority, because the leader may need this endpoint to reach a majority. That is safe because the set
+            // of voters stays the same.
             let nodes = ChangeMembers::SetNodes([(raft_id(id), voter)].into());
             self.raft().ok_or(MembershipError::NotLeading)?.change_membership(nodes, true).await?;
         }
@@ -223,7 +224,9 @@ impl Member {
 fn unfinished(seen: &RaftMetrics<u64, Voter>) -> Option<ChangeMembers<u64, Voter>> {
     let members = seen.membership_config.membership();
     if let [old, new] = members.get_joint_config().as_slice() {
-        // Revert to the old voter set if the new one would remove this leader.
+        // Complete the change to the new voter set, unless that set excludes this leader. In that case revert to the
+        // old set: a leader that removes itself could crash with the only copy of that entry, and leave the quorum
+        // unable to elect a successor.
         let voters = if new.contains(&seen.id) { new } else { old };
         return Some(ChangeMembers::ReplaceAllVoters(voters.clone()));
     }

@@ -101,8 +101,9 @@ async fn run(seed: u64) {
         cluster.network.set_firewalled(firewalled.clone());
         sleep(Duration::from_millis(random.random_range(0..2_000))).await;
 
-        // A voter with an empty disk counts towards the majority only once it has joined, because it looks like
-        // one that lost its files. A voter with imported files counts from the start.
+        // Decide which voters count towards the majority that must be able to elect a leader. A voter that starts
+        // with an empty disk counts only once it is online: it cannot tell whether it is new or has lost its files,
+        // so it may not vote before it has heard from the others. A voter with imported files counts from the start.
         let counts = |id: &i32| {
             let state = cluster.storage_state(*id).filter(|_| !firewalled.contains(id));
             state.is_some_and(|state| is_imported || state == StorageState::Online)

@@ -105,12 +105,15 @@ impl Cluster {
         }
     }
 
-    /// A stopped cluster to restore backups into. It must keep every write that was acknowledged so far.
+    /// Creates a stopped cluster into which this cluster's backups can be restored. It inherits the list of
+    /// acknowledged writes, so its checks fail if the restore loses any of them.
     pub(crate) fn successor(&mut self) -> Self {
         Self { written: self.written.clone(), ..Self::stopped(self.random.random(), self.initial_voters) }
     }
 
-    /// Copies the files of a running controller. The checkpoint file is never synced, so a backup may lack it.
+    /// Simulates a restore from backup by copying the files of controller `id` in the running cluster `original`.
+    /// `has_checkpoint` says whether the backup includes the file with the last applied index, which is never synced
+    /// and so may be missing.
     pub(crate) fn restore_from(&mut self, original: &Self, id: i32, has_checkpoint: bool) {
         self.disks[&id].restore(original.disks[&id].files());
         let applied = *original.nodes[&id].member.applied_index().borrow();

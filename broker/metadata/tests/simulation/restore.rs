@@ -13,7 +13,8 @@ const CI_SEEDS: u64 = 12;
 const ELECTION: Duration = Duration::from_secs(5);
 
 async fn write_some(cluster: &mut Cluster, random: &mut StdRng) {
-    // The largest count is enough for a snapshot to replace the log.
+    // Make a random number of writes. Fourteen are enough to trigger a snapshot, so some runs cover backups whose log
+    // has been replaced by a snapshot.
     for _ in 0..[0, 1, 3, 14][random.random_range(0..4)] {
         assert!(cluster.write(random.random::<u64>().to_string()).await, "{cluster}");
     }
@@ -80,8 +81,10 @@ async fn soak_restored_voters_agree() {
     }
 }
 
-/// Skipping terms assumes that the whole quorum did not restart between two backups. Here it did, so the newest
-/// backup can have a higher term than the first leader of the restored quorum.
+/// Restores two voters from older backups, lets them commit a write, and checks that the write survives when the
+/// third voter starts from a newer backup. A restarted quorum jumps ahead by many terms, which normally puts it above
+/// every backup. Here the original quorum also restarted between the backups, so the third voter can have the higher
+/// term.
 #[tokio::test(start_paused = true)]
 async fn a_late_voter_with_a_higher_term_does_not_undo_new_writes() {
     for seed in 0..10 {

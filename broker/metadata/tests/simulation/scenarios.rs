@@ -96,7 +96,9 @@ async fn a_reformatted_voter_elects_nobody_who_lacks_what_it_acknowledged() {
     sleep(LONG).await;
     assert!(cluster.leader().is_none(), "{cluster}");
 
-    // Let the damaged voter learn the leader's log end, but not replicate the log before the leader is down again.
+    // Bring the leader back with only status requests allowed, so that the wiped voter learns the leader's log end
+    // but gets no entries. Once the leader is down again, the wiped voter must still refuse to elect the lagging
+    // voter, even after a restart.
     cluster.network.set_status_only(true);
     cluster.revive(leader).await;
     sleep(LONG).await;

@@ -13,7 +13,9 @@ use crate::Principal;
 
 /// The principal of an ACL that applies to every client, of whichever principal type.
 const EVERYONE: &str = "User:*";
-/// The dummy resource name that Kafka authorizes to test whether a client may use resources that no ACL names.
+/// An arbitrary resource name, the same as Kafka's. To decide whether a client may use any resource of a type, the
+/// authorizer first tries this name, which succeeds for super users, wildcard ACLs and
+/// `allow.everyone.if.no.acl.found`.
 const PROBE_NAME: &str = "hardcode";
 
 /// The sender of a request.

@@ -95,8 +95,8 @@ pub(super) fn add_cases(set: &mut Set, is_unicode: bool) {
     set.union(&letters);
 }
 
-/// Formats a set as a regex character class. A hyphen goes first, because the regex engine drops the backslash of
-/// an escaped hyphen.
+/// Formats a set as a regex character class. A hyphen is placed first, where it cannot be read as a range operator.
+/// Escaping it would not work, because `fancy-regex` drops the backslash.
 pub(super) fn text(set: &Set) -> String {
     let mut others = set.clone();
     others.difference(&range('-', '-'));

@@ -19,15 +19,18 @@ pub(crate) enum PatternError {
     Engine(Box<fancy_regex::Error>),
 }
 
-/// The match took too long, or Java would throw an exception. The client must be refused, because falling through
-/// to a later mapping rule could give it the wrong principal.
+/// The error for a match that took too long, or for input on which Java would throw an exception. The client's
+/// authentication must fail, because falling through to a later principal mapping rule could give it the wrong
+/// principal.
 #[derive(Debug)]
 pub(crate) struct MatchError;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Pattern {
     general: Compiled,
-    /// The regex for input without line terminators. Its `$` needs no look-around, which avoids backtracking.
+    /// A faster translation of the pattern, used for input without line terminators. Java's `$` also matches before a
+    /// final line terminator, and emulating that needs look-around and therefore backtracking. In this version `$`
+    /// simply matches the end of the input.
     one_line: Compiled,
     /// Whether the translated regex is equivalent to Java's only for ASCII input.
     needs_ascii: bool,

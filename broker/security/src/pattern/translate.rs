@@ -39,8 +39,8 @@ struct Translator<'a> {
 
 pub(super) struct Translated {
     pub(super) text: String,
-    /// Whether the pattern has a case-insensitive back-reference. The Rust engine's case folding agrees with
-    /// Java's only for ASCII.
+    /// Whether the translation is valid only for ASCII input. That is the case if the pattern has a case-insensitive
+    /// back-reference, because the Rust engine and Java fold the case of other characters differently.
     pub(super) needs_ascii: bool,
 }
 

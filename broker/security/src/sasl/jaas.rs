@@ -106,8 +106,9 @@ impl Parser<'_> {
         }
         let end = self.rest.find(|letter: char| letter <= ' ' || "=;{}\"'".contains(letter));
         let (mut word, mut rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
-        // In Java, an unquoted slash starts a comment. Treat the slash as literal only if the comment would
-        // swallow the end of the entry, which Kafka would reject anyway.
+        // Java's JAAS parser treats any unquoted `/` as the start of a comment. Do the same for `//` and `/*`. Keep a
+        // single `/` as part of the value only on the last line of the text or section, where Java would lose the
+        // closing `;` and fail. Elsewhere, Java could silently truncate the value, so require quotes.
         if let Some(slash) = word.find('/') {
             let (before, comment) = self.rest.split_at(slash);
             let after_line = comment.split_once(LINE_ENDS).map_or("", |(_, rest)| rest);

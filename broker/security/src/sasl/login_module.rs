@@ -16,7 +16,8 @@ pub(super) const BUILT_IN: [&str; 4] = [PLAIN, SCRAM, OAUTH, KERBEROS];
 /// The options of a mechanism's login module.
 #[derive(Debug)]
 pub(super) struct LoginModule {
-    /// The config key that the options came from or, if there are none, the key to set.
+    /// The config key to name in error messages: the one that the JAAS options came from or, if there are none, the
+    /// one that the operator should set.
     key: String,
     options: BTreeMap<String, Secret>,
     /// The `user_NAME` options of all `PlainLoginModule` entries.

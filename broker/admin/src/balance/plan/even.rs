@@ -41,8 +41,8 @@ impl Draft<'_> {
         }
     }
 
-    /// Balances replica counts by moving replicas of negligible size. Otherwise a new broker would get no replicas
-    /// of topics that are still empty.
+    /// Balances replica counts by moving replicas of negligible size. Balancing by bytes never moves these, so
+    /// without this step a new broker would get no replicas of topics that are still empty.
     pub(super) fn even_out_small_replicas(&mut self, tolerance: f64) {
         let mut order = self.open_directories();
         let counts =

@@ -1,4 +1,5 @@
-//! Plans replica moves, without I/O. Rack constraints are the same as for automatic moves under disk pressure.
+//! Plans the replica moves of a rebalance or a drain, without I/O. Unless the operator allows it, no move reduces the
+//! number of racks that a partition spans.
 
 #![expect(clippy::indexing_slicing, reason = "positions come from the layout's own vectors")]
 
@@ -162,8 +163,8 @@ impl<'a> Draft<'a> {
         self.usage[directory].bytes as f64 / self.capacity(directory)
     }
 
-    /// Checks whether a replica may move to `target`. Space that other planned moves will free is not counted,
-    /// because it becomes available too late.
+    /// Checks whether a replica may move to the log directory `target`. Space that other planned moves will free in
+    /// `target` does not count as available, because those moves may not have finished when this one starts copying.
     fn check(&self, slot: Slot, target: DirectoryIndex, keeps_racks: bool) -> Result<(), Obstacle> {
         let directory = &self.layout.directories[target];
         let replica = self.replica(slot);

@@ -129,8 +129,9 @@ async fn resolve(
 async fn until_applied(admin: &Admin, resource: &Resource, changes: &BTreeMap<String, ConfigChange>) {
     let keys: Vec<_> = changes.keys().map(String::as_str).collect();
     let has_applied = async |peer: &Peer| {
-        // If `resource` is a broker, only that broker is waited for. Every other broker rejects this request, and the
-        // error stops the polling of that broker.
+        // This closure polls every running broker. If `resource` is one broker's config, all other brokers reject the
+        // DescribeConfigs request. An error ends the polling of a broker, so only the broker that was changed is
+        // waited for.
         let configs =
             only(describe_configs(peer, std::slice::from_ref(resource), &keys).await?.into_iter().collect())?;
         Ok(changes.iter().all(|(key, change)| is_applied(change, configs.get(key))))

@@ -31,7 +31,8 @@ impl Get {
 
         let mut failures = Failures::default();
         for key in keys.iter().filter(|key| !configs.contains_key(**key)) {
-            // For cluster defaults, DescribeConfigs omits unset keys, so a missing key may still be valid.
+            // Do not call a missing key invalid when describing the cluster-wide defaults, because DescribeConfigs
+            // lists only those defaults that have been set.
             let reason = if self.resource == Resource::Cluster { "not set on" } else { "no such key in" };
             failures.add(key, format_args!("{reason} {}", self.resource));
         }

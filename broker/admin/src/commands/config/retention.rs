@@ -54,13 +54,15 @@ impl Tightening {
 
 impl Retention {
     pub(super) fn new(configs: &BTreeMap<String, Config>) -> Self {
-        // If the broker does not report a key, treat that feature as disabled.
+        // Give a key that the broker does not report an empty value, which means that the config deletes nothing.
+        // Leaving the key out would mean that its value is unknown.
         let value = |key| configs.get(key).and_then(|config| config.value.clone()).unwrap_or_default();
         Self(TOPIC_KEYS.into_iter().map(|key| (key, value(key))).collect())
     }
 
-    /// The topic's effective retention on the broker whose configs are `broker`. Inherited values in the topic's
-    /// `configs` are replaced, since they come from whichever broker described the topic.
+    /// Computes a topic's effective retention on one broker, from the topic's `configs` and that broker's configs,
+    /// `broker`. Values that the topic does not override are taken from `broker`, because `configs` shows the
+    /// defaults of whichever broker served the request, and defaults can differ between brokers.
     pub(super) fn on_broker(configs: &BTreeMap<String, Config>, broker: &BTreeMap<String, Config>) -> Self {
         let mut retention = Self::new(configs);
         for (key, value) in &mut retention.0 {
@@ -77,8 +79,9 @@ impl Retention {
         retention
     }
 
-    /// Applies a change of `key` on `resource`. `changed` is the key's current entry on that resource, and
-    /// `config` is its current entry on the topic.
+    /// Updates this topic's retention values to what they would be after `change` is made to `key` on `resource` (the
+    /// topic, a broker or the cluster). `changed` is the key's current entry on `resource`, and `config` is its entry
+    /// on the topic. A broker or cluster change has no effect if the topic overrides the key.
     pub(super) fn apply(
         &mut self,
         key: &'static str,

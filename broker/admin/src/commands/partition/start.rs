@@ -127,7 +127,8 @@ impl Move {
         Ok(steps)
     }
 
-    /// Validates the `--directory` arguments. The result omits brokers that have only one log directory.
+    /// Validates the `--directory` arguments, and returns the target log directory for each broker. A broker with
+    /// only one log directory is omitted, because its replica cannot be anywhere else.
     async fn directories(&self, admin: &Admin) -> anyhow::Result<BTreeMap<BrokerId, String>> {
         let mut directories = BTreeMap::new();
         for (broker, path) in &self.directory {
@@ -173,7 +174,8 @@ async fn start(
         }
     }
 
-    // Repeat AlterReplicaLogDirs until the replica exists, because a restart makes the broker forget the request.
+    // Repeat AlterReplicaLogDirs until the new replicas exist. A broker keeps the requested directory of a replica
+    // that it has not created yet only in memory, so a restart would lose the request.
     let deadline = Instant::now() + admin.options().timeout();
     loop {
         let absent = place(admin, &mut started, directories, failures).await;

@@ -11,8 +11,9 @@ pub(super) struct Survey {
     is_complete: bool,
     /// Whether ACLs may have hidden transactions from this user.
     may_be_filtered: bool,
-    /// The transactions that were open in a partition both before and after the coordinators were queried. If one of
-    /// them is missing from a complete coordinator listing, it is a hanging transaction.
+    /// The transactions that were open in a partition both before and after the coordinators were queried. Checking
+    /// twice excludes transactions that began or ended in between, so one that is missing from a complete coordinator
+    /// listing is hanging.
     pub(super) open: Vec<OpenTransaction>,
 }
 

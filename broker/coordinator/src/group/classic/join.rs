@@ -183,17 +183,19 @@ impl ClassicGroup {
             return self.rebalance(context);
         }
 
-        // No rebalance is needed. Only the new member id has to be written.
+        // A static member has restarted in a stable group, and the group's protocol is unchanged. Skip the rebalance:
+        // send the member the current generation, and only persist its new member id.
         let mut response = self.generation_for(&member_id);
-        // Prepare the response for a failed write with an empty member id. The rollback restores the old id, so the
-        // client must not keep the new one.
+        // Prepare the response to send if persisting the new member id fails. Its member id is empty, because the
+        // group then rolls back to the member's old id, and the client must not keep the new one.
         let failure =
             self.generation_for(&StrBytes::default()).with_leader(former_leader.clone().unwrap_or_default());
         if join.can_skip_assignment {
             response.skip_assignment = self.is_leader(&member_id);
         } else {
-            // An older client would compute an assignment if it saw itself as the leader, so report the old
-            // leader id.
+            // This client does not support `SkipAssignment`. If it saw itself as the leader, it would compute an
+            // assignment that the stable group would never distribute. Report the leader's member id from before the
+            // restart, so that the client acts as a follower.
             response.leader = former_leader.unwrap_or_default();
             response.members = Vec::new();
         }
@@ -348,6 +350,7 @@ pub fn refusal(member_id: StrBytes, error: ResponseError) -> JoinGroupResponse {
 
 /// A unique member id, prefixed with the client id.
 pub(crate) fn new_member_id(client_id: &StrBytes) -> StrBytes {
-    // Truncate the prefix so that the id fits a record's string field.
+    // Use at most 1,000 characters of the client id, so that the member id stays within the string length limit of
+    // the group's log record.
     format!("{:.1000}-{}", client_id.as_str(), uuid::Uuid::new_v4()).into()
 }

@@ -77,8 +77,9 @@ impl ClassicGroup {
         self.members.insert(recorded.member_id.clone(), member);
     }
 
-    /// Rolls the group back to its `committed` record after a failed log write. As in Kafka, joins and leaves are
-    /// not undone.
+    /// Rolls the group back to its `committed` record after a failed log write. If the write held the leader's
+    /// assignment, the group rebalances again. If it held the new member id of a restarted static member, the old id
+    /// is restored. As in Kafka, other joins and leaves are not undone.
     pub(crate) fn roll_back(
         &mut self,
         committed: Option<Arc<GroupMetadataValue>>,

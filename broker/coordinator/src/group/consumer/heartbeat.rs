@@ -269,7 +269,9 @@ impl GroupState {
         }
     }
 
-    /// Looks up the subscribed topics. If they have changed, raises the group epoch above `epoch`.
+    /// Refreshes the hash of the subscribed topics' ids and partition counts. If the hash has changed, raises the
+    /// group epoch to at least `epoch + 1`, which triggers a new target assignment. `epoch` is the group epoch before
+    /// the current request, so one request does not bump it twice.
     pub(super) fn update_subscriptions(&mut self, epoch: i32, topics: &dyn Topics) {
         self.patterns.retain(|pattern, _| self.members.uses_pattern(pattern));
         let known = self.subscribed_topics().filter_map(|name| topics.by_name(name));

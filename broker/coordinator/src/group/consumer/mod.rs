@@ -70,8 +70,8 @@ pub(crate) struct ConsumerGroup {
     topics_version: i64,
     /// The hash of the topic names that the regular expressions were last matched against.
     names_hash: Option<u64>,
-    /// The topic authorization filter of the member that sent the last heartbeat, used to resolve regex
-    /// subscriptions. They are not refreshed while this is `None`.
+    /// The topic authorization filter of the member that sent the last heartbeat. Regex subscriptions match only the
+    /// topics that pass it. While it is `None`, they keep their stored matches and are not resolved again.
     filter: Option<TopicFilter>,
 }
 
@@ -178,7 +178,9 @@ impl ConsumerGroup {
             }
         };
 
-        // As in Kafka, compute the target assignment only on a heartbeat from a member that stays in the group.
+        // Recompute the target assignment if the minimum interval between assignments has passed. As in Kafka, a
+        // leaving member's heartbeat returns before this point, so its partitions are reassigned at the next
+        // heartbeat of a remaining member.
         let state = Arc::make_mut(&mut self.state);
         if may_assign(state.target_at, settings.consumer_assignment_interval_ms, context.wall) {
             state.assign(&policy, context);

@@ -20,7 +20,8 @@ pub(super) fn compile(pattern: &str) -> Option<Regex> {
         let build = |pattern: &str| {
             RegexBuilder::new(pattern).unicode(unicode).size_limit(COMPILED_BYTES_MAX).build().ok()
         };
-        // Compile it unwrapped first: the added parentheses would make `a)(b` valid.
+        // Validate the pattern on its own before anchoring it with `^(?:...)$`, because the added parentheses would
+        // make an invalid pattern such as `a)(b` compile.
         build(&pattern).and_then(|_| build(&format!("^(?:{pattern})$")))
     })
 }

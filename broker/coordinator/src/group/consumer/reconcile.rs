@@ -20,8 +20,8 @@ impl GroupState {
         topics: &dyn Topics,
     ) {
         let Some(member) = self.members.get(member_id) else { return };
-        // Filter by the current subscription, because the target assignment may be stale until the assignment
-        // interval has passed.
+        // The target assignment is recomputed at most once per assignment interval, so it may still contain topics
+        // that the member has unsubscribed from. Filter those out.
         let subscribed: BTreeSet<TopicId> =
             self.subscription(member).filter_map(|name| Some(topics.by_name(name)?.id)).collect();
         let is_subscribed = |(topic, _): &&(TopicId, i32)| subscribed.contains(topic);
@@ -57,8 +57,8 @@ impl Member {
         let revoking: Partitions = self.assigned.difference(target).copied().collect();
         self.previous_epoch = self.epoch;
 
-        // Skip revocation if the member reports owning none of these partitions, which happens when it never
-        // received its last assignment.
+        // Wait for the member to revoke the partitions that it is losing, unless its heartbeat reports that it owns
+        // none of them. That happens if the response that assigned them was lost.
         if !revoking.is_empty() && owned.is_none_or(|owned| !owned.is_disjoint(&revoking)) {
             self.assignment_epochs.retain(|partition, _| self.assigned.contains(partition));
             self.state = MemberState::Revoking;

@@ -233,8 +233,9 @@ impl MemberState {
         }
     }
 
-    /// Decodes the member state. Accepts Kafka's codes and those of Plimsoll's first release, which are one
-    /// higher.
+    /// Decodes the member state. Kafka encodes stable, revoking and waiting as 0, 1 and 2, but Plimsoll's first
+    /// release used 1, 2 and 3. To read both, a revoking member is recognized by its partitions pending revocation,
+    /// which leaves the other codes unambiguous.
     fn of(value: &ConsumerGroupCurrentMemberAssignmentValue) -> Self {
         match value.state {
             _ if !value.partitions_pending_revocation.is_empty() => Self::Revoking,

@@ -71,8 +71,8 @@ pub(crate) struct Runtime {
     writing: Option<Write>,
     /// The responses that depend on changes newer than the write in flight, and so wait for the next write.
     waiting: Vec<Response>,
-    /// Whether the group was deleted or changed its type since the last write began, so that the next write
-    /// cannot be a delta.
+    /// Whether the group was deleted or changed its type since the last write began. If so, the next write must
+    /// replace all of the group's records instead of writing only those that changed.
     is_replaced: bool,
     /// The previous classic group, kept while its deletion or conversion to another type is uncommitted. A rollback
     /// restores this copy, because the group's log record does not include the state of a rebalance in progress.

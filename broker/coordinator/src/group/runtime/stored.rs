@@ -36,8 +36,9 @@ impl Stored {
         }
     }
 
-    /// The records that turn this state into `next`. If the group was replaced, they start with the old group's
-    /// tombstones, because compaction could otherwise resurrect it.
+    /// Returns the log records that turn this state into `next`. If the group was deleted or changed its type in
+    /// between (`is_replacement`), they start with tombstones for the old group's records. Without those, compaction
+    /// would keep the old records, and a replay could bring the old group back.
     pub(super) fn changes(
         &self,
         next: &Self,
@@ -59,7 +60,9 @@ impl Stored {
             (Self::Streams(former), Self::Streams(next)) if !is_replacement => {
                 encode(streams::changes(group_id, former, next))
             }
-            // On replay, Kafka creates a classic group for offsets that have no group, so delete that group first.
+            // The log may hold offset commits for this group id, from which Apache Kafka implicitly creates a classic
+            // group on replay. Write a classic group tombstone first, so that Kafka does not find a group of the
+            // wrong type when it replays the new group's records.
             (Self::Nothing, Self::Share(_) | Self::Streams(_)) => {
                 [encode(classic::tombstones(group_id)), next.creation(group_id, topics)].concat()
             }

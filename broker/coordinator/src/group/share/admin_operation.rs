@@ -69,7 +69,8 @@ impl ShareGroup {
             return reply.send(Err(ResponseError::NonEmptyGroup));
         }
         if !matches!(admin_operation, AdminOperation::AlterOffsets(_)) {
-            // Record the newly initialized partitions first, so that their share state is deleted too.
+            // A deletion covers only the partitions that the group's state lists as initialized. First add those that
+            // the share coordinator has just initialized, or their share state would be left behind.
             let (epoch, newly_initialized) = std::mem::take(&mut self.newly_initialized);
             Arc::make_mut(&mut self.state).mark_initialized(epoch, &newly_initialized, context.topics);
         }
@@ -85,7 +86,8 @@ impl ShareGroup {
                 Arc::make_mut(&mut self.state).mark_deleting(|topic| topics.contains(topic));
                 respond(reply, context);
             }
-            // Refuse while a share state deletion is pending, because its retry would delete the new offsets.
+            // Return a retriable error while an earlier deletion of share state is unfinished. That deletion will be
+            // retried, and could erase the offsets that this request sets.
             AdminOperation::AlterOffsets(_) if !self.state.deleting.is_empty() => {
                 reply.send(Err(ResponseError::CoordinatorNotAvailable));
             }

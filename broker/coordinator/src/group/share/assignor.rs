@@ -83,8 +83,9 @@ impl ExclusiveAssignment {
         }
     }
 
-    /// Applies joins and leaves to the cached assignment. Returns `None` if `present` has changed in another way,
-    /// such as a rollback; the cache must then be discarded.
+    /// Updates the cached assignment for the members that joined or left. `present` is the group's current target
+    /// assignment. Returns `None` if it differs from the cached one by more than removed members, for example after a
+    /// rollback. The caller must then discard the cache.
     fn update(&mut self, members: &Members, present: &Target) -> Option<()> {
         let former_members = std::mem::replace(&mut self.members, members.clone());
         let former_target = std::mem::replace(&mut self.target, present.clone());

@@ -297,7 +297,8 @@ impl ShareGroup {
         let epoch = if newly_initialized.is_empty() { previous_epoch } else { state.epoch };
         let assignable = state.update_subscriptions(epoch, context.topics);
 
-        // Bypass the assignment interval when a member joins, or it would be idle until its next heartbeat.
+        // Assign immediately when a member joins (epoch 0), even if the minimum interval between assignments has not
+        // passed. Otherwise the new member would have no partitions until a later heartbeat.
         let interval_ms = context.topics.protocol_settings(&self.id).share_assignment_interval_ms;
         let is_due = may_assign(state.target_at, interval_ms, context.wall);
         let mut epochs = accepted.iter().map(|(heartbeat, _)| heartbeat.request.member_epoch);
@@ -335,8 +336,9 @@ impl ShareGroup {
     ) {
         let Stage::AwaitingPersister(reply) = std::mem::replace(&mut self.stage, Stage::Idle) else { return };
         match (outcome, kind, reply) {
-            // An earlier request timed out but still created share state, which survived the group's deletion.
-            // Delete that orphaned state.
+            // The share coordinator has a newer state epoch, although the group has no record of initializing some of
+            // these partitions. This happens if an initialization timed out but took effect, and the group was then
+            // deleted and recreated. Delete the orphaned share state, so that a retry can succeed.
             (
                 Err(ResponseError::FencedStateEpoch),
                 PersisterOperation::Initialize { partitions, .. },
@@ -351,7 +353,9 @@ impl ShareGroup {
             }
             (Err(error), _, Some(reply)) => reply.send(Err(error)),
             (Err(error), ..) => {
-                // Fail the pending group deletion, which would otherwise block all heartbeats.
+                // If a DeleteGroups request is waiting for the share coordinator, fail it instead of retrying.
+                // Heartbeats queue behind the deletion, so they would be blocked until the share coordinator is
+                // available again.
                 self.pending_delete.take().into_iter().for_each(|reply| reply.send(Err(error)));
                 tracing::debug!(group = %self.id, %error, "the share coordinator is not available");
                 self.retry_at = context.now + RETRY_MS;
@@ -365,7 +369,8 @@ impl ShareGroup {
                     Arc::make_mut(&mut self.state).mark_initialized(state_epoch, &partitions, context.topics);
                     respond(reply, context);
                 } else {
-                    // Extend the list, since it may still hold unapplied partitions from an earlier request.
+                    // Append to `newly_initialized` instead of replacing it, because partitions from an earlier
+                    // request may not have been added to the group's state yet.
                     self.newly_initialized.0 = state_epoch;
                     self.newly_initialized.1.extend(partitions);
                 }

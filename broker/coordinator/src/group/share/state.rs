@@ -49,8 +49,9 @@ pub(super) struct InitializedTopic {
 }
 
 impl InitializedTopic {
-    /// The number of initialized partitions if they are contiguous from 0, or else 0. Only AlterShareGroupOffsets
-    /// can leave gaps.
+    /// Returns an index below which all partitions have initialized share state, so that the search for uninitialized
+    /// partitions can start there. Returns 0 if the initialized partitions have gaps, which only
+    /// `AlterShareGroupOffsets` can cause.
     pub(super) fn complete_below(&self) -> i32 {
         let count = i32::try_from(self.partitions.len()).unwrap_or(0);
         let has_no_gaps = self.partitions.first() == Some(&0) && self.partitions.last() == Some(&(count - 1));
@@ -108,7 +109,8 @@ impl ShareGroupState {
         }
     }
 
-    /// Looks up the subscribed topics. If they have changed, raises the group epoch above `epoch`.
+    /// Returns the subscribed topics' partitions that can be assigned, which are those with initialized share state.
+    /// If they have changed, raises the group epoch to at least `epoch + 1` to trigger a new target assignment.
     pub(super) fn update_subscriptions(&mut self, epoch: i32, topics: &dyn Topics) -> AssignableTopics {
         let mut assignable = AssignableTopics::default();
         for name in self.members.topics() {
@@ -148,8 +150,8 @@ impl ShareGroupState {
                 member.epoch = self.target_epoch;
                 member.assigned = Arc::unwrap_or_clone(target);
             }
-            // Drop unsubscribed topics, because the target assignment may be stale until the assignment interval
-            // has passed.
+            // The target assignment is recomputed only periodically, so it may still contain topics that the member
+            // has unsubscribed from. Filter those out.
             let subscribed = topics.subscribed_by(member);
             member.assigned.retain(|(topic, _)| subscribed.contains(topic));
         });

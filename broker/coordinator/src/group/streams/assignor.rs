@@ -33,8 +33,8 @@ pub(super) fn assign(
         let chosen = subtopologies.iter().filter(|(_, sub)| sub.is_stateful || !stateful_only);
         let mut tasks: Vec<TaskId> =
             chosen.flat_map(|(id, sub)| (0..sub.tasks).map(|at| (id.clone(), at))).collect();
-        // Sort by partition to interleave the subtopologies, so that a member over its quota keeps some tasks of
-        // each.
+        // Sort by partition number to interleave the subtopologies. Members keep their previous tasks in this order
+        // until they have their fair share, so a member that must give up tasks keeps some from each subtopology.
         tasks.sort_by_key(|(_, partition)| *partition);
         tasks
     };
@@ -135,7 +135,8 @@ impl Builder {
         builder
     }
 
-    /// Assigns `tasks` in `role`. `total` is the number of tasks that all members hold afterwards.
+    /// Assigns `tasks` as active or standby tasks, according to `role`, preferring members that already have a task's
+    /// state. `total` counts these tasks plus those assigned earlier, and determines each member's fair share.
     fn place(&mut self, role: Role, total: usize, mut tasks: Vec<TaskId>, history: &History<'_>) {
         let Some(quota) = total.checked_div(self.assigned.len()) else { return };
         let above = self.assigned.iter().filter(|tasks| tasks.len() > quota).count();
@@ -150,7 +151,8 @@ impl Builder {
         };
         tasks.retain(|task| !history.active.get(task).is_some_and(|member| try_give(self, *member, task)));
         tasks.retain(|task| !history.replicas(task).any(|member| try_give(self, member, task)));
-        // Assign subtopology by subtopology, so that the tasks of each are spread over the members.
+        // Give each remaining task to the least loaded member whose process does not already have it. Sorting puts
+        // the tasks of a subtopology next to each other, so that they go to different members.
         tasks.sort();
         for task in tasks {
             let mut processes = self.by_load.iter().map(|(.., process)| *process);

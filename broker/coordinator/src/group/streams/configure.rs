@@ -160,8 +160,9 @@ impl Plan<'_> {
         }
     }
 
-    /// Enforces co-partitioning. The group's repartition topics get the partition count of its source topics.
-    /// Without source topics, they get an explicitly set count, or else the largest of their counts.
+    /// Gives the repartition topics in the co-partition group `group` the same partition count as that group's source
+    /// topics. If it has no source topics, uses the count that the topology sets explicitly for a repartition topic,
+    /// or else the largest derived count.
     fn copartition(&mut self, sub: &Subtopology, group: &CopartitionGroup) -> Result<(), Fault> {
         let internal: Vec<_> =
             pick(&sub.repartition_source_topics, &group.repartition_source_topics).collect();

@@ -109,7 +109,8 @@ impl StreamsState {
             (None, Some(given)) => Arc::new(given),
             (None, None) => return Err(StreamsError::unknown_member()),
         };
-        // The version is read first, so that a concurrent change is noticed at the next heartbeat.
+        // Read the metadata version before looking up the topics. If the topics change in between, the result is
+        // cached under the older version, and the next heartbeat recomputes it.
         let version = topics.version();
         let cached = self.configured.as_ref().filter(|(at, _)| *at == version && self.topology.is_some());
         let configured = match cached {

@@ -163,8 +163,9 @@ impl Transaction {
             Status::Complete(_) if is_retry && self.producer.epoch.0 <= LAST_EPOCH => {
                 return Ok(End::Already);
             }
-            // The timeout abort bumped the epoch to `i16::MAX`, which no producer may use. Abort again, so that
-            // the producer gets a new producer id.
+            // The coordinator has already aborted this transaction after a timeout, and that bumped the epoch to
+            // `i16::MAX`. No producer may use that epoch, so it cannot be returned to the client. Continue with
+            // another, empty abort, which switches the producer to a new producer id.
             Status::Complete(_) if is_retry => {}
             _ if self.replaced(producer) => return Err(ResponseError::ProducerFenced),
             _ => self.accept(producer)?,
@@ -186,7 +187,8 @@ impl Transaction {
         Ok(End::Decide(next))
     }
 
-    /// Whether `producer` is the id and epoch from before the last transaction's epoch bump.
+    /// Whether `producer` is the id and epoch that were current before the last commit or abort bumped the epoch. An
+    /// `EndTxn` request that carries them is treated as a retry.
     fn was_ended_by(&self, producer: Producer) -> bool {
         let is_next_epoch = producer.epoch.0.checked_add(1) == Some(self.producer.epoch.0);
         (producer.id == self.producer.id && is_next_epoch) || self.replaced(producer)

@@ -113,8 +113,9 @@ impl Process {
             .with_group_instance_id(self.instance_id.clone())
             .with_generation_id(self.epoch)
             .with_assignments(assign(&joined.members, cluster));
-        // Make the group leader rejoin if the assignment may be stale: either it skipped assigning as a static
-        // member, or it is resending SyncGroup and the coordinator keeps the first assignment.
+        // The group's assignment may be based on old topic metadata in two cases: a restarted static leader was told
+        // to skip assignment, or the leader is resending SyncGroup and the coordinator keeps its first assignment. In
+        // both, record the metadata version as -1, which never matches, so that the leader rejoins.
         let is_repeated = self.synced_generation.replace(self.epoch) == Some(self.epoch);
         let is_unsure = joined.skip_assignment || (is_repeated && joined.leader == self.id);
         self.classic = State::Heartbeat(if is_unsure { -1 } else { cluster.version() });

@@ -97,8 +97,9 @@ impl Member {
     }
 
     pub(super) fn subscribe(&mut self, topics: TopicSet) {
-        // Keep the subscriptions of streams members and static classic members fixed. As in Kafka, restarting a
-        // static classic member with a new subscription would not trigger a rebalance.
+        // Ignore the change for streams members, whose topology is fixed, and for static classic members. As in
+        // Kafka, restarting a static classic member with a new subscription triggers no rebalance, so it would never
+        // be assigned its new topics.
         let is_static_classic = self.setup.is_static && matches!(self.setup.protocol, Protocol::Classic(..));
         if self.setup.protocol != Protocol::Streams && !is_static_classic {
             self.setup.topics = topics;
@@ -210,7 +211,9 @@ impl Member {
             }
             // These errors are fatal to a client, so restart the application.
             GroupIdNotFound | InconsistentGroupProtocol | FencedInstanceId => self.start(),
-            // Restart the member: it reported a task for a topic that was recreated with fewer partitions.
+            // The coordinator rejects a streams heartbeat that reports a task which does not exist. That is expected
+            // if the task's topic was recreated with fewer partitions, so restart the member instead of reporting a
+            // violation.
             InvalidRequest if self.setup.protocol == Protocol::Streams => self.start(),
             _ => faults.report("unexpected-error", format!("member {} gets {error:?}", self.index)),
         }

@@ -134,7 +134,8 @@ impl Shares {
         has_delivered
     }
 
-    /// Starts loading the share state of these partitions, unless their leaders have it.
+    /// Prepares `partitions` for a member's fetch. A partition whose leader has already loaded its share state joins
+    /// the member's share session. For any other partition, the leader starts loading the state.
     pub(super) fn open(
         &mut self,
         member_id: &StrBytes,

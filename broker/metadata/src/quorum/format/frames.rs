@@ -26,7 +26,8 @@ impl End {
     }
 }
 
-/// Frames the entries that follow `end`, with a terminator that the next append overwrites.
+/// Encodes `entries` as length-prefixed, checksummed frames to be written at `end`, the current end of the log. The
+/// bytes finish with an end-of-log marker, which the next append overwrites. Also returns the new end.
 pub(crate) fn write(entries: impl Iterator<Item = Entry>, mut end: End) -> (Vec<u8>, End) {
     let mut bytes = Vec::new();
     for entry in entries {
@@ -49,7 +50,9 @@ pub(crate) struct Scan {
     pub(crate) is_damaged: bool,
 }
 
-/// Reads the log entries after `purged`. `synced_bytes` is `None` for format version 1, which did not record it.
+/// Reads the log entries that follow `purged`, the last entry removed after a snapshot. `synced_bytes` is the length
+/// known to be durable: an invalid frame within it is corruption, while one beyond it is a torn write. It is `None`
+/// for format version 1, which did not record that length.
 pub(crate) fn read(
     mut bytes: &[u8],
     generation: u64,
@@ -87,14 +90,16 @@ fn has_later_entry(tail: &[u8], last: Option<LogId>) -> bool {
     if let Some((prefix, body)) = tail.split_first_chunk::<PREFIX_BYTES>()
         && postcard::from_bytes::<LogId>(body).is_ok_and(|id| next > 0 && id.index == next && id.term >= term)
     {
-        // A zeroed frame prefix is not corruption: format version 1 truncated the log that way.
+        // The entry after `last` is here, but its frame is invalid. That is corruption unless the frame's length and
+        // checksum are all zeros, which is how format version 1 marked a deliberate truncation.
         return *prefix != [0; PREFIX_BYTES];
     }
     let used = tail.iter().rposition(|byte| *byte != 0).unwrap_or_default();
     let mut entries = (0..used).filter_map(|at| {
         let (_, body, _) = split_frame(tail.get(at..)?)?;
-        // Look only for record batch entries, because random bytes could decode as a shorter entry. Parse into a
-        // borrowed slice first to avoid copying each candidate.
+        // Try to parse a frame at every byte position. Accept only entries that hold a record batch, because the
+        // other kinds are so short that random bytes could pass for one. Parse into a borrowed slice first to avoid
+        // copying each candidate.
         let (_, rest) = postcard::take_from_bytes::<(LogId, u8, i64, &[u8])>(body).ok()?;
         (rest.is_empty() && body.len() > BATCH_BYTES_MIN).then(|| decode::<Entry>(body))?
     });

@@ -13,8 +13,8 @@ use super::{FORMAT_VERSION, checksum};
 pub(crate) const HEADER_BYTES: u64 = 4096;
 /// The file offset of the `Mark`, which records how much of this file pair is synced. It has its own sector.
 pub(crate) const MARK_AT: u64 = 512;
-/// The file offset of a copy of another file pair's `Mark` (its synced position). The copy detects the loss of
-/// both files of that pair.
+/// The position at which the vote files store a copy of the log's synced position (its `Mark`), and vice versa. If
+/// both log files or both vote files are lost, the copy shows that they once held data.
 pub(crate) const WITNESS_AT: u64 = 1024;
 const MAGIC: &[u8; 7] = b"plimsol";
 const BLOCK_BYTES: usize = 32;
@@ -140,7 +140,8 @@ impl Pair {
         Self { kind, files, value, mark }
     }
 
-    /// Advances this pair's synced position (`mark`) to the backup copy stored in `other`, if that is higher.
+    /// Raises this pair's synced position (`mark`) to the copy of it that the file pair `other` stores, if the copy
+    /// is higher. This exposes data loss even if both of this pair's files were deleted or rolled back.
     pub(crate) fn add_witness(&mut self, other: &Self) {
         self.mark = other.files.iter().filter_map(|file| Mark::read(file, WITNESS_AT)).chain(self.mark).max();
     }
@@ -159,7 +160,8 @@ impl Pair {
         if generation.is_multiple_of(2) { even } else { odd }
     }
 
-    /// Checks for damage that may have made [`Self::value`] stale. Returns the damaged file's name and the reason.
+    /// Checks whether the newer of the two files is lost or unreadable, in which case [`Self::value`] came from the
+    /// older file and is out of date. Returns the damaged file's name and the reason.
     pub(crate) fn damage(&self) -> Option<(String, String)> {
         for index in 0..2 {
             let blocks = [0, MARK_AT].into_iter().filter_map(|at| Block::parse(self.file(index), at));
@@ -176,20 +178,23 @@ impl Pair {
         Some((self.kind.file(lost), self.describe(lost).to_owned()))
     }
 
-    /// The names of the files whose `Mark` is missing. This is harmless unless there is also [`Self::damage`].
+    /// Returns the names of the files that lack their record of the synced position (`Mark`), although another file
+    /// has one. This alone does not mean that data was lost; [`Self::damage`] checks for that.
     pub(crate) fn unmarked_files(&self) -> impl Iterator<Item = String> {
         let is_unmarked =
             |index: &u64| self.mark.is_some() && Mark::read(self.file(*index), MARK_AT).is_none();
         (0..2).filter(is_unmarked).map(|index| self.kind.file(index))
     }
 
-    /// Whether the spare file's header proves that it held no newer value than the current file. Used when neither
-    /// file has a `Mark`.
+    /// Whether the file that does not hold the current value is unused or holds the previous value. If it is neither,
+    /// it may have held a newer value that is now corrupt. This check is the fallback for files with no record of the
+    /// synced position (`Mark`), as in format version 1.
     fn is_spare_older(&self) -> bool {
         let spare = self.file(self.generation() + 1);
         let is_unused = spare.iter().take(HEADER_BYTES as usize + BLOCK_BYTES).all(|byte| *byte == 0);
         match self.generation() {
-            // Snapshots need no check here: losing a needed one is detected as a gap before the log start.
+            // Skip the check for snapshots. An older snapshot is usable as long as the log continues from it, and a
+            // gap between the snapshot and the log is detected separately.
             _ if self.kind == Kind::Snapshot => true,
             0 => is_unused,
             1 => is_unused && spare.len() as u64 > HEADER_BYTES,

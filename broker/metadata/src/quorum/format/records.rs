@@ -56,8 +56,9 @@ impl From<Vote> for quorum::Vote {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredVote {
     pub(crate) vote: Vote,
-    /// If this voter has lost its log, an upper bound on that log's last entry. The voter does not vote for a
-    /// candidate with a shorter log, including itself.
+    /// If this voter has lost its log, an upper bound on that log's last entry. The voter does not vote for any
+    /// candidate, including itself, whose log ends before this bound, because that candidate may lack entries that
+    /// the voter had acknowledged.
     pub(crate) floor: Option<LogId>,
 }
 

@@ -84,8 +84,9 @@ impl Handover {
     }
 
     fn of(log: &SavedLog) -> Self {
-        // Use an offset and epoch that no broker has, to force every broker to load the snapshot. That also ends
-        // any metadata transaction that is open on a broker.
+        // Give the snapshot an offset and an epoch one past the end of the old log. Every broker then finds itself
+        // behind and loads the snapshot, which also discards any unfinished metadata transaction that the broker was
+        // replaying.
         let id = SnapshotId {
             end: Offset(log.end_offset.saturating_add(1)),
             epoch: LeaderEpoch(log.last_epoch.saturating_add(1)),

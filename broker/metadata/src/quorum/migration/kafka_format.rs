@@ -24,7 +24,8 @@ pub fn kafkas_first_records(metadata_dir: &Path) -> impl Iterator<Item = Metadat
             }
         }
     }
-    // Emit a level for every supported feature, because Kafka writes no record for a disabled one.
+    // Emit an explicit level for every supported feature. Kafka writes no record for a disabled feature, but Plimsoll
+    // bootstraps a feature without a record at its highest level.
     let levels =
         SUPPORTED_FEATURES.iter().filter(|_| image.features().next().is_some()).map(|(name, levels)| {
             let feature_level = image.feature(name).clamp(*levels.start(), *levels.end());

@@ -67,8 +67,9 @@ impl Listing {
     }
 }
 
-/// The files that Kafka does not need to start: indexes, leftovers, and the snapshots and segments that the
-/// newest snapshot replaces. They must be removed in this order.
+/// Lists the files that Kafka does not need in order to start: indexes, temporary files, and the snapshots and
+/// segments that the newest snapshot supersedes. The caller must delete them in the returned order, so that an
+/// interruption leaves no gap in the remaining log.
 ///
 /// # Errors
 /// When the directory cannot be listed.
@@ -248,8 +249,9 @@ fn is_torn_tail(file: &File, position: u64, size_bytes: u64) -> io::Result<bool>
     // Trailing zeros indicate a torn write, because blocks that a power loss left unwritten read as zeros.
     let is_unwritten = rest.ends_with(&[0; 16]);
     let is_short = match BatchHeader::parse(&rest) {
-        // A batch that extends past EOF is torn only if its CRC fails too. Otherwise its length field, which the
-        // CRC does not cover, is corrupt.
+        // A batch whose length extends past the end of the file is normally a torn write. But if the bytes that are
+        // present match its CRC, the batch is complete and its length field, which the CRC does not cover, is
+        // corrupt.
         Ok(header) => header.size_bytes() > length && header.verify_crc(&rest).is_err(),
         Err(error) => matches!(error, BatchError::Incomplete { .. }),
     };

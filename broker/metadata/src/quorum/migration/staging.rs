@@ -24,7 +24,8 @@ const KAFKA_LOCKOUT: &str = "run-plimsoll-migrate-export-before-starting-kafka.l
 const IMPORT: &str = "import";
 const EXPORT: &str = "export";
 
-/// Makes Apache Kafka refuse to start on `directory`. It would start with no topics otherwise.
+/// Creates a file in `directory` that makes Apache Kafka refuse to start. Kafka cannot read Plimsoll's Raft files, so
+/// it would otherwise start with empty metadata, as if the cluster had no topics.
 ///
 /// # Errors
 /// When the directory cannot be written.

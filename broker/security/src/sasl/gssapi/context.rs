@@ -95,7 +95,8 @@ impl Context {
     pub(super) fn wrap(&mut self, message: &[u8]) -> Result<Vec<u8>, String> {
         let library = self.library;
         let message = Buffer::of(message);
-        // SAFETY: the handle is live or null, which is reported as an error. The null output is optional.
+        // SAFETY: the handle is a live context or null, and the library returns an error for null. The output pointer
+        // passed as null is optional.
         let call = |minor, output| unsafe {
             (library.gss_wrap)(minor, self.handle, 0, 0, &message, null_mut(), output)
         };
@@ -106,7 +107,8 @@ impl Context {
     pub(super) fn verify(&mut self, token: &[u8]) -> Result<Vec<u8>, String> {
         let library = self.library;
         let token = Buffer::of(token);
-        // SAFETY: the handle is live or null, which is reported as an error. The null outputs are optional.
+        // SAFETY: the handle is a live context or null, and the library returns an error for null. The output
+        // pointers passed as null are optional.
         let call = |minor, output| unsafe {
             (library.gss_unwrap)(minor, self.handle, &token, output, null_mut(), null_mut())
         };

@@ -30,7 +30,8 @@ impl Name {
     }
 
     pub(super) fn text(&self) -> Result<String, String> {
-        // SAFETY: the handle is a name or null, which is reported as an error. The name's type may be null.
+        // SAFETY: the handle is a valid name or null, and the library returns an error for null. The output pointer
+        // for the name's type is optional.
         let call =
             |minor, text| unsafe { (self.library.gss_display_name)(minor, self.handle, text, null_mut()) };
         String::from_utf8(self.library.call(call)?.1).map_err(|_| "the principal is not UTF-8".to_owned())

@@ -13,8 +13,8 @@ const RETENTION: Duration = Duration::from_secs(10 * 60);
 /// The replay cache's capacity, beyond which the oldest entries are evicted. Only valid tickets add entries.
 const ENTRIES_MAX: usize = 1 << 20;
 
-/// The replay cache key: a digest of the encrypted authenticator only, because an attacker can change the rest of
-/// a token without the session key.
+/// The replay cache key: a digest of the token's encrypted authenticator. The rest of the token is excluded, because
+/// an attacker can change it without the session key and so make a replayed token look new.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Fingerprint([u8; 16]);
 
