@@ -1,4 +1,5 @@
-//! A node must refuse to start, with a message that names the cause.
+//! Checks that a node refuses to start if its authorizer class is unknown or its `meta.properties` is empty, and
+//! that the error names the cause.
 
 use anyhow::ensure;
 

@@ -91,8 +91,8 @@ pub(super) async fn within_timeout<T>(step: impl Future<Output = anyhow::Result<
     timeout(TIMEOUT, step).await.ok()?.ok()
 }
 
-/// Selects the topics to examine: the largest in each directory, and those that have deleted files or damaged
-/// records.
+/// Selects the topics to examine: the largest in each directory, those with damaged records, and those with a
+/// detached replica (one whose files were deleted or replaced from outside the broker).
 fn topics(described: &[DescribeLogDirsResult], report: &Report, short: &[&Directory]) -> HashSet<String> {
     let detached = short.iter().flat_map(|directory| &directory.detached).map(|log| &log.partition);
     let partitions = detached.chain(report.damaged.iter().map(|damaged| &damaged.partition));
