@@ -167,9 +167,12 @@ public class Migration {
         try (var admin = Admin.create(login("admin")); var producer = producer("admin", "batch.size", "0")) {
             admin.createTopics(List.of(new NewTopic("filler", 1, replicas))).all().get();
             var value = "x".repeat(1 << 13);
-            var sent = new ArrayList<Future<?>>();
-            while (sent.size() < 128 * mebibytes) sent.add(producer.send(new ProducerRecord<>("filler", value)));
-            for (var acknowledgement : sent) acknowledgement.get();
+            // Send 1 MiB at a time, because a record's time in the producer's queue counts towards its delivery timeout.
+            for (int mebibyte = 0; mebibyte < mebibytes; mebibyte++) {
+                var sent = new ArrayList<Future<?>>();
+                while (sent.size() < 128) sent.add(producer.send(new ProducerRecord<>("filler", value)));
+                for (var acknowledgement : sent) acknowledgement.get();
+            }
         }
     }
 
