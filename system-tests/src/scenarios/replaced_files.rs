@@ -1,6 +1,7 @@
 //! Tests an operator deleting individual files from a partition's only replica, and copying outdated files back in.
 
 use anyhow::Context as _;
+use rustix::process::Signal;
 
 use crate::cluster::{Cluster, Disk, Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
@@ -31,7 +32,13 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
     })?;
     context.progress("nobody notices", &notes, 200)?;
 
-    context.step("copy a directory", || disk(&cluster)?.shell("cp -r notes-0 backup"))?;
+    context.step("copy a directory", || {
+        // Pause the broker, because `cp` fails if a segment roll renames a file that it has listed.
+        cluster.node(1)?.signal(Signal::STOP);
+        let copied = disk(&cluster)?.shell("cp -r notes-0 backup");
+        cluster.node(1)?.signal(Signal::CONT);
+        copied
+    })?;
     context.progress("the copy gets old", &notes, 200)?;
     context.step(
         "put the old copy in the directory's place, delete a segment elsewhere, and the configuration",
