@@ -42,7 +42,7 @@ pub(super) struct Instance {
     /// leader's log.
     pub(super) divergence: SetOnce<Divergence>,
     /// The vote that identifies a leader whose requests are ignored. That leader's log contradicts entries which this
-    /// instance has applied, so it must have been restored from an old backup.
+    /// instance has applied, so it must have been restored from a backup.
     ignored_leader: Mutex<Option<records::Vote>>,
     /// Cancelled to abort the requests that wait for this instance, because a stalled disk could block them
     /// forever.

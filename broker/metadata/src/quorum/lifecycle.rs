@@ -113,9 +113,9 @@ impl<T: Transport> Supervisor<T> {
                 opened = Some(Opened::Diverged(divergence));
             }
             backoff = match exit {
-                Exit::Resigned | Exit::FollowerReverted | Exit::Diverged(_) | Exit::Stopped => Duration::ZERO,
+                Exit::Resigned | Exit::FollowerReverted | Exit::Stopped => Duration::ZERO,
                 Exit::Failed | Exit::Stalled if since.elapsed() > STABLE_AFTER => BACKOFF_MIN,
-                Exit::Failed | Exit::Stalled => doubled(backoff),
+                Exit::Failed | Exit::Stalled | Exit::Diverged(_) => doubled(backoff),
             };
         }
         self.close().await;

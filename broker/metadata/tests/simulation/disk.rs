@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use metadata::quorum::{Disk, DiskFile};
@@ -120,6 +121,10 @@ fn put(file: &mut Vec<u8>, at: usize, bytes: &[u8]) {
 }
 
 impl Disk for SimDisk {
+    fn back_up(&self) -> io::Result<Option<PathBuf>> {
+        if self.state().full { Err(io::ErrorKind::StorageFull.into()) } else { Ok(None) }
+    }
+
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
         let mut state = self.state();
         state.files.entry(name.to_owned()).or_default();

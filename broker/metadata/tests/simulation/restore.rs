@@ -9,6 +9,7 @@ use tokio::time::sleep;
 
 use crate::cluster::Cluster;
 
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
 const CI_SEEDS: u64 = 12;
 const ELECTION: Duration = Duration::from_secs(5);
 
@@ -115,7 +116,7 @@ async fn a_late_voter_with_a_higher_term_does_not_undo_new_writes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_voter_with_a_newer_backup_needs_only_the_leader_to_rejoin() {
+async fn a_voter_with_a_newer_backup_needs_only_the_leader_and_space_for_a_copy() {
     let mut original = Cluster::start(1, 3).await;
     original.agree().await;
     let mut restored = original.successor();
@@ -129,8 +130,14 @@ async fn a_voter_with_a_newer_backup_needs_only_the_leader_to_rejoin() {
     restored.revive(2).await;
     sleep(2 * ELECTION).await;
     assert!(restored.write("with 1".to_owned()).await, "{restored}");
+
     restored.crash(1).await;
+    restored.disks[&3].set_full(true);
     restored.revive(3).await;
     sleep(2 * ELECTION).await;
+    assert!(!restored.write("without a copy".to_owned()).await, "{restored}");
+
+    restored.disks[&3].set_full(false);
+    sleep(BACKOFF_MAX + 2 * ELECTION).await;
     assert!(restored.write("with 3".to_owned()).await, "{restored}");
 }
