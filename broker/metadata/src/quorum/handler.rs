@@ -69,6 +69,13 @@ async fn cast_vote(instance: &Instance, vote: Vote, last: Option<LogId>) -> Opti
 }
 
 async fn install(instance: &Instance, chunk: SnapshotChunk) -> Option<Response<Vote>> {
+    // If the log has a different entry at the snapshot's last index, remove it with an empty append. openraft would
+    // instead truncate to its commit index, which is too low after a restart, before it stores the snapshot. A crash
+    // between those two steps would lose committed entries.
+    if let Some(check) = chunk.consistency_check() {
+        instance.raft.append_entries(check.into()).await.ok()?;
+    }
+
     let term = chunk.vote.term;
     let vote: Vote = match instance.raft.install_snapshot(chunk.into()).await {
         Ok(response) => response.vote.into(),

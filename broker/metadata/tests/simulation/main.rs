@@ -128,6 +128,12 @@ fn controllers_agree() {
     seeds::block_on(run(seed.parse().unwrap()));
 }
 
+/// In this seed, a former leader restarts with an uncommitted entry at the last index of the next leader's snapshot.
+#[test]
+fn a_snapshot_that_conflicts_with_the_log_truncates_no_committed_entry() {
+    assert!(seeds::play(1565).contains("all agree"));
+}
+
 #[test]
 fn a_seed_repeats_its_run_exactly() {
     for seed in 0..10 {

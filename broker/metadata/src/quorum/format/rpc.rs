@@ -154,6 +154,18 @@ pub(crate) struct SnapshotChunk {
     is_last: bool,
 }
 
+impl SnapshotChunk {
+    /// For the last chunk, an append without entries that continues from the snapshot's last entry.
+    pub(crate) fn consistency_check(&self) -> Option<Append> {
+        self.is_last.then(|| Append {
+            vote: self.vote,
+            previous: self.meta.last,
+            entries: Vec::new(),
+            committed: None,
+        })
+    }
+}
+
 impl From<InstallSnapshotRequest<Types>> for SnapshotChunk {
     fn from(
         InstallSnapshotRequest { vote, meta, offset, data, done }: InstallSnapshotRequest<Types>,
