@@ -210,7 +210,7 @@ impl Session<'_> {
 
     /// Checks the partitions on every available broker, since a broker that was down or isolated may report stale
     /// metadata.
-    fn partitions(
+    pub(super) fn partitions(
         &self,
         topic: Option<&str>,
         wanted: impl Fn(&PartitionView) -> bool,

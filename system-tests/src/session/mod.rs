@@ -104,7 +104,11 @@ impl<'a> Session<'a> {
         let context = self.context;
         let plan = self.plan;
         for topic in &plan.topics {
-            context.step(&format!("create topic {}", topic.name), || self.injector.create_topic(topic))?;
+            context.step(&format!("create topic {}", topic.name), || {
+                self.injector.create_topic(topic)?;
+                // Wait until every broker knows the topic. A condition on all partitions would otherwise skip it.
+                self.wait(self.timeout(), |session| session.partitions(Some(&topic.name), |_| true))
+            })?;
         }
         for producer in &plan.producers {
             let topic = &producer.load.topic;
