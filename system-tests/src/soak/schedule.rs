@@ -45,8 +45,14 @@ pub(crate) fn schedule(name: &str, draw: &Draw) -> Plan {
         plan.broker.insert("log.scrub.interval.ms".into(), "3000".into());
     }
 
-    let mut scheduler =
-        Scheduler { setup: &draw.setup, steps: Vec::new(), state: State::default(), outages: 0 };
+    let mut scheduler = Scheduler {
+        setup: &draw.setup,
+        steps: Vec::new(),
+        state: State::default(),
+        outages: 0,
+        keeps_tombstones: false,
+        has_copy: false,
+    };
     scheduler.wait_for_commits(FLOOD);
     scheduler.steps.push(Task::Sleep(SETTLE).into());
     draw.events.iter().for_each(|event| scheduler.add_event(event));
@@ -63,6 +69,9 @@ struct Scheduler<'a> {
     state: State,
     /// The number of outages that have ended.
     outages: u32,
+    keeps_tombstones: bool,
+    /// Whether a copy of a node's disks is waiting to be restored. Its replicas lag from the moment of the copy.
+    has_copy: bool,
 }
 
 /// The faults that the plan has injected since all replicas were last in sync.
@@ -75,7 +84,6 @@ struct State {
     has_loss: bool,
     space: Space,
     is_store_faulty: bool,
-    keeps_tombstones: bool,
     was_flood_deleted: bool,
 }
 
@@ -107,6 +115,9 @@ impl Scheduler<'_> {
             Harm::None => self.add_harmless(action),
             harm => self.impair(action, harm),
         }
+        if matches!(action, Action::Disk(DiskAction::RestoreCopy, ..)) {
+            self.has_copy = false;
+        }
     }
 
     fn add_harmless(&mut self, action: &Action) {
@@ -126,6 +137,10 @@ impl Scheduler<'_> {
         }
         let fills = self.state.space.apply(action, self.setup.shape);
         if fills || matches!(action, Action::Topic(TopicAction::Reassign(_), _) | Action::FollowAdvice(..)) {
+            self.keep_tombstones();
+        }
+        if matches!(action, Action::Disk(DiskAction::Copy, ..)) {
+            self.has_copy = true;
             self.keep_tombstones();
         }
         self.push(action);
@@ -199,8 +214,8 @@ impl Scheduler<'_> {
     /// Raises the compacted topic's `delete.retention.ms` to a day, before a step that may make a replica lag. As in
     /// Kafka, a replica that lags for longer than this setting would miss tombstones and transaction markers.
     fn keep_tombstones(&mut self) {
-        if self.setup.has(Feature::Compaction) && self.setup.replicas > 1 && !self.state.keeps_tombstones {
-            self.state.keeps_tombstones = true;
+        if self.setup.has(Feature::Compaction) && self.setup.replicas > 1 && !self.keeps_tombstones {
+            self.keeps_tombstones = true;
             self.retain_tombstones_for(DAY_MS);
         }
     }
@@ -276,7 +291,9 @@ impl Scheduler<'_> {
         self.restore_replicas();
         self.wait_for_commits(FLOOD);
         self.resize(self.setup.shape.directory_bytes);
-        if std::mem::take(&mut self.state).keeps_tombstones {
+        self.state = State::default();
+        if self.keeps_tombstones && !self.has_copy {
+            self.keeps_tombstones = false;
             self.retain_tombstones_for(TOMBSTONE_RETENTION_MS);
         }
     }

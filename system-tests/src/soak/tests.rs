@@ -3,7 +3,7 @@ use std::path::Path;
 
 use super::harm::{Harm, harm, undo};
 use super::*;
-use crate::action::{Action, NodeAction, Nodes, TopicAction};
+use crate::action::{Action, DiskAction, NodeAction, Nodes, TopicAction};
 use crate::plan::{Condition, Plan, Task, parse_strictly};
 use crate::step::FLOOD;
 
@@ -56,6 +56,35 @@ fn every_seed_is_tolerable_also_with_events_left_out() {
             draw.events.remove(seed as usize % draw.events.len());
         }
     }
+}
+
+#[test]
+fn tombstones_do_not_expire_from_a_copy_until_its_restored_replicas_are_in_sync() {
+    let mut restores = 0;
+    for draw in (0..500).map(|seed| Draw::new(seed, EVENTS)).filter(|it| it.setup.has(Feature::Compaction)) {
+        let mut tombstones_expire = true;
+        let mut has_copy = false;
+        let mut is_catching_up = false;
+        for step in schedule("soak", &draw).steps {
+            match step.task {
+                Task::Do(Action::Topic(TopicAction::Configure(settings), _)) => {
+                    if let Some(retention_ms) = settings.get("delete.retention.ms") {
+                        tombstones_expire = retention_ms != "86400000";
+                    }
+                }
+                Task::Do(Action::Disk(DiskAction::Copy, ..)) => has_copy = true,
+                Task::Do(Action::Disk(DiskAction::RestoreCopy, ..)) => {
+                    has_copy = false;
+                    is_catching_up = true;
+                    restores += 1;
+                }
+                Task::Wait(Condition::InSync(None)) => is_catching_up = false,
+                _ => {}
+            }
+            assert!(!(tombstones_expire && (has_copy || is_catching_up)), "{draw:?}");
+        }
+    }
+    assert!(restores > 0);
 }
 
 #[test]
