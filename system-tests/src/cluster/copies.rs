@@ -31,19 +31,24 @@ impl Node {
 
     /// Copies disks to `host` while the node is paused, so that the copies are crash-consistent.
     fn copy_disks_to(&self, host: &Arc<dyn Host>, disks: &[&Disk]) -> anyhow::Result<Vec<Disk>> {
-        let was_paused = self.is_paused();
-        self.signal(Signal::STOP);
         let copies = disks.iter().map(|disk| {
             let name = format!("copy-of-{}-{:08x}", disk.name, rand::random::<u32>());
             let copy = Disk::create(host, name, Medium::Folder, false)?;
             disk.copy_to(&copy)?;
             Ok(copy)
         });
-        let copies = copies.collect();
+        self.while_paused(|| copies.collect())
+    }
+
+    /// Runs `work` while the node's process is stopped. A node that was already paused stays so.
+    pub(crate) fn while_paused<T>(&self, work: impl FnOnce() -> T) -> T {
+        let was_paused = self.is_paused();
+        self.signal(Signal::STOP);
+        let result = work();
         if !was_paused {
             self.signal(Signal::CONT);
         }
-        copies
+        result
     }
 
     /// Starts a clone of this node on copies of all its disks. The clone's output is logged like any node's.

@@ -1,7 +1,6 @@
 //! Tests an operator deleting individual files from a partition's only replica, and copying outdated files back in.
 
 use anyhow::Context as _;
-use rustix::process::Signal;
 
 use crate::cluster::{Cluster, Disk, Layout, MIB};
 use crate::operator::{NewTopic, PartitionView};
@@ -34,10 +33,11 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
 
     context.step("copy a directory", || {
         // Pause the broker, because `cp` fails if a segment roll renames a file that it has listed.
-        cluster.node(1)?.signal(Signal::STOP);
-        let copied = disk(&cluster)?.shell("cp -r notes-0 backup");
-        cluster.node(1)?.signal(Signal::CONT);
-        copied
+        cluster
+            .nodes()
+            .first()
+            .context("there is no node")?
+            .while_paused(|| disk(&cluster)?.shell("cp -r notes-0 backup"))
     })?;
     context.progress("the copy gets old", &notes, 200)?;
     context.step(
