@@ -14,6 +14,9 @@ pub(super) struct History {
     vote: Vote,
     /// The last entry that the member is known to have applied.
     applied: Option<LogId>,
+    /// Whether a running quorum has confirmed this history: the member has applied a new entry since its process
+    /// started. Otherwise the files may come from a backup.
+    pub(super) is_confirmed: bool,
 }
 
 /// How the leader of `term` contradicts a member's [`History`].
@@ -31,29 +34,27 @@ impl Divergence {
         term
     }
 
-    /// Returns the vote to store when the member discards its diverged log to copy the leader's. It records a vote
-    /// for the member itself, which prevents a second vote in this term. Its `floor` stops the member, whose log is
-    /// now empty, from voting for a candidate whose log ends before the leader's term.
+    /// Returns the vote to store when the member discards its diverged log to copy the leader's. Its `floor` stops
+    /// the member, whose log is now empty, from voting for a candidate whose log ends before the leader's term.
     pub(super) fn rejoin_vote(self, own_id: u64, stored: Option<StoredVote>) -> StoredVote {
         let term = self.term().max(stored.map_or(0, |stored| stored.vote.term));
         let floor = Some(LogId { term: self.term(), index: 0 }).max(stored.and_then(|stored| stored.floor));
-        StoredVote { vote: Vote { term, voted_for: Some(own_id), elected: false }, floor }
+        StoredVote::rejoining(own_id, term, floor)
     }
 }
 
 impl History {
-    pub(super) fn of(found: &Inspection, applied_index: Option<u64>) -> Self {
+    pub(super) fn of(found: &Inspection, applied_index: Option<u64>, is_confirmed: bool) -> Self {
         let mut vote = found.vote.map(|stored| stored.vote).unwrap_or_default();
         vote.elected |= vote.voted_for.is_some() && found.last().is_some_and(|last| last.term == vote.term);
 
         let logged = found.entries.iter().map(|entry| entry.id).rfind(|id| Some(id.index) == applied_index);
-        Self { vote, applied: logged.max(found.snapshot_last()) }
+        Self { vote, applied: logged.max(found.snapshot_last()), is_confirmed }
     }
 
-    /// Returns a copy of this history with `applied` as its last applied entry. Returns `None` if `applied` is not
-    /// newer, which means that the member has applied nothing new since it read its files.
-    pub(super) fn extended_to(self, applied: Option<LogId>) -> Option<Self> {
-        (applied > self.applied).then_some(Self { applied, ..self })
+    /// Returns this history with `applied` as its last applied entry, if that is newer.
+    pub(super) fn extended_to(self, applied: Option<LogId>) -> Self {
+        if applied > self.applied { Self { applied, is_confirmed: true, ..self } } else { self }
     }
 
     /// Checks a request's vote, and the ids of some entries in its sender's log.
@@ -89,7 +90,8 @@ mod tests {
     #[test]
     fn only_a_current_leader_can_contradict_the_history() {
         let leader = |term, id| Vote { term, voted_for: Some(id), elected: true };
-        let history = History { vote: leader(7, 1), applied: Some(LogId { term: 5, index: 20 }) };
+        let history =
+            History { vote: leader(7, 1), applied: Some(LogId { term: 5, index: 20 }), is_confirmed: false };
         let missing = Err(Divergence::MissingEntry { term: 8, index: 20 });
         for (sender, (term, index), expected) in [
             (leader(7, 1), (5, 20), Ok(())),

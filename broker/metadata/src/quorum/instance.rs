@@ -42,7 +42,7 @@ pub(super) struct Instance {
     /// leader's log.
     pub(super) divergence: SetOnce<Divergence>,
     /// The vote that identifies a leader whose requests are ignored. That leader's log contradicts entries which this
-    /// instance has applied, so it must have been restored from a backup.
+    /// process has applied, so it must have been restored from a backup.
     ignored_leader: Mutex<Option<records::Vote>>,
     /// Cancelled to abort the requests that wait for this instance, because a stalled disk could block them
     /// forever.
@@ -116,6 +116,11 @@ impl Instance {
             && vote.term >= self.raft.metrics().borrow().current_term
     }
 
+    /// The history that the instance started with, extended by the entries that it has applied.
+    pub(super) fn history(&self) -> History {
+        self.history.extended_to(self.raft.metrics().borrow().last_applied.map(Into::into))
+    }
+
     /// Checks whether a leader's request contradicts this member's vote or applied entries, as can happen after a
     /// restore from backups. Returns whether the request must be ignored.
     ///
@@ -124,9 +129,7 @@ impl Instance {
     /// member's entries, so the member keeps them and ignores this leader.
     pub(super) fn detect_divergence(&self, request: &Request) -> bool {
         let Some(sender) = request.vote() else { return false };
-        let seen = self.raft.metrics();
-        let seen = seen.borrow();
-        if sender.term < seen.current_term {
+        if sender.term < self.raft.metrics().borrow().current_term {
             return false;
         }
         let mut ignored_leader = self.ignored_leader.lock();
@@ -134,11 +137,11 @@ impl Instance {
             return true;
         }
 
-        let extended = self.history.extended_to(seen.last_applied.map(Into::into));
-        let Err(divergence) = extended.unwrap_or(self.history).check(sender, request.leader_log_ids()) else {
+        let history = self.history();
+        let Err(divergence) = history.check(sender, request.leader_log_ids()) else {
             return false;
         };
-        if extended.is_some() {
+        if history.is_confirmed {
             tracing::error!(
                 "{divergence}; ignoring that leader, which must come from a backup. To follow it, restart this controller"
             );

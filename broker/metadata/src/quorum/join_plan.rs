@@ -57,10 +57,7 @@ impl Poll {
         let running = || self.intact().filter(|status| !status.membership.voter_sets.is_empty());
         let term = running().map(|status| status.vote.term).max()?;
         let floor = running().filter_map(|status| status.last).min()?.min(import);
-        Some(StoredVote {
-            vote: Vote { term, voted_for: Some(self.own_id), elected: false },
-            floor: Some(floor),
-        })
+        Some(StoredVote::rejoining(self.own_id, term, Some(floor)))
     }
 
     fn intact(&self) -> impl Iterator<Item = &Status> {
@@ -104,11 +101,9 @@ impl Poll {
         // A leader on format version 1 cannot handle a follower that has lost entries, so bump the term to force
         // an election.
         let term = term + u64::from(leader.is_some_and(|leader| leader.version == 1));
-        // Record that this member voted for itself, so that it cannot vote again in this term but can still follow
-        // the term's leader.
-        let vote = Vote { term, voted_for: Some(self.own_id), elected: false };
         let floor = self.intact().filter_map(|status| status.last).max();
-        (self.shows_history() && covers_past && covers_present).then_some(StoredVote { vote, floor })
+        let vote = StoredVote::rejoining(self.own_id, term, floor);
+        (self.shows_history() && covers_past && covers_present).then_some(vote)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rand::SeedableRng as _;
@@ -181,6 +182,7 @@ impl<T: Transport> Supervisor<T> {
             instance.closed.cancel();
             // Shutdown fails only if openraft has panicked, in which case it is already stopped.
             let _ = instance.raft.shutdown().await;
+            self.member.is_history_confirmed.store(instance.history().is_confirmed, Ordering::Relaxed);
         }
         self.member.disk.fence().await;
     }

@@ -76,6 +76,8 @@ pub struct Member {
     /// already have been used. If so, its next election jumps ahead by many terms. True from process start until the
     /// member follows a leader, becomes the leader or makes that jump.
     pub(super) may_be_restored: AtomicBool,
+    /// Carries `History::is_confirmed` from one Raft instance to the next.
+    pub(super) is_history_confirmed: AtomicBool,
     /// The running Raft instance; `None` while the member is out of the quorum.
     instance: Mutex<Option<Arc<Instance>>>,
     /// Serializes changes to the voter set, because each change spans several log entries.
@@ -98,6 +100,7 @@ impl Member {
             first_producer_id: AtomicI64::new(options.first_producer_id.map_or(0, |id| id.0)),
             import: Mutex::default(),
             may_be_restored: AtomicBool::new(true),
+            is_history_confirmed: AtomicBool::new(false),
             instance: Mutex::default(),
             changing: tokio::sync::Mutex::default(),
             resign: Notify::new(),

@@ -75,7 +75,8 @@ impl<T: Transport> Supervisor<T> {
 
     pub(super) async fn start_instance(&self, found: Inspection) -> Result<Arc<Instance>, StartError> {
         let vote = found.vote;
-        let history = History::of(&found, *self.member.applied_index.borrow());
+        let is_confirmed = self.member.is_history_confirmed.load(Ordering::Relaxed);
+        let history = History::of(&found, *self.member.applied_index.borrow(), is_confirmed);
         let storage = self.load(found).await?;
         let instance =
             Instance::start(&self.member.config, storage, vote, history, Arc::clone(&self.transport));

@@ -256,6 +256,13 @@ impl Cluster {
             assert!(Instant::now() < deadline, "nobody leads though nothing is wrong any more:{self}");
             sleep(HEARTBEAT).await;
         }
+        self.wait_for_voters().await;
+        self.check();
+    }
+
+    /// Waits until all voters are at the leader's offset.
+    pub(crate) async fn wait_for_voters(&self) {
+        let deadline = Instant::now() + TIMEOUT;
         let end = |id: i32| self.nodes[&id].committed().0;
         let is_followed =
             |(id, leader): (i32, Arc<Member>)| leader.voters().iter().all(|voter| end(voter.id.0) == end(id));
@@ -263,7 +270,6 @@ impl Cluster {
             assert!(Instant::now() < deadline, "a voter stays behind:{self}");
             sleep(HEARTBEAT).await;
         }
-        self.check();
     }
 }
 

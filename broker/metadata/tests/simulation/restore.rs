@@ -141,3 +141,44 @@ async fn a_voter_with_a_newer_backup_needs_only_the_leader_and_space_for_a_copy(
     sleep(BACKOFF_MAX + 2 * ELECTION).await;
     assert!(restored.write("with 3".to_owned()).await, "{restored}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_running_voter_keeps_its_entries_against_a_restored_majority_until_it_is_restarted() {
+    const KEY: &str = "after the backups";
+    for has_disk_failure in [false, true] {
+        let mut cluster = Cluster::start(1, 3).await;
+        cluster.agree().await;
+        let backups = [1, 2].map(|id| (id, cluster.disks[&id].files()));
+        assert!(cluster.write(KEY.to_owned()).await);
+        cluster.agree().await;
+
+        // A disk failure makes the member start a new Raft instance within the same process.
+        cluster.disks[&3].set_broken(has_disk_failure);
+        cluster.write("another".to_owned()).await;
+        sleep(ELECTION).await;
+        assert_eq!(cluster.storage_state(3) == Some(StorageState::Failed), has_disk_failure);
+
+        cluster.network.split([3].into());
+        cluster.disks[&3].set_broken(false);
+        for (id, files) in backups {
+            cluster.crash(id).await;
+            cluster.disks[&id].restore(files);
+        }
+        cluster.revive(1).await;
+        cluster.revive(2).await;
+        sleep(BACKOFF_MAX + 2 * ELECTION).await;
+
+        let has_entry = |cluster: &Cluster| {
+            cluster.disks[&3].files().values().any(|bytes| String::from_utf8_lossy(bytes).contains(KEY))
+        };
+        cluster.heal().await;
+        sleep(2 * ELECTION).await;
+        assert!(has_entry(&cluster), "{has_disk_failure}:{cluster}");
+
+        cluster.crash(3).await;
+        cluster.revive(3).await;
+        sleep(2 * ELECTION).await;
+        cluster.wait_for_voters().await;
+        cluster.stop().await;
+    }
+}

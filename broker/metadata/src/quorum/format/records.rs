@@ -63,6 +63,12 @@ pub(crate) struct StoredVote {
 }
 
 impl StoredVote {
+    /// The vote of a member that has discarded its log. It names the member itself, which therefore cannot vote
+    /// again in `term`, but can still follow that term's leader.
+    pub(crate) const fn rejoining(own_id: u64, term: u64, floor: Option<LogId>) -> Self {
+        Self { vote: Vote { term, voted_for: Some(own_id), elected: false }, floor }
+    }
+
     /// Decodes a stored vote. Format version 1 lacks the `floor` field.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         super::decode(bytes).or_else(|| Some(Self { vote: super::decode(bytes)?, floor: None }))
