@@ -129,11 +129,12 @@ fn note_losses(option: &Value, topics: &mut [Topic]) {
 async fn next_option(cluster: &Cluster, last: &Value) -> Option<Value> {
     let mut next = None;
     until(&format!("the directory is online, or there is other advice than {last}"), async || {
-        let mut directory = json(cluster.address(1), &["--advise"]).await["directories"][0].take();
+        let directory = json(cluster.address(1), &["--advise"]).await["directories"][0].take();
         if directory["state"] != "saturated" {
             return true;
         }
-        let first = directory["options"][0].take();
+        // This is null once every topic is empty, until the directory is back online.
+        let first = directory["options"][0].clone();
         let space = disk(cluster, 1).status().unwrap().mount;
         let has_room = space.free_bytes >= RETURN_BYTES && space.free_inodes >= RETURN_INODES;
         let is_returning = !disk(cluster, 1).path().join(".plimsoll_saturated").exists()
