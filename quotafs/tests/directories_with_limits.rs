@@ -1,5 +1,6 @@
 //! Tests per-directory quotas, which make a directory in a mount behave like a separate disk.
 
+use std::io::Write as _;
 use std::path::Path;
 
 use quotafs::quota::{Limits, WhenFull};
@@ -60,6 +61,32 @@ fn renames_and_links_across_a_directory_quota_fail_with_exdev() {
     std::fs::remove_dir_all(path("b/moved")).unwrap();
     assert!(disk.status().unwrap().directories.is_empty());
     assert_eq!(disk.status().unwrap().mount.used_inodes, 2);
+}
+
+#[test]
+fn an_open_file_counts_against_the_mount_after_its_directory_is_deleted() {
+    for is_replaced_by_rename in [false, true] {
+        let disk = disk();
+        let path = |name: &str| disk.path().join(name);
+        disk.set_directory_limits("a", limits(64 * KIB)).unwrap();
+        disk.set_directory_limits("a/inner", limits(32 * KIB)).unwrap();
+        let mut file = std::fs::File::create(path("a/inner/file")).unwrap();
+        file.write_all(&vec![1; 16 << 10]).unwrap();
+
+        std::fs::remove_dir_all(path("a/inner")).unwrap();
+        if is_replaced_by_rename {
+            std::fs::rename(path("b"), path("a")).unwrap();
+        } else {
+            std::fs::remove_dir(path("a")).unwrap();
+        }
+        file.write_all(&vec![1; 240 << 10]).unwrap();
+        assert_eq!(file.write_all(&[1]).unwrap_err().raw_os_error(), Some(libc::ENOSPC));
+        assert_eq!(disk.verify().unwrap().drifts, []);
+
+        drop(file);
+        let mount = disk.status().unwrap().mount;
+        assert_eq!((mount.used_bytes, mount.used_inodes), (0, 2));
+    }
 }
 
 #[test]

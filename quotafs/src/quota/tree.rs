@@ -54,9 +54,15 @@ struct Quota {
     blocks: u64,
     inodes: u64,
     refusals: u64,
+    /// Whether the quota's directory is deleted, so that only deleted files that are still open are charged to it.
+    is_unlinked: bool,
 }
 
 impl Quota {
+    fn new(above: Option<QuotaId>, limits: Limits) -> Self {
+        Self { above, limits, blocks: 0, inodes: 0, refusals: 0, is_unlinked: false }
+    }
+
     fn free_blocks(&self, privileged: bool) -> u64 {
         let reserved = if privileged { 0 } else { self.limits.reserved_bytes.div_ceil(BLOCK_BYTES) };
         self.limits.blocks().map_or(u64::MAX, |limit| limit.saturating_sub(self.blocks + reserved))
@@ -105,6 +111,24 @@ impl Quotas {
     fn refuse(&mut self, id: QuotaId) -> Errno {
         self.by_id.get_mut(&id).map_or(Errno::NOSPC, Quota::refuse)
     }
+
+    fn remove(&mut self, id: QuotaId) -> Option<QuotaId> {
+        let above = self.by_id.get(&id)?.above?;
+        self.by_id.remove(&id);
+        for quota in self.by_id.values_mut().filter(|quota| quota.above == Some(id)) {
+            quota.above = Some(above);
+        }
+        Some(above)
+    }
+
+    /// Removes the quota and then its ancestors, as long as they are unlinked and have no inodes.
+    fn prune(&mut self, mut id: QuotaId) {
+        while self.by_id.get(&id).is_some_and(|quota| quota.is_unlinked && quota.inodes == 0)
+            && let Some(above) = self.remove(id)
+        {
+            id = above;
+        }
+    }
 }
 
 impl Tree {
@@ -113,7 +137,7 @@ impl Tree {
 
     /// Creates a tree with only the root quota and no usage.
     pub fn new(limits: Limits) -> Self {
-        let root = Quota { above: None, limits, blocks: 0, inodes: 0, refusals: 0 };
+        let root = Quota::new(None, limits);
         Self { quotas: Mutex::new(Quotas { by_id: BTreeMap::from([(Self::ROOT, root)]), next: 1 }) }
     }
 
@@ -174,7 +198,9 @@ impl Tree {
 
     /// Releases a charged inode.
     pub fn release_inode(&self, id: QuotaId) {
-        self.quotas.lock().for_chain(id, |quota| quota.inodes = quota.inodes.saturating_sub(1));
+        let mut quotas = self.quotas.lock();
+        quotas.for_chain(id, |quota| quota.inodes = quota.inodes.saturating_sub(1));
+        quotas.prune(id);
     }
 
     /// Charges existing blocks and inodes without checking the limits.
@@ -190,7 +216,7 @@ impl Tree {
         let mut quotas = self.quotas.lock();
         let id = QuotaId(quotas.next);
         quotas.next += 1;
-        quotas.by_id.insert(id, Quota { above: Some(above), limits, blocks, inodes, refusals: 0 });
+        quotas.by_id.insert(id, Quota { blocks, inodes, ..Quota::new(Some(above), limits) });
         id
     }
 
@@ -213,13 +239,18 @@ impl Tree {
 
     /// Removes a quota and moves its children to its parent. Returns the parent.
     pub fn remove(&self, id: QuotaId) -> Option<QuotaId> {
+        self.quotas.lock().remove(id)
+    }
+
+    /// Lifts the limits of a deleted directory's quota. The quota stays until its last inode is released, because
+    /// files that are still open charge the enclosing quotas through it.
+    pub(crate) fn unlink(&self, id: QuotaId) {
         let mut quotas = self.quotas.lock();
-        let above = quotas.by_id.get(&id)?.above?;
-        quotas.by_id.remove(&id);
-        for quota in quotas.by_id.values_mut().filter(|quota| quota.above == Some(id)) {
-            quota.above = Some(above);
+        if let Some(quota) = quotas.by_id.get_mut(&id) {
+            quota.limits = Limits::default();
+            quota.is_unlinked = true;
         }
-        Some(above)
+        quotas.prune(id);
     }
 
     /// The limits that were set.
@@ -276,6 +307,21 @@ mod tests {
         assert_eq!(tree.space(Tree::ROOT).used_bytes, 10 * BLOCK_BYTES);
         assert_eq!(tree.space(inner).refusals, 0, "the mount was full, not the directory");
         assert_eq!(tree.space(Tree::ROOT).refusals, 2);
+    }
+
+    #[test]
+    fn unlinked_quotas_are_removed_with_their_last_inode() {
+        let tree = Tree::new(blocks(10));
+        let outer = tree.add(Tree::ROOT, blocks(5), 0, 0);
+        let inner = tree.add(outer, blocks(5), 0, 0);
+        tree.charge_inode(inner).unwrap();
+        tree.unlink(inner);
+        tree.unlink(outer);
+        assert!(tree.is_within(inner, Tree::ROOT));
+
+        tree.release_inode(inner);
+        assert_eq!([tree.above(inner), tree.above(outer)], [None, None]);
+        assert_eq!(tree.space(Tree::ROOT).used_inodes, 0);
     }
 
     #[test]

@@ -38,6 +38,12 @@ impl Lifecycle {
     fn is_awaiting_release(&self) -> bool {
         self.unlinked && self.opens > 0 && self.closing >= self.opens
     }
+
+    /// Marks an unused inode as freed, and returns whether the caller must free it. Call this under the same lock as
+    /// the change: otherwise an earlier release could claim the inode, and `unlink(2)` would return before it is free.
+    fn claim_if_unused(&mut self) -> bool {
+        self.unlinked && self.opens == 0 && !std::mem::replace(&mut self.freed, true)
+    }
 }
 
 impl Account {
@@ -116,17 +122,25 @@ impl Accounts {
 
     /// Records a FUSE release, and frees the inode's space if it has no links or open handles left.
     pub(super) fn released(&self, id: InodeId, account: &Arc<Account>, tree: &Tree) {
-        self.change(id, account, |lifecycle| {
+        let is_unused = self.change(id, account, |lifecycle| {
             lifecycle.opens = lifecycle.opens.saturating_sub(1);
             lifecycle.closing = lifecycle.closing.saturating_sub(1);
+            lifecycle.claim_if_unused()
         });
-        self.free_if_unused(id, account, tree);
+        if is_unused {
+            self.free(id, account, tree);
+        }
     }
 
     /// Marks an inode as having no links, after its last unlink or for `O_TMPFILE`.
     pub(super) fn unlink(&self, id: InodeId, account: &Arc<Account>, tree: &Tree) {
-        self.change(id, account, |lifecycle| lifecycle.unlinked = true);
-        self.free_if_unused(id, account, tree);
+        let is_unused = self.change(id, account, |lifecycle| {
+            lifecycle.unlinked = true;
+            lifecycle.claim_if_unused()
+        });
+        if is_unused {
+            self.free(id, account, tree);
+        }
     }
 
     /// Marks an inode as linked, as when an `O_TMPFILE` file gets a name.
@@ -134,15 +148,16 @@ impl Accounts {
         self.change(id, account, |lifecycle| lifecycle.unlinked = false);
     }
 
-    fn change(&self, id: InodeId, account: &Arc<Account>, change: impl FnOnce(&mut Lifecycle)) {
+    fn change<T>(&self, id: InodeId, account: &Arc<Account>, change: impl FnOnce(&mut Lifecycle) -> T) -> T {
         let mut lifecycle = account.lifecycle.lock();
         let before = lifecycle.is_awaiting_release();
-        change(&mut lifecycle);
+        let result = change(&mut lifecycle);
         match (before, lifecycle.is_awaiting_release()) {
             (false, true) => self.update_awaiting_release(|all| drop(all.insert(id, account.clone()))),
             (true, false) if lifecycle.opens > 0 => self.update_awaiting_release(|all| drop(all.remove(&id))),
             _ => {}
         }
+        result
     }
 
     fn update_awaiting_release(&self, change: impl FnOnce(&mut HashMap<InodeId, Arc<Account>>)) {
@@ -151,13 +166,7 @@ impl Accounts {
         self.is_settling.store(!awaiting_release.is_empty(), Ordering::Release);
     }
 
-    fn free_if_unused(&self, id: InodeId, account: &Arc<Account>, tree: &Tree) {
-        {
-            let mut lifecycle = account.lifecycle.lock();
-            if !lifecycle.unlinked || lifecycle.opens > 0 || std::mem::replace(&mut lifecycle.freed, true) {
-                return;
-            }
-        }
+    fn free(&self, id: InodeId, account: &Arc<Account>, tree: &Tree) {
         self.by_inode.write().remove(&id);
         let charge = account.charge.read();
         tree.release_blocks(charge.quota, charge.extents.blocks());

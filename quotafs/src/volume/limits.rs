@@ -71,10 +71,9 @@ impl DirectoryQuotas {
         self.directories.lock().insert(id, (quota, Arc::new(directory)));
     }
 
-    /// Removes a directory's quota, and returns the parent quota.
-    pub(super) fn remove(&self, id: InodeId, tree: &Tree) -> Option<QuotaId> {
-        let (quota, _) = self.directories.lock().remove(&id)?;
-        tree.remove(quota)
+    /// Removes a directory from the list, and returns its quota.
+    pub(super) fn remove(&self, id: InodeId) -> Option<QuotaId> {
+        self.directories.lock().remove(&id).map(|(quota, _)| quota)
     }
 
     pub(super) fn clear(&self) {
@@ -149,7 +148,7 @@ impl Volume {
                 Ok(()) | Err(Errno::NODATA) => {}
                 Err(errno) => return Err(failed(errno)),
             }
-            self.merge_into_parent(id, quota);
+            self.merge_into_parent(id);
             return Ok(());
         };
 
@@ -214,8 +213,9 @@ impl Volume {
     }
 
     /// Merge a directory's own quota into its parent.
-    fn merge_into_parent(&self, id: InodeId, quota: Option<QuotaId>) {
-        let Some((quota, above)) = quota.zip(self.directory_quotas.remove(id, &self.tree)) else { return };
+    fn merge_into_parent(&self, id: InodeId) {
+        let Some(quota) = self.directory_quotas.remove(id) else { return };
+        let Some(above) = self.tree.remove(quota) else { return };
         for (_, account) in self.accounts.all() {
             let mut charge = account.charge.write();
             if charge.quota == quota {

@@ -152,8 +152,8 @@ impl Volume {
         if let Some(account) = self.accounts.get(named.id) {
             self.accounts.unlink(named.id, &account, &self.tree);
         }
-        if is_directory {
-            self.directory_quotas.remove(named.id, &self.tree);
+        if is_directory && let Some(quota) = self.directory_quotas.remove(named.id) {
+            self.tree.unlink(quota);
         }
     }
 }
