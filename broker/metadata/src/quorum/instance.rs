@@ -129,6 +129,8 @@ impl Instance {
     /// member's entries, so the member keeps them and ignores this leader.
     pub(super) fn detect_divergence(&self, request: &Request) -> bool {
         let Some(sender) = request.vote() else { return false };
+        // Read the history before the term, so that a leader is never checked against entries of a later term.
+        let history = self.history();
         if sender.term < self.raft.metrics().borrow().current_term {
             return false;
         }
@@ -137,7 +139,6 @@ impl Instance {
             return true;
         }
 
-        let history = self.history();
         let Err(divergence) = history.check(sender, request.leader_log_ids()) else {
             return false;
         };

@@ -23,7 +23,7 @@ pub(crate) const IDS: RangeInclusive<i32> = 1..=5;
 pub(crate) const FILE_BYTES: u64 = 32 << 10;
 const HEARTBEAT: Duration = Duration::from_millis(100);
 /// This timeout is long because a controller may back off for 30 seconds after a disk failure.
-const TIMEOUT: Duration = Duration::from_secs(120);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
 
 struct NoRules;
 
@@ -256,13 +256,12 @@ impl Cluster {
             assert!(Instant::now() < deadline, "nobody leads though nothing is wrong any more:{self}");
             sleep(HEARTBEAT).await;
         }
-        self.wait_for_voters().await;
+        self.wait_for_voters(deadline).await;
         self.check();
     }
 
     /// Waits until all voters are at the leader's offset.
-    pub(crate) async fn wait_for_voters(&self) {
-        let deadline = Instant::now() + TIMEOUT;
+    pub(crate) async fn wait_for_voters(&self, deadline: Instant) {
         let end = |id: i32| self.nodes[&id].committed().0;
         let is_followed =
             |(id, leader): (i32, Arc<Member>)| leader.voters().iter().all(|voter| end(voter.id.0) == end(id));

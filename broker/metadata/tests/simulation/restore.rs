@@ -5,9 +5,9 @@ use std::time::Duration;
 use metadata::quorum::StorageState;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, TIMEOUT};
 
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 const CI_SEEDS: u64 = 12;
@@ -178,7 +178,7 @@ async fn a_running_voter_keeps_its_entries_against_a_restored_majority_until_it_
         cluster.crash(3).await;
         cluster.revive(3).await;
         sleep(2 * ELECTION).await;
-        cluster.wait_for_voters().await;
+        cluster.wait_for_voters(Instant::now() + TIMEOUT).await;
         cluster.stop().await;
     }
 }
