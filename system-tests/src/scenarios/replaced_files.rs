@@ -17,7 +17,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 };
 
 fn disk(cluster: &Cluster) -> anyhow::Result<&Disk> {
-    cluster.nodes().first().and_then(|node| node.directories.first()).context("node 1 has no directory")
+    cluster.find(1)?.directories.first().context("node 1 has no directory")
 }
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
@@ -33,11 +33,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
 
     context.step("copy a directory", || {
         // Pause the broker, because `cp` fails if a segment roll renames a file that it has listed.
-        cluster
-            .nodes()
-            .first()
-            .context("there is no node")?
-            .while_paused(|| disk(&cluster)?.shell("cp -r notes-0 backup"))
+        cluster.find(1)?.while_paused(|| disk(&cluster)?.shell("cp -r notes-0 backup"))
     })?;
     context.progress("the copy gets old", &notes, 200)?;
     context.step(

@@ -30,7 +30,7 @@ const LONG_OUTAGE: Duration = Duration::from_secs(7);
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Group IDs that together hash to all three partitions of `__consumer_offsets`.
 const PROBE_GROUPS: [&str; 3] = ["probe-0", "probe-1", "probe-2"];
-const DAY_MS: u32 = 86_400_000;
+pub(super) const DAY_MS: u32 = 86_400_000;
 
 pub(crate) fn schedule(name: &str, draw: &Draw) -> Plan {
     let features = draw.features();

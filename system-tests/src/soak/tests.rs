@@ -2,6 +2,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::harm::{Harm, harm, undo};
+use super::schedule::DAY_MS;
 use super::*;
 use crate::action::{Action, DiskAction, NodeAction, Nodes, TopicAction};
 use crate::plan::{Condition, Plan, Task, parse_strictly};
@@ -69,7 +70,7 @@ fn tombstones_do_not_expire_from_a_copy_until_its_restored_replicas_are_in_sync(
             match step.task {
                 Task::Do(Action::Topic(TopicAction::Configure(settings), _)) => {
                     if let Some(retention_ms) = settings.get("delete.retention.ms") {
-                        tombstones_expire = retention_ms != "86400000";
+                        tombstones_expire = *retention_ms != DAY_MS.to_string();
                     }
                 }
                 Task::Do(Action::Disk(DiskAction::Copy, ..)) => has_copy = true,
