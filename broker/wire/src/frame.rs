@@ -1,10 +1,14 @@
 //! Frames: every message on a connection is a 4-byte length and that many bytes.
 
+use std::future::poll_fn;
 use std::io;
+use std::mem::MaybeUninit;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Poll, ready};
 
 use bytes::{Buf, Bytes, BytesMut};
-use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 
 /// How many bytes to read while the next frame's length is unknown. The size lets one system call read many small
 /// requests, and limits how much of a large request must later be copied into its own buffer.
@@ -122,9 +126,17 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 
     /// Reads once into the buffer, and returns the number of bytes read.
-    async fn fill(&mut self) -> io::Result<usize> {
-        self.buffer.reserve(HEAD_BYTES);
-        self.stream.read_buf(&mut self.buffer).await
+    ///
+    /// The bytes pass through the stack, so that no memory is reserved before they arrive. By then the previous frame
+    /// has usually been dropped, and its memory is reused.
+    fn fill(&mut self) -> impl Future<Output = io::Result<usize>> {
+        poll_fn(move |context| {
+            let mut head = [MaybeUninit::uninit(); HEAD_BYTES];
+            let mut head = ReadBuf::uninit(&mut head);
+            ready!(Pin::new(&mut self.stream).poll_read(context, &mut head))?;
+            self.buffer.extend_from_slice(head.filled());
+            Poll::Ready(Ok(head.filled().len()))
+        })
     }
 
     /// Returns the buffered start of the frame whose [`length`](Self::length) was just read.
@@ -154,5 +166,30 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             self.preallocation = None;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+
+    use tokio::io::AsyncWriteExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_frame_reuses_the_memory_of_one_that_was_dropped_during_the_wait() {
+        let (mut peer, socket) = tokio::io::duplex(HEAD_BYTES);
+        let mut frames = FrameReader::new(socket, HEAD_BYTES);
+        peer.write_all(b"\0\0\0\x05first").await.unwrap();
+        let first = frames.next().await.unwrap().unwrap();
+        let address = first.as_ptr();
+
+        assert!(pin!(frames.length()).poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        drop(first);
+        peer.write_all(b"\0\0\0\x05later").await.unwrap();
+        let later = frames.next().await.unwrap().unwrap();
+        assert_eq!((&later[..], later.as_ptr()), (&b"later"[..], address));
     }
 }
