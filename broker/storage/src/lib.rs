@@ -29,6 +29,6 @@ pub use manager::{
     spare_files,
 };
 pub use partition::{
-    PartitionError, PartitionLog, Piece, Prepared, ProducerSnapshot, Queued, Records, Repair, RepairError,
-    Repairer, Sources, StoredRecords, Supply, Transfer, Unsupplied,
+    AppendPermit, PartitionError, PartitionLog, Piece, Prepared, ProducerSnapshot, Queued, QueuedAppend,
+    Records, Repair, RepairError, Repairer, Sources, StoredRecords, Supply, Transfer, Unsupplied,
 };

@@ -17,6 +17,25 @@ use crate::activity::Activity;
 /// A piece of work for one of the threads.
 pub(crate) type Job = Box<dyn FnOnce() + Send>;
 
+/// A job that is queued many times, without an allocation for each.
+pub(crate) trait SharedJob: Send + Sync {
+    fn run(self: Arc<Self>);
+}
+
+enum QueuedJob {
+    Once(Job),
+    Shared(Arc<dyn SharedJob>),
+}
+
+impl QueuedJob {
+    fn run(self) {
+        match self {
+            Self::Once(job) => job(),
+            Self::Shared(job) => job.run(),
+        }
+    }
+}
+
 /// A permit for one queued or running operation, released on drop.
 pub(crate) type Slot = OwnedSemaphorePermit;
 
@@ -42,7 +61,7 @@ struct Queue {
 
 #[derive(Default)]
 struct Jobs {
-    waiting: VecDeque<Job>,
+    waiting: VecDeque<QueuedJob>,
     closed: bool,
     /// Parked threads. The last one is woken first, because its stack is still in the CPU's cache.
     idle: Vec<Thread>,
@@ -118,13 +137,22 @@ impl IoPool {
 
     /// Queues a job. If the pool is closed, drops the job and returns false.
     pub(crate) fn push(&self, job: Job) -> bool {
+        self.enqueue(QueuedJob::Once(job))
+    }
+
+    /// Like [`push`](Self::push), for a job that is queued many times.
+    pub(crate) fn push_shared(&self, job: Arc<dyn SharedJob>) -> bool {
+        self.enqueue(QueuedJob::Shared(job))
+    }
+
+    fn enqueue(&self, job: QueuedJob) -> bool {
         let mut jobs = self.queue.lock();
         if jobs.closed {
             return false;
         }
         if self.is_inline {
             drop(jobs);
-            job();
+            job.run();
             return true;
         }
         jobs.waiting.push_back(job);
@@ -166,14 +194,14 @@ impl Queue {
         while let Some(job) = self.next() {
             let began = Instant::now();
             // Catch a job's panic so that the pool does not lose a thread. The job's caller gets no result.
-            if self.activity.track(|| std::panic::catch_unwind(AssertUnwindSafe(job))).is_err() {
+            if self.activity.track(|| std::panic::catch_unwind(AssertUnwindSafe(|| job.run()))).is_err() {
                 tracing::error!("an operation on a log directory panicked");
             }
             self.times.observe(began.elapsed());
         }
     }
 
-    fn next(&self) -> Option<Job> {
+    fn next(&self) -> Option<QueuedJob> {
         let mut jobs = self.lock();
         loop {
             let is_surplus = jobs.running_threads > jobs.wanted_threads;

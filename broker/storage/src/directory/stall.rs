@@ -4,10 +4,11 @@
 //! needs a lock that a blocked thread may hold, and a saturated directory must still be saturated when its disk
 //! responds again. During a stall new operations are refused, but those already queued still run, in order.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::Notify;
 
 use super::{DirectoryUnavailable, LogDirectory};
 use crate::activity::Activity;
@@ -23,13 +24,19 @@ pub(crate) struct Stall {
     /// Every thread that is using the directory's files.
     pub(crate) activity: Activity,
     pub(crate) timeout: Mutex<Duration>,
-    is_stalled: watch::Sender<bool>,
+    is_stalled: AtomicBool,
+    changed: Notify,
 }
 
 impl Default for Stall {
     fn default() -> Self {
         let timeout = Mutex::new(DEFAULT_TIMEOUT);
-        Self { activity: Activity::default(), timeout, is_stalled: watch::Sender::new(false) }
+        Self {
+            activity: Activity::default(),
+            timeout,
+            is_stalled: AtomicBool::new(false),
+            changed: Notify::new(),
+        }
     }
 }
 
@@ -62,7 +69,8 @@ impl LogDirectory {
     }
 
     fn set_stalled(&self, stalled: bool) {
-        self.stall.is_stalled.send_replace(stalled);
+        self.stall.is_stalled.store(stalled, Ordering::SeqCst);
+        self.stall.changed.notify_waiters();
         self.statuses.send_modify(|all| {
             if let Some(status) = all.get_mut(self.index) {
                 status.stalled = stalled;
@@ -71,7 +79,7 @@ impl LogDirectory {
     }
 
     pub(crate) fn is_stalled(&self) -> bool {
-        *self.stall.is_stalled.borrow()
+        self.stall.is_stalled.load(Ordering::SeqCst)
     }
 
     /// Refuses a new operation while the disk is stalled.
@@ -85,11 +93,21 @@ impl LogDirectory {
         &self,
         operation: impl Future<Output = T>,
     ) -> Result<T, DirectoryUnavailable> {
-        let stalled = async { self.stall.is_stalled.subscribe().wait_for(|stalled| *stalled).await.is_ok() };
         tokio::select! {
             biased;
             done = operation => Ok(done),
-            _ = stalled => Err(DirectoryUnavailable::stalled(&self.path)),
+            () = self.stalled() => Err(DirectoryUnavailable::stalled(&self.path)),
+        }
+    }
+
+    async fn stalled(&self) {
+        loop {
+            // Register for notification before the check, so that a stall in between is not missed.
+            let changed = self.stall.changed.notified();
+            if self.is_stalled() {
+                return;
+            }
+            changed.await;
         }
     }
 

@@ -5,6 +5,7 @@ mod copy;
 mod decided;
 mod error;
 mod offsets;
+mod permit;
 mod place;
 mod queue;
 mod queued;
@@ -30,8 +31,9 @@ use wire::ids::{DirectoryId, LeaderEpoch, Offset, ProducerId, TopicId, TopicPart
 pub(crate) use condition::Condition;
 pub(crate) use error::LogError;
 pub use error::PartitionError;
+pub use permit::AppendPermit;
 pub(crate) use place::Partition;
-pub use queued::Queued;
+pub use queued::{Queued, QueuedAppend};
 pub use records::{Records, StoredRecords};
 pub use repair::Repair;
 pub use repairer::{Prepared, RepairError, Repairer, Sources, Supply, Unsupplied};
@@ -166,41 +168,8 @@ impl PartitionLog {
         T: Send + 'static,
         E: Into<LogError>,
     {
-        self.queue(access, work, |_| {}).await?.await
-    }
-
-    /// Queues an operation that modifies the log, in FIFO order, and returns a future for its result. The callback
-    /// `then` is called with the result on the I/O thread before the future completes, even if the future was
-    /// dropped.
-    async fn queue<T, E>(
-        &self,
-        access: Access,
-        work: impl FnMut(&mut Log) -> Result<T, E> + Send + 'static,
-        then: impl FnOnce(&Result<T, PartitionError>) + Send + 'static,
-    ) -> Result<Queued<T>, PartitionError>
-    where
-        T: Send + 'static,
-        E: Into<LogError>,
-    {
-        let move_guard = Arc::clone(&self.0.gate).read_owned().await;
-        let place = self.place();
-        place.directory.check_responsive()?;
-        place.admit(access)?;
-
-        let slot = place.directory.writes.slot().await.ok_or(PartitionError::Closed)?;
-        let (sender, receiver) = oneshot::channel();
-        place.push(Box::new(move |partition, mut log| {
-            let mut result = partition.with(log.as_deref_mut(), access, work);
-            if result.is_ok() && log.as_ref().is_some_and(|log| log.is_flush_due(now_ms())) {
-                let flushed = partition.with(log, Access::Administer, Log::flush);
-                result = flushed.and(result);
-            }
-            drop((slot, move_guard));
-            then(&result);
-            // Ignore a send error, which only means that the caller has stopped waiting.
-            let _ = sender.send(result);
-        }));
-        Ok(Queued(receiver))
+        let queued = self.write_permit(access).await?.queue(work, |_| {});
+        queued.await
     }
 
     /// Runs `work` on a read thread, concurrently with writes. It is run again if a segment is split or the log is
@@ -281,8 +250,7 @@ impl PartitionLog {
     ) -> Result<Queued<Appended>, PartitionError> {
         let batches = batches.into();
         let access = reserve::leader_access(&batches, origin);
-        let append = move |log: &mut Log| log.append_leader(batches.clone(), epoch, origin, now_ms());
-        self.queue(access, append, then).await
+        Ok(self.write_permit(access).await?.queue_append(batches, epoch, origin, then))
     }
 
     /// Starts leader epoch `epoch` at the log end offset.

@@ -1,12 +1,13 @@
 //! The ordered queue of one log's operations.
 
-use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
+use smallvec::SmallVec;
 
 use super::Partition;
+use crate::directory::SharedJob;
 use crate::log::Log;
 
 /// A queued operation. It is passed `None` if the log was deleted or moved before it ran.
@@ -19,7 +20,7 @@ pub(super) struct Queue(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    waiting: VecDeque<Task>,
+    waiting: SmallVec<[Task; 1]>,
     /// Whether a job to drain the queue has been submitted.
     scheduled: bool,
 }
@@ -40,7 +41,7 @@ impl Partition {
     /// Queues an operation. The operation is dropped if the log directory closes before it runs.
     pub(super) fn push(self: &Arc<Self>, task: Task) {
         let mut queue = self.queue.lock();
-        queue.waiting.push_back(task);
+        queue.waiting.push(task);
         if !std::mem::replace(&mut queue.scheduled, true) {
             drop(queue);
             self.schedule();
@@ -49,20 +50,22 @@ impl Partition {
 
     fn schedule(self: &Arc<Self>) {
         let partition = Arc::clone(self);
-        if !self.directory.writes.push(Box::new(move || partition.work())) {
+        if !self.directory.writes.push_shared(partition) {
             let dropped = std::mem::take(&mut *self.queue.lock());
             drop(dropped);
         }
     }
+}
 
+impl SharedJob for Partition {
     /// Runs the operations queued so far. Later ones get a new job, so that other logs are not starved.
-    fn work(self: &Arc<Self>) {
+    fn run(self: Arc<Self>) {
         let tasks = std::mem::take(&mut self.queue.lock().waiting);
         let mut log = self.log();
         for task in tasks {
             // Catch a panic in the task's completion callback, so that it cannot stall the queue. A panic in the log
             // operation itself has already been caught inside the task.
-            let work = AssertUnwindSafe(|| task(self, log.as_mut()));
+            let work = AssertUnwindSafe(|| task(&self, log.as_mut()));
             if std::panic::catch_unwind(work).is_err() {
                 tracing::error!(path = %self.directory.path.display(), "the callback of a log operation panicked");
             }

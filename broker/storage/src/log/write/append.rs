@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use kafka_protocol::error::ResponseError;
+use smallvec::SmallVec;
 use wire::batch::{Batch, BatchError, Batches, HEADER_BYTES, NO_TIMESTAMP, TimestampType};
 use wire::ids::{LeaderEpoch, Offset};
 
@@ -345,9 +346,9 @@ impl Log {
 
         let marks = (segment.offsets.len()?, segment.times.len()?);
         let write = || {
-            let headers: Vec<_> = batches.iter().map(|batch| batch.header.to_bytes()).collect();
+            let headers: SmallVec<[_; 1]> = batches.iter().map(|batch| batch.header.to_bytes()).collect();
             let bodies = batches.iter().map(|batch| batch.bytes.get(HEADER_BYTES..).unwrap_or_default());
-            let mut pieces: Vec<_> =
+            let mut pieces: SmallVec<[_; 2]> =
                 headers.iter().zip(bodies).flat_map(|(h, b)| [IoSlice::new(h), IoSlice::new(b)]).collect();
             file.append(&mut pieces, position..end)?;
             segment.offsets.append(&offsets)?;
