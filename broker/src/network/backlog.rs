@@ -1,7 +1,9 @@
 //! The memory of one connection's unanswered requests and unsent responses.
 
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 
 use kafka_protocol::messages::ApiKey;
@@ -76,14 +78,18 @@ impl<'a> Backlog<'a> {
 
     /// Completes once this connection's client has left its responses unread for too long while the node's response
     /// memory is exhausted. The caller keeps `timer` between calls, because postponing a timer is cheaper than
-    /// creating one.
+    /// creating one. The task must poll this after the futures that call [`hold`](Self::hold), which does not wake it.
     pub(super) async fn overdue(&self, mut timer: Pin<&mut Sleep>) {
         loop {
-            let unsent_bytes = self.unsent_bytes();
+            let unsent_bytes = poll_fn(|_| match self.unsent_bytes() {
+                0 => Poll::Pending,
+                bytes => Poll::Ready(bytes),
+            })
+            .await;
             let allowed = GRACE + Duration::from_secs((unsent_bytes / PACE_BYTES_PER_S) as u64);
             timer.as_mut().reset(Instant::now() + allowed);
             timer.as_mut().await;
-            if unsent_bytes > 0 && self.admission.is_full_of_responses() {
+            if self.admission.is_full_of_responses() {
                 return;
             }
         }

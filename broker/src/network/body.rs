@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::protocol::Request as _;
 use tokio::io::AsyncRead;
@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout_at};
 use wire::frame::{FrameError, FrameReader};
 
 use super::admission::{Admission, RequestMemory};
+use super::select::{lazy_sleep, unless};
 
 /// The minimum rate at which a peer must transfer a frame once its grace period is over. A slower peer would tie up
 /// memory that other connections need.
@@ -30,8 +31,8 @@ pub(super) async fn read(
     admission: &Arc<Admission>,
     max_wait: Duration,
 ) -> Result<Option<(Bytes, RequestMemory)>, FrameError> {
-    let mut deadline = Instant::now() + max_wait;
-    let Ok(start) = timeout_at(deadline, frames.peek(length.min(size_of::<i16>()))).await else {
+    let deadline = Instant::now() + max_wait;
+    let Some(start) = unless(lazy_sleep(max_wait), frames.peek(length.min(size_of::<i16>()))).await else {
         return Ok(None);
     };
     let mut memory = match start?.first_chunk().copied().map(i16::from_be_bytes) {
@@ -39,8 +40,21 @@ pub(super) async fn read(
         Some(_) => admission.non_produce_request(),
     };
 
-    let mut frame = frames.begin(length);
+    let frame = frames.begin(length);
     memory.holds(frame.len());
+    if frame.len() == length {
+        return Ok(Some((frame.freeze(), memory)));
+    }
+    Box::pin(read_rest(frames, frame, length, memory, deadline)).await
+}
+
+async fn read_rest(
+    frames: &mut FrameReader<impl AsyncRead + Unpin>,
+    mut frame: BytesMut,
+    length: usize,
+    mut memory: RequestMemory,
+    mut deadline: Instant,
+) -> Result<Option<(Bytes, RequestMemory)>, FrameError> {
     while frame.len() < length {
         memory.wait_for_capacity().await;
         let before_bytes = frame.len();

@@ -1,6 +1,6 @@
 //! Serves one connection: reads its requests, and writes the responses in request order.
 
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,6 @@ use kafka_protocol::protocol::Request;
 use tokio::io::AsyncRead;
 use tokio::net::TcpStream;
 use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
 use wire::frame::{FrameError, FrameReader};
 use wire::request::{CodecError, RequestHeader, count_elements, encode_response};
 
@@ -24,9 +23,11 @@ use super::connection_error::ConnectionError;
 use super::peer::Peer;
 use super::request_errors::shortened;
 use super::responses::{self, InFlightRequest};
+use super::select::unless;
 use super::sender::Sender;
 use super::service::{Api, Frame, Reply, RequestContext, Service};
 use super::session::{Outcome, SASL_APIS, Session};
+use super::shutdown::Shutdown;
 use super::spans::{RequestSpans, within};
 use super::task_queue::TaskQueue;
 use super::throttle::{Throttle, timed};
@@ -54,13 +55,14 @@ pub(super) async fn serve<S: Service>(
     stream: TcpStream,
     peer: Peer,
     server: Arc<Server<S>>,
-    stop: CancellationToken,
+    stop: Arc<Shutdown>,
 ) {
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(peer = %peer.address, %error, "TCP_NODELAY was refused");
     }
     let accept = peer.accept(stream, AUTHENTICATION_TIMEOUT.min(server.admission.limits().idle_max));
-    let Some(Some((Transport { reader, writer, .. }, session))) = stop.run_until_cancelled(accept).await
+    let Some(Some((Transport { reader, writer, .. }, session))) =
+        unless(stop.requested(), Box::pin(accept)).await
     else {
         return;
     };
@@ -95,7 +97,7 @@ pub(super) async fn serve<S: Service>(
         () = login_overdue => Err(ConnectionError::Refused(peer.failed("timed out"))),
         // At shutdown, give pending responses only `DRAIN_TIMEOUT` to complete. Some could take much longer: a
         // JoinGroup response, for example, waits for the group's other members.
-        () = async { stop.cancelled().await; sleep(DRAIN_TIMEOUT).await } => Ok(()),
+        () = async { stop.requested().await; sleep(DRAIN_TIMEOUT).await } => Ok(()),
     };
 
     drop(in_flight);
@@ -122,14 +124,14 @@ async fn read_requests<'a, S: Service>(
     server: &Arc<Server<S>>,
     backlog: &'a Backlog<'a>,
     in_flight: &TaskQueue<InFlightRequest<'a>>,
-    stop: &CancellationToken,
+    stop: &Shutdown,
 ) -> Result<(), ConnectionError> {
-    let throttle = Throttle::default();
+    let mut throttle = if S::HAS_HANDLER_QUOTAS { Throttle::default() } else { Throttle::UNUSED };
     let mut spans = RequestSpans::new(peer.address, S::APIS);
-    let respond = |outcome| send_outcome(outcome, peer, &server.admission, in_flight);
-    // Reuse the cancellation future and the idle timer across requests. Registering new ones would take a lock each
+    let respond = |outcome| Box::pin(send_outcome(outcome, peer, &server.admission, in_flight));
+    // Reuse the shutdown future and the idle timer across requests. Registering new ones would take a lock each
     // time, whereas postponing an existing timer does not.
-    let mut stopped = pin!(stop.cancelled());
+    let mut stopped = pin!(stop.requested());
     let mut idle_timer = pin!(sleep(Duration::ZERO));
     loop {
         let idle_max = session.max_wait(server.admission.limits().idle_max).min(IDLE_UNLIMITED);
@@ -177,6 +179,7 @@ async fn read_requests<'a, S: Service>(
             memory.holds(length + decoded_bytes);
         }
 
+        in_flight.wait_for_capacity().await;
         let span = spans.of(&header);
         let context = RequestContext {
             listener: Arc::clone(&peer.listener),
@@ -187,7 +190,7 @@ async fn read_requests<'a, S: Service>(
             api_key: header.api_key,
             api_version: header.api_version,
             correlation_id: header.correlation_id,
-            throttle: throttle.with_meter(server.service.meter()),
+            throttle: throttle.for_request(server.service.meter()),
         };
         let account = context.admit(length);
         let handler = pin!(dispatch(&server.service, context, frame));
@@ -205,21 +208,13 @@ async fn read_requests<'a, S: Service>(
             span,
             api_key: header.api_key,
             request_bytes: length,
+            response_bytes: 0,
             since,
             _memory: memory,
             _permit: Some(permit),
             _response,
         };
-        in_flight.push(request).await;
-    }
-}
-
-/// Returns the result of `work`, or `None` if `stopped` completes while `work` is still pending.
-async fn unless<T>(stopped: Pin<&mut impl Future>, work: impl Future<Output = T>) -> Option<T> {
-    tokio::select! {
-        biased;
-        done = work => Some(done),
-        _ = stopped => None,
+        in_flight.push(request);
     }
 }
 
@@ -239,11 +234,10 @@ async fn send_outcome(
         }
     };
     let stays_open = failure.is_none();
-    if let Some(frame) = response {
-        in_flight.push(InFlightRequest::own(Reply::Now(Ok(Frame::Whole(frame))), admission)).await;
-    }
-    if let Some(reason) = failure {
-        in_flight.push(InFlightRequest::own(Reply::Disconnect(reason), admission)).await;
+    let response = response.map(|frame| Reply::Now(Ok(Frame::Whole(frame))));
+    for reply in response.into_iter().chain(failure.map(Reply::Disconnect)) {
+        in_flight.wait_for_capacity().await;
+        in_flight.push(InFlightRequest::own(reply, admission));
     }
     stays_open
 }

@@ -14,6 +14,7 @@ use super::connection;
 use super::peer::Peer;
 use super::secure::ListenerSecurity;
 use super::service::Service;
+use super::shutdown::Shutdown;
 use crate::config::SecurityProtocol;
 
 /// Why a listener cannot be opened.
@@ -133,6 +134,16 @@ impl Listener {
     /// Serves connections until `stop`, and then waits for them to finish their in-flight requests.
     pub async fn serve<S: Service>(self, server: Arc<Server<S>>, stop: CancellationToken) {
         let connections = TaskTracker::new();
+        let shutdown = Arc::<Shutdown>::default();
+        connections.spawn({
+            let stop = stop.clone();
+            let shutdown = Arc::clone(&shutdown);
+            async move {
+                stop.cancelled().await;
+                shutdown.request();
+            }
+        });
+
         loop {
             let accepted = tokio::select! {
                 () = stop.cancelled() => break,
@@ -181,14 +192,13 @@ impl Listener {
                 security: Arc::clone(&self.security),
                 client_id: Default::default(),
             };
-            // Give each connection its own cancellation token to avoid contention, because every request takes the
-            // token's lock several times.
-            let served = connection::serve(stream, peer, Arc::clone(&server), stop.child_token());
+            let server = Arc::clone(&server);
+            let shutdown = Arc::clone(&shutdown);
             connections.spawn(async move {
                 if !delay.is_zero() {
                     tokio::time::sleep(delay).await;
                 }
-                served.await;
+                connection::serve(stream, peer, server, shutdown).await;
                 drop(place);
             });
         }

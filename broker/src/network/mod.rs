@@ -19,9 +19,11 @@ mod policy;
 mod request_errors;
 mod responses;
 mod secure;
+mod select;
 mod sender;
 mod service;
 mod session;
+mod shutdown;
 mod spans;
 mod task_queue;
 #[cfg(test)]

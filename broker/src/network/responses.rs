@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::poll_immediate;
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::protocol::Request as _;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tracing::Span;
 
 use super::admission::{Admission, RequestMemory};
@@ -16,7 +16,8 @@ use super::backlog::{Backlog, InFlightPermit, ResponseMemory};
 use super::body::PACE_BYTES_PER_S;
 use super::connection_error::ConnectionError;
 use super::metrics::ServerMetrics;
-use super::sender::Sender;
+use super::select::{lazy_sleep, unless};
+use super::sender::{Frames, Sender};
 use super::service::{Frame, Reply};
 use super::spans::within;
 use super::task_queue::TaskQueue;
@@ -27,6 +28,8 @@ pub(super) struct InFlightRequest<'a> {
     pub(super) span: Arc<Span>,
     pub(super) api_key: i16,
     pub(super) request_bytes: usize,
+    /// The size of the response, once it is being written.
+    pub(super) response_bytes: usize,
     pub(super) since: Instant,
     pub(super) _memory: RequestMemory,
     pub(super) _permit: Option<InFlightPermit<'a>>,
@@ -41,6 +44,7 @@ impl<'a> InFlightRequest<'a> {
             span: Arc::new(Span::none()),
             api_key: -1,
             request_bytes: 0,
+            response_bytes: 0,
             since: Instant::now(),
             _memory: admission.request(),
             _permit: None,
@@ -68,7 +72,11 @@ impl<'a> InFlightRequest<'a> {
 
     fn take_frame(&mut self) -> Result<Frame, ConnectionError> {
         match std::mem::replace(&mut self.reply, Reply::None) {
-            Reply::Now(frame) => Ok(frame?),
+            Reply::Now(frame) => {
+                let frame = frame?;
+                self.response_bytes = frame.size_bytes();
+                Ok(frame)
+            }
             Reply::None => Ok(Frame::Whole(Bytes::new())),
             Reply::Disconnect(reason) => Err(ConnectionError::Refused(reason)),
             Reply::Later(_) => unreachable!("a reply is completed before it is written"),
@@ -86,35 +94,35 @@ pub(super) async fn write<'a>(
 ) -> Result<(), ConnectionError> {
     let mut overdue_timer = pin!(sleep(Duration::ZERO));
     let mut next = None;
-    let mut requests = Vec::new();
-    let mut frames = Vec::new();
+    let mut batched = Vec::new();
+    let mut frames = Frames::new();
 
     loop {
-        if next.is_none() {
-            next = pending.pop().await;
-        }
-        let Some(mut request) = next.take() else { return Ok(()) };
+        let mut first = match next.take() {
+            Some(request) => request,
+            None => match pending.pop().await {
+                Some(request) => request,
+                None => return Ok(()),
+            },
+        };
 
         let write = async {
-            request.complete(backlog).await;
-            loop {
-                let frame = request.take_frame()?;
-                requests.push((request, frame.size_bytes()));
-                frames.push(frame);
-
-                let Some(following) = pending.try_pop() else { break };
-                request = following;
+            first.complete(backlog).await;
+            frames.push(first.take_frame()?);
+            while let Some(mut request) = pending.try_pop() {
                 if !request.is_completed_produce(backlog).await {
                     next = Some(request);
                     break;
                 }
+                frames.push(request.take_frame()?);
+                batched.push(request);
             }
 
             // Disconnect a client that stops reading. It gets the idle timeout, plus the time needed to transfer
             // these responses at `PACE_BYTES_PER_S`.
-            let bytes: usize = requests.iter().map(|(_, bytes)| bytes).sum();
+            let bytes: usize = frames.iter().map(Frame::size_bytes).sum();
             let max_wait = idle_max.saturating_add(Duration::from_secs(bytes as u64 / PACE_BYTES_PER_S));
-            timeout(max_wait, sender.send(&mut frames)).await.map_err(|_| ConnectionError::Unread)
+            unless(lazy_sleep(max_wait), sender.send(&mut frames)).await.ok_or(ConnectionError::Unread)
         };
         tokio::select! {
             biased;
@@ -122,8 +130,14 @@ pub(super) async fn write<'a>(
             () = backlog.overdue(overdue_timer.as_mut()) => return Err(ConnectionError::Overdue),
         }
 
-        for (request, sent_bytes) in requests.drain(..) {
-            metrics.answered(request.api_key, request.request_bytes, sent_bytes, request.since.elapsed());
+        for request in std::iter::once(&first).chain(&batched) {
+            metrics.answered(
+                request.api_key,
+                request.request_bytes,
+                request.response_bytes,
+                request.since.elapsed(),
+            );
         }
+        batched.clear();
     }
 }

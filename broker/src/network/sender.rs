@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::sockopt::set_tcp_cork;
+use smallvec::SmallVec;
 use storage::{PartitionError, Piece, StoredRecords, Transfer};
 use tokio::io::{AsyncWrite, AsyncWriteExt as _, Interest};
 use tokio::net::TcpStream;
@@ -16,6 +17,9 @@ use super::transport::{TlsWriter, Writer};
 
 /// The chunk size for reading records to send over TLS. A connection holds two chunks in memory at a time.
 const COPY_BYTES: usize = 256 << 10;
+
+/// Responses that are sent together.
+pub(super) type Frames = SmallVec<[Frame; 1]>;
 
 /// The reason why a response was not completely sent. The connection must be closed.
 #[derive(Debug, thiserror::Error)]
@@ -41,7 +45,7 @@ impl Sender {
     }
 
     /// Sends and drains `frames`. It uses as few packets as possible, because each packet wakes the receiving client.
-    pub(super) async fn send(&mut self, frames: &mut Vec<Frame>) -> Result<(), SendError> {
+    pub(super) async fn send(&mut self, frames: &mut Frames) -> Result<(), SendError> {
         if let (Writer::Plaintext(writer), [Frame::Whole(bytes)]) = (&mut self.writer, frames.as_slice()) {
             writer.write_all(bytes).await?;
             frames.clear();
@@ -51,7 +55,7 @@ impl Sender {
         Box::pin(self.send_pieces(frames)).await
     }
 
-    async fn send_pieces(&mut self, frames: &mut Vec<Frame>) -> Result<(), SendError> {
+    async fn send_pieces(&mut self, frames: &mut Frames) -> Result<(), SendError> {
         let mut pieces = Vec::new();
         let mut in_memory = Vec::new();
         for frame in frames.drain(..) {

@@ -203,6 +203,9 @@ pub trait Service: Send + Sync + 'static {
     /// The APIs that are served and advertised.
     const APIS: &[Api];
 
+    /// Whether a handler may apply quotas other than those of [`meter`](Self::meter).
+    const HAS_HANDLER_QUOTAS: bool = true;
+
     /// Whether a request may be decoded at all; if not, its connection is closed. ACLs are applied later, when
     /// the resources are known.
     fn permits(&self, context: &RequestContext) -> bool;
@@ -253,6 +256,8 @@ macro_rules! apis {
             $(fn left(self: &std::sync::Arc<Self>, peer: std::net::SocketAddr) {
                 $left(self, peer);
             }
+
+            const HAS_HANDLER_QUOTAS: bool = false;
 
             fn meter(&self) -> Option<$crate::quotas::Meter> {
                 $meter(self)

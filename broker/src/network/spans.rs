@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use kafka_protocol::protocol::StrBytes;
+use smallvec::SmallVec;
 use tracing::Span;
 use wire::request::RequestHeader;
 
@@ -17,20 +18,20 @@ use super::service::Api;
 pub(super) struct RequestSpans {
     peer: SocketAddr,
     apis: &'static [Api],
-    client_id: Option<String>,
+    client_id: Option<SmallVec<[u8; 32]>>,
     /// The spans by API key. They are in an `Arc` because cloning a `Span` costs a lookup in the subscriber.
-    spans: Vec<(i16, Arc<Span>)>,
+    spans: SmallVec<[(i16, Arc<Span>); 4]>,
 }
 
 impl RequestSpans {
     pub(super) const fn new(peer: SocketAddr, apis: &'static [Api]) -> Self {
-        Self { peer, apis, client_id: None, spans: Vec::new() }
+        Self { peer, apis, client_id: None, spans: SmallVec::new_const() }
     }
 
     pub(super) fn of(&mut self, header: &RequestHeader) -> Arc<Span> {
         let client = header.client_id.as_ref().map(StrBytes::as_str).map(shortened);
-        if self.client_id.as_deref() != client {
-            self.client_id = client.map(str::to_owned);
+        if self.client_id.as_deref() != client.map(str::as_bytes) {
+            self.client_id = client.map(|client| client.as_bytes().into());
             self.spans.clear();
         }
         if let Some((_, span)) = self.spans.iter().find(|(key, _)| *key == header.api_key) {

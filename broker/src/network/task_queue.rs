@@ -1,11 +1,11 @@
 //! A bounded queue between two futures of one task.
 
-use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 
 use parking_lot::Mutex;
+use smallvec::SmallVec;
 use tokio::sync::Notify;
 
 use super::admission::wait_until;
@@ -14,7 +14,8 @@ use super::admission::wait_until;
 /// one, because neither `push` nor `close` wakes it. With a channel the task would wake itself, which costs an extra
 /// poll and wakes another Tokio worker thread.
 pub(super) struct TaskQueue<T> {
-    items: Mutex<VecDeque<T>>,
+    /// There is usually at most one item, and never enough to need a ring buffer.
+    items: Mutex<SmallVec<[T; 1]>>,
     capacity: usize,
     has_room: Notify,
     is_closed: AtomicBool,
@@ -25,9 +26,15 @@ impl<T> TaskQueue<T> {
         Self { items: Mutex::default(), capacity, has_room: Notify::new(), is_closed: AtomicBool::new(false) }
     }
 
-    pub(super) async fn push(&self, item: T) {
+    /// Waits until [`push`](Self::push) may be called.
+    pub(super) async fn wait_for_capacity(&self) {
         wait_until(&self.has_room, || self.items.lock().len() < self.capacity).await;
-        self.items.lock().push_back(item);
+    }
+
+    pub(super) fn push(&self, item: T) {
+        let mut items = self.items.lock();
+        debug_assert!(items.len() < self.capacity, "the queue is full");
+        items.push(item);
     }
 
     pub(super) fn close(&self) {
@@ -47,6 +54,6 @@ impl<T> TaskQueue<T> {
         if items.len() == self.capacity {
             self.has_room.notify_waiters();
         }
-        items.pop_front()
+        (!items.is_empty()).then(|| items.remove(0))
     }
 }

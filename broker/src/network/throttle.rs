@@ -10,31 +10,57 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::RequestContext;
+use super::select::lazy_sleep;
 use crate::quotas::{Account, Meter, Quota};
 
 /// The throttling state for one request: the time until which its connection is throttled, and the quotas that apply.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Throttle {
-    until: Arc<Mutex<Option<Instant>>>,
+    until: Option<Arc<Mutex<Option<Instant>>>>,
     meter: Option<Meter>,
 }
 
+impl Default for Throttle {
+    fn default() -> Self {
+        Self { until: Some(Arc::default()), meter: None }
+    }
+}
+
 impl Throttle {
+    /// The throttle of a connection to which no quota has applied yet. It has no shared state to update for each
+    /// request.
+    pub(super) const UNUSED: Self = Self { until: None, meter: None };
+
+    /// Returns the throttle for this connection's next request.
+    pub(super) fn for_request(&mut self, meter: Option<Meter>) -> Self {
+        if meter.is_some() {
+            self.until.get_or_insert_default();
+        }
+        self.with_meter(meter)
+    }
+
     /// Returns a throttle that shares this connection's delay but uses the quotas in `meter`.
     pub(crate) fn with_meter(&self, meter: Option<Meter>) -> Self {
-        Self { until: Arc::clone(&self.until), meter }
+        debug_assert!(
+            self.until.is_some() || meter.is_none(),
+            "a quota needs its connection's throttle state"
+        );
+        Self { until: self.until.clone(), meter }
     }
 
     /// Delays the connection's next request for at least `time`.
     pub(crate) fn extend(&self, time: Duration) {
-        if !time.is_zero() {
-            let mut until = self.until.lock();
+        if !time.is_zero()
+            && let Some(until) = &self.until
+        {
+            let mut until = until.lock();
             *until = (*until).max(Some(Instant::now() + time));
         }
     }
 
     fn remaining(&self) -> Duration {
-        self.until.lock().map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
+        let until = self.until.as_ref().and_then(|until| *until.lock());
+        until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
     }
 
     /// The remaining throttle time, for a response's `throttle_time_ms`.
@@ -45,7 +71,7 @@ impl Throttle {
     pub(super) async fn wait(&self) {
         let remaining = self.remaining();
         if !remaining.is_zero() {
-            tokio::time::sleep(remaining).await;
+            lazy_sleep(remaining).await;
         }
     }
 }
