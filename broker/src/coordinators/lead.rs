@@ -118,7 +118,8 @@ async fn append<M: CoordinatorShard>(
     epoch: LeaderEpoch,
 ) -> Appended {
     let acks = Acks::All(Instant::now() + WAIT_TIMEOUT);
-    let appended = async { replica.queue_in(Some(epoch), batch, origin, acks).await?.await }.await;
+    let appended =
+        async { replica.queue_in(Some(epoch), &batch, origin, acks).await?.acknowledged().await }.await;
     let error = match appended {
         Ok(appended) => {
             shard.record_write(None);

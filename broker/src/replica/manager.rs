@@ -185,10 +185,11 @@ impl ReplicaManager {
         };
         // Check the topic id: the replica of a deleted topic with the same name may still be here, and
         // records appended to it would be deleted with it.
-        let found = self.get(topic.name.as_str(), partition);
-        let exists = topic.partitions.contains_key(&partition);
-        let missing = if exists { ReplicaError::NotLeader } else { ReplicaError::UnknownPartition };
-        found.filter(|found| found.id().topic_id == topic.id).ok_or(missing)
+        match self.get(topic.name.as_str(), partition) {
+            Some(found) if found.id().topic_id == topic.id => Ok(found),
+            _ if topic.partitions.contains_key(&partition) => Err(ReplicaError::NotLeader),
+            _ => Err(ReplicaError::UnknownPartition),
+        }
     }
 
     fn get(&self, topic: &str, partition: i32) -> Option<Arc<Partition>> {

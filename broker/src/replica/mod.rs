@@ -33,6 +33,7 @@ pub use error::ReplicaError;
 pub use fetch::{FollowerSessions, Sessions};
 pub use fetcher::FetcherConfig;
 pub use manager::{ReplicaConfig, ReplicaManager};
+pub(crate) use partition::PendingAppend;
 pub use partition::{Acks, Appending, Partition};
 pub(crate) use purgatory::{Awaited, Purgatory, Watcher};
 pub(crate) use remote::RemoteStorage;

@@ -1,39 +1,28 @@
 //! One partition's replica on this broker: its role, its log, and the requests that wait for it.
 
-use std::pin::pin;
+mod append;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use futures::FutureExt as _;
-use futures::future::BoxFuture;
 use parking_lot::{Mutex, MutexGuard};
-use storage::{Appended, Incoming, LogConfig, Origin, PartitionError, PartitionLog};
+use storage::{LogConfig, PartitionError, PartitionLog};
 use tiered::Restart;
-use tokio::sync::{Notify, RwLock, mpsc};
+use tokio::sync::{RwLock, mpsc};
 use tokio::time::Instant;
 use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicIdPartition, TopicPartition};
 
 use super::dirty_partitions::{Subscribers, WakePolicy};
 use super::error::ReplicaError;
 use super::isr_changer::Proposal;
-use super::purgatory::{Awaited, OffsetSnapshot, Purgatory};
+use super::purgatory::{OffsetSnapshot, Purgatory};
 use super::remote::{RemotePart, SharedRemoteStorage};
 use super::role::{Assignment, Event, Following, Leadership, Role};
 use super::statistics::Traffic;
 use super::throttle::Throttled;
-
-/// The replicas that must have a batch before it is acknowledged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Acks {
-    /// The leader.
-    Leader,
-    /// All in-sync replicas, and at least `min.insync.replicas`. Holds the request's deadline.
-    All(Instant),
-}
-
-/// The pending result of a queued append.
-pub type Appending = BoxFuture<'static, Result<Appended, ReplicaError>>;
+pub(crate) use append::PendingAppend;
+pub use append::{Acks, Appending};
 
 /// A replica on this broker.
 #[derive(Debug)]
@@ -229,166 +218,6 @@ impl Partition {
     /// The requests that wait for this partition.
     pub(crate) fn purgatory(&self) -> &Arc<Purgatory> {
         &self.purgatory
-    }
-
-    /// Appends as the leader, and waits for the acknowledgements that `acks` requires.
-    ///
-    /// # Errors
-    /// See [`ReplicaError`]. After [`ReplicaError::NotCommitted`] the records are in the log.
-    pub async fn append(
-        self: &Arc<Self>,
-        batches: impl Into<Incoming>,
-        origin: Origin,
-        acks: Acks,
-    ) -> Result<Appended, ReplicaError> {
-        self.queue(batches, origin, acks).await?.await
-    }
-
-    /// Like [`append`](Self::append), but returns once the batches are queued, which fixes their order in the
-    /// log. They are written even if the returned future is dropped.
-    ///
-    /// # Errors
-    /// When this replica is not the leader, or its directory accepts no appends. The returned future reports
-    /// all other errors.
-    pub async fn queue(
-        self: &Arc<Self>,
-        batches: impl Into<Incoming>,
-        origin: Origin,
-        acks: Acks,
-    ) -> Result<Appending, ReplicaError> {
-        let batches = batches.into();
-        let refusal = match self.queue_in(None, batches.clone(), origin, acks).await {
-            Err(refusal) if origin == Origin::Client && self.lacks_space() => refusal,
-            queued => return queued,
-        };
-        // If the rejected write is a retry of a batch that is already committed, acknowledge it anyway, since that
-        // needs no disk space. Otherwise the producer could keep retrying until retention deletes the batch, and a
-        // new leader that never saw the batch would append a duplicate.
-        let duplicate = Box::pin(self.log.find_duplicate(batches)).await;
-        let is_committed =
-            |it: &Appended| self.leading(|leader| leader.high_watermark() > it.last_offset) == Some(true);
-        match duplicate {
-            Some(appended) if is_committed(&appended) => Ok(std::future::ready(Ok(appended)).boxed()),
-            _ => Err(refusal),
-        }
-    }
-
-    /// Whether this replica leads, and refuses producers because of a full disk.
-    pub(crate) fn lacks_space(&self) -> bool {
-        let is_saturated = self.log.is_saturated();
-        self.leading(|leader| is_saturated || leader.too_few_with_space().is_some()).unwrap_or_default()
-    }
-
-    /// Like [`append`](Self::append), but only in the given leader epoch. A coordinator needs this, because
-    /// its state is valid only for the epoch in which it loaded the log.
-    ///
-    /// # Errors
-    /// As [`append`](Self::append), and when the leader epoch has changed.
-    pub async fn append_in(
-        self: &Arc<Self>,
-        epoch: LeaderEpoch,
-        batches: Bytes,
-        origin: Origin,
-        acks: Acks,
-    ) -> Result<Appended, ReplicaError> {
-        self.queue_in(Some(epoch), batches.into(), origin, acks).await?.await
-    }
-
-    /// Queues an append. If `only` is given, it must be the current leader epoch.
-    pub(crate) async fn queue_in(
-        self: &Arc<Self>,
-        only: Option<LeaderEpoch>,
-        batches: Incoming,
-        origin: Origin,
-        acks: Acks,
-    ) -> Result<Appending, ReplicaError> {
-        let in_flight = match Arc::clone(&self.appends).try_read_owned() {
-            Ok(in_flight) => in_flight,
-            Err(_) => self.log.unless_stalled(Arc::clone(&self.appends).read_owned()).await?,
-        };
-        let epoch = self.admit(origin, acks)?;
-        if only.is_some_and(|only| only != epoch) {
-            return Err(ReplicaError::NotLeader);
-        }
-        let leader = Arc::clone(self);
-        let bytes = batches.size_bytes();
-        let on_written = move |appended: &Result<Appended, _>| {
-            if let Ok(appended) = appended {
-                leader.traffic.add_produced(bytes, appended.last_offset.0 - appended.first_offset.0 + 1);
-                leader.step(Event::Appended { end: leader.log.end_offset(), now: Instant::now() });
-            }
-            drop(in_flight);
-        };
-        // Pin the future here and pass it by reference, to keep this function's own future small. Each async function
-        // that took it by value would store another copy of it.
-        let queued = pin!(self.log.queue_leader(batches, epoch, origin, on_written));
-        let appended = self.log.unless_stalled(queued).await??;
-        let leader = Arc::clone(self);
-        let committed = async move {
-            let appended = leader.log.unless_stalled(appended).await??;
-            if let Acks::All(deadline) = acks {
-                leader.committed(appended.last_offset, epoch, deadline).await?;
-            }
-            Ok(appended)
-        };
-        Ok(committed.boxed())
-    }
-
-    /// Checks that this replica leads and has enough in-sync replicas. Returns the leader epoch.
-    fn admit(&self, origin: Origin, acks: Acks) -> Result<LeaderEpoch, ReplicaError> {
-        let role = self.role();
-        let leader = match &*role {
-            Role::Leader(leader) => leader,
-            Role::Impaired(why, _) => return Err(why.clone().into()),
-            Role::Idle | Role::Follower(_) => return Err(ReplicaError::NotLeader),
-        };
-
-        let is_producer = origin == Origin::Client;
-        let in_sync = if is_producer && let Some(with_space) = leader.too_few_with_space() {
-            with_space
-        } else if matches!(acks, Acks::All(_)) && !leader.has_min_isr() {
-            leader.isr().len()
-        } else {
-            return Ok(leader.epoch());
-        };
-        let needed = leader.min_isr();
-        drop(role);
-
-        // Report a full directory rather than NOT_ENOUGH_REPLICAS, because it is the cause that the user can act
-        // on.
-        if is_producer && let Some(unavailable) = self.log.unavailable() {
-            return Err(unavailable.into());
-        }
-        Err(ReplicaError::TooFewInSync { in_sync, needed })
-    }
-
-    /// Waits until the record at `last` is committed.
-    async fn committed(
-        &self,
-        last: Offset,
-        epoch: LeaderEpoch,
-        deadline: Instant,
-    ) -> Result<(), ReplicaError> {
-        if self.is_committed(last, epoch)? {
-            return Ok(());
-        }
-        let notify = Arc::new(Notify::new());
-        loop {
-            let _watcher = self.purgatory.enter(Awaited::HighWatermark(last), &notify);
-            if self.is_committed(last, epoch)? {
-                return Ok(());
-            }
-            if tokio::time::timeout_at(deadline, notify.notified()).await.is_err() {
-                return Err(ReplicaError::NotCommitted);
-            }
-        }
-    }
-
-    fn is_committed(&self, last: Offset, epoch: LeaderEpoch) -> Result<bool, ReplicaError> {
-        let role = self.role();
-        let leader =
-            role.leadership().filter(|leader| leader.epoch() == epoch).ok_or(ReplicaError::NotLeader)?;
-        Ok(leader.high_watermark() > last)
     }
 
     /// Validates the request's current leader epoch.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{ProduceRequest, ProduceResponse, TransactionalId};
 use tokio::time::Instant;
@@ -26,7 +27,17 @@ use write::{ProduceError, Topic, Write};
 /// for seconds.
 const HANDOVER_MAX: Duration = Duration::from_millis(500);
 
-pub(super) async fn handle(
+/// The handler and some of its steps have their own boxes, to keep each allocation within the 1 KiB that glibc serves
+/// from a per-thread cache.
+pub(super) fn handle<'a>(
+    broker: &'a Arc<Broker>,
+    context: &'a RequestContext,
+    request: ProduceRequest,
+) -> BoxFuture<'a, Answer<ProduceResponse>> {
+    produce(broker, context, request).boxed()
+}
+
+async fn produce(
     broker: &Arc<Broker>,
     context: &RequestContext,
     request: ProduceRequest,
@@ -45,20 +56,21 @@ pub(super) async fn handle(
         // Box the future: it is large, and only transactional requests need it.
         Box::pin(verify(broker, context.api_version, transactional_id, &mut topics)).await;
     }
-    let topics = write::queue(topics).await;
+    let mut topics = write::queue(topics).await;
 
     let errors = &broker.request_errors;
     let listener = Arc::clone(&context.listener);
     let broker = Arc::clone(broker);
     let handover_by = began + HANDOVER_MAX.min(timeout);
     let response = async move {
-        response::await_all(&broker, &listener, topics, handover_by)
+        response::await_all(&broker, &listener, &mut topics, handover_by)
             .await
             .with_throttle_time_ms(throttle_time_ms)
-    };
+    }
+    .boxed();
     if request.acks != 0 {
         // The batches are queued, so the connection's next request can be handled.
-        return Answer::Later(response.boxed());
+        return Answer::Later(response);
     }
     let response = response.await;
     errors.record(context, &response);

@@ -6,7 +6,8 @@ use kafka_protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
 };
 use kafka_protocol::protocol::StrBytes;
-use storage::log::RejectedRecord;
+use storage::Appended;
+use storage::log::{RejectedRecord, RejectedRecords};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 use wire::ids::BrokerId;
@@ -15,56 +16,71 @@ use super::write::{ProduceError, Queued, Topic};
 use crate::api::broker::Broker;
 use crate::replica::ReplicaError;
 
-/// Waits for the outcome of every batch.
+/// Takes the batches out of `topics`, and waits for the outcome of each.
 pub(super) async fn await_all(
     broker: &Broker,
     listener: &str,
-    topics: Vec<Topic<Queued>>,
+    topics: &mut [Topic<Queued>],
     handover_by: Instant,
 ) -> ProduceResponse {
-    let mut responses = Vec::with_capacity(topics.len());
-    for Topic { name, id, partitions } in topics {
-        let mut results = Vec::with_capacity(partitions.len());
-        for (index, queued) in partitions {
-            results.push(await_one(broker, (&name.0, id), index, queued, handover_by).await);
+    let mut responses = Vec::new();
+    for topic in topics {
+        let mut results = Vec::new();
+        for (index, queued) in topic.partitions.drain(..) {
+            let (error, rejected) = match queued {
+                Ok(Queued { append, rejected }) => match append.acknowledged().await {
+                    Ok(appended) => {
+                        results.push(succeeded(index, appended));
+                        continue;
+                    }
+                    Err(error) => (ProduceError::Replica(error), rejected),
+                },
+                Err(error) => (error, RejectedRecords::default()),
+            };
+            // Box the future: it is large, and only errors need it.
+            let failure =
+                Box::pin(failed(broker, (&topic.name.0, topic.id), index, error, rejected, handover_by));
+            results.push(failure.await);
         }
-        let response = TopicProduceResponse::default().with_name(name).with_topic_id(id);
+        let response = TopicProduceResponse::default()
+            .with_name(std::mem::take(&mut topic.name))
+            .with_topic_id(topic.id);
         responses.push(response.with_partition_responses(results));
     }
+
     let endpoints = new_leaders(broker, listener, &responses);
     ProduceResponse::default().with_responses(responses).with_node_endpoints(endpoints)
 }
 
-async fn await_one(
+fn succeeded(index: i32, appended: Appended) -> PartitionProduceResponse {
+    PartitionProduceResponse::default()
+        .with_index(index)
+        .with_base_offset(appended.first_offset.0)
+        .with_log_append_time_ms(appended.append_time_ms)
+        .with_log_start_offset(appended.log_start_offset.0)
+}
+
+async fn failed(
     broker: &Broker,
     topic: (&StrBytes, Uuid),
     index: i32,
-    queued: Result<Queued, ProduceError>,
+    error: ProduceError,
+    rejected: RejectedRecords,
     handover_by: Instant,
 ) -> PartitionProduceResponse {
     let mut response = PartitionProduceResponse::default().with_index(index).with_base_offset(-1);
-    let error = match queued {
-        Ok(Queued { appending, rejected }) => match appending.await {
-            Ok(appended) => {
-                return response
-                    .with_base_offset(appended.first_offset.0)
-                    .with_log_append_time_ms(appended.append_time_ms)
-                    .with_log_start_offset(appended.log_start_offset.0);
-            }
-            Err(error) => {
-                response.record_errors = rejected.get().into_iter().flatten().map(record_error).collect();
-                error
-            }
-        },
-        Err(ProduceError::Replica(error)) => error,
-        Err(ProduceError::Throttled(reason)) => {
+    response.record_errors = rejected.get().into_iter().flatten().map(record_error).collect();
+    let error = match error {
+        ProduceError::Replica(error) => error,
+        ProduceError::Throttled(reason) => {
             let response = response.with_error_code(ResponseError::KafkaStorageError.code());
             return response.with_error_message(Some(reason.into()));
         }
-        Err(ProduceError::Refused(error, reason)) => {
+        ProduceError::Refused(error, reason) => {
             return response.with_error_code(error.code()).with_error_message(Some(reason.into()));
         }
     };
+
     let replica = broker.replicas.find(topic.0, topic.1, index).ok();
     if let Some(replica) = replica.as_ref().filter(|_| reports_log_start(error.response_error())) {
         response.log_start_offset = replica.log().start_offset().0;
@@ -72,7 +88,7 @@ async fn await_one(
     if error.is_of_directory() || replica.is_some_and(|replica| replica.is_impaired()) {
         // This replica cannot take writes, so its leadership is about to move. Delay the error briefly until it has,
         // so that the client finds the new leader when it retries. If the wait times out, send the error anyway.
-        let _ = Box::pin(timeout_at(handover_by, broker.replicas.handed_over(topic.0, topic.1, index))).await;
+        let _ = timeout_at(handover_by, broker.replicas.handed_over(topic.0, topic.1, index)).await;
     }
     refused(broker, topic, response, &error)
 }
@@ -121,8 +137,8 @@ fn record_error(record: &RejectedRecord) -> BatchIndexAndErrorMessage {
 
 fn new_leaders(broker: &Broker, listener: &str, topics: &[TopicProduceResponse]) -> Vec<NodeEndpoint> {
     let partitions = topics.iter().flat_map(|topic| &topic.partition_responses);
-    let mut leaders: Vec<i32> = partitions.map(|partition| partition.current_leader.leader_id.0).collect();
-    leaders.retain(|leader| *leader >= 0);
+    let leaders = partitions.map(|partition| partition.current_leader.leader_id.0);
+    let mut leaders: Vec<i32> = leaders.filter(|leader| *leader >= 0).collect();
     leaders.sort_unstable();
     leaders.dedup();
     let endpoint = |leader: i32| {

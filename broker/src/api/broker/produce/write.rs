@@ -17,7 +17,7 @@ use crate::api::broker::Broker;
 use crate::api::broker::transaction::verification::Verified;
 use crate::coordinators::internal_topics::is_internal;
 use crate::network::RequestContext;
-use crate::replica::{Acks, Appending, Partition, ReplicaError};
+use crate::replica::{Acks, Partition, PendingAppend, ReplicaError};
 
 /// The client id that Kafka allows to write to internal topics, for repair tools.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
@@ -51,7 +51,7 @@ pub(super) struct Write {
 
 /// A batch in its log's queue.
 pub(super) struct Queued {
-    pub(super) appending: Appending,
+    pub(super) append: PendingAppend,
     pub(super) rejected: RejectedRecords,
 }
 
@@ -74,16 +74,17 @@ impl Write {
 
     /// Queues the batch for appending to its log. For a transactional batch, the verification guard in `self` is held
     /// until this returns, so that the transaction's commit or abort marker cannot be queued ahead of the batch.
-    async fn queue(self, request_bytes: usize, request_batches: usize) -> Result<Queued, ProduceError> {
+    async fn queue(&self, request_bytes: usize, request_batches: usize) -> Result<Queued, ProduceError> {
         let rejected = RejectedRecords::default();
-        let mut incoming = Incoming::in_request(self.batch.bytes, request_bytes)
+        let mut incoming = Incoming::in_request(self.batch.bytes.clone(), request_bytes)
             .one_of(request_batches)
             .reporting_to(&rejected);
         if let Some(verified) = &self.verified {
             incoming = incoming.starting_by(verified.first_sequence_max);
         }
-        let appending = self.replica.queue(incoming, Origin::Client, self.acks.ok_or(INVALID_ACKS)?).await;
-        Ok(Queued { appending: appending.map_err(ProduceError::Replica)?, rejected })
+        let append =
+            self.replica.queue_unboxed(&incoming, Origin::Client, self.acks.ok_or(INVALID_ACKS)?).await;
+        Ok(Queued { append: append.map_err(ProduceError::Replica)?, rejected })
     }
 }
 
@@ -101,8 +102,11 @@ pub(super) fn resolve(
             let reason = "a request with a transactional batch must have a transactional id";
             return Err(ProduceError::Refused(ResponseError::TransactionalIdAuthorizationFailed, reason));
         }
-        let is_internal =
-            look_up(broker, context.api_version, topic, data.index).map_err(ProduceError::Replica)?;
+        let replica = broker.replicas.find(&topic.name, topic.topic_id, data.index);
+        let is_internal = look_up(broker, context.api_version, topic).map_err(ProduceError::Replica)?;
+        if let Err(error @ (ReplicaError::UnknownPartition | ReplicaError::UnknownTopicId)) = replica {
+            return Err(ProduceError::Replica(error));
+        }
         let batch = framing::only_batch(data.records.as_ref(), context.api_version)?;
         // Reject an invalid `acks` value. For a transactional batch, `Write::queue` does this later, because Kafka
         // gives precedence to errors from transaction verification.
@@ -113,9 +117,8 @@ pub(super) fn resolve(
             let reason = "clients may not write to an internal topic";
             return Err(ProduceError::Refused(ResponseError::InvalidTopicException, reason));
         }
-        // Return NOT_LEADER_OR_FOLLOWER if there is no local replica, since the partition is known to exist.
-        let replica = broker.replicas.find(&topic.name, topic.topic_id, data.index);
-        let replica = replica.map_err(|_| ProduceError::Replica(ReplicaError::NotLeader))?;
+        // As in Kafka, an invalid batch takes precedence over NOT_LEADER_OR_FOLLOWER.
+        let replica = replica.map_err(ProduceError::Replica)?;
         if batch.header.attributes.is_transactional() {
             // Check leadership before contacting the transaction coordinator, because only the leader may add the
             // partition to the transaction.
@@ -139,13 +142,8 @@ pub(in crate::api::broker) fn has_transactional_batch(request: &ProduceRequest) 
     partitions.filter_map(|partition| partition.records.as_ref()).any(is_transactional)
 }
 
-/// Checks that the partition exists in the metadata, and returns whether its topic is internal.
-fn look_up(
-    broker: &Broker,
-    version: i16,
-    topic: &TopicProduceData,
-    index: i32,
-) -> Result<bool, ReplicaError> {
+/// Checks that the topic exists in the metadata, and returns whether it is internal.
+fn look_up(broker: &Broker, version: i16, topic: &TopicProduceData) -> Result<bool, ReplicaError> {
     /// The first version of Produce that names topics by id.
     const TOPIC_ID_VERSION: i16 = 13;
     let metadata = broker.metadata.borrow();
@@ -154,7 +152,6 @@ fn look_up(
     } else {
         metadata.image.topic(&topic.name).ok_or(ReplicaError::UnknownPartition)?
     };
-    topic.partitions.get(&index).ok_or(ReplicaError::UnknownPartition)?;
     Ok(is_internal(topic.name.as_str()))
 }
 
@@ -168,7 +165,11 @@ pub(super) async fn queue(topics: Vec<Topic<Write>>) -> Vec<Topic<Queued>> {
     for topic in topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for (index, write) in topic.partitions {
-            partitions.push((index, async { write?.queue(bytes, count).await }.await));
+            let outcome = match write {
+                Ok(ref write) => Box::pin(write.queue(bytes, count)).await,
+                Err(error) => Err(error),
+            };
+            partitions.push((index, outcome));
         }
         queued.push(Topic { name: topic.name, id: topic.id, partitions });
     }
