@@ -90,6 +90,27 @@ fn an_open_file_counts_against_the_mount_after_its_directory_is_deleted() {
 }
 
 #[test]
+fn a_new_enclosing_quota_counts_the_deleted_open_files_of_a_nested_one() {
+    let disk = disk();
+    let path = disk.path().join("a/inner/file");
+    disk.set_directory_limits("a/inner", limits(32 * KIB)).unwrap();
+    let mut file = std::fs::File::create(&path).unwrap();
+    file.write_all(&vec![1; 16 << 10]).unwrap();
+    std::fs::remove_file(path).unwrap();
+    std::fs::write(disk.path().join("a/other"), vec![1; 8 << 10]).unwrap();
+
+    disk.set_directory_limits("a", limits(64 * KIB)).unwrap();
+    let usage = || {
+        let directories = disk.status().unwrap().directories;
+        let outer = directories.iter().find(|directory| directory.path == Path::new("a")).unwrap();
+        (outer.used_bytes / KIB, outer.used_inodes)
+    };
+    assert_eq!(usage(), (24, 4));
+    drop(file);
+    assert_eq!(usage(), (8, 3));
+}
+
+#[test]
 fn a_hard_link_from_outside_prevents_a_directory_quota() {
     let disk = disk();
     std::fs::write(disk.path().join("a/file"), "data").unwrap();

@@ -39,8 +39,9 @@ impl Lifecycle {
         self.unlinked && self.opens > 0 && self.closing >= self.opens
     }
 
-    /// Marks an unused inode as freed, and returns whether the caller must free it. Call this under the same lock as
-    /// the change: otherwise an earlier release could claim the inode, and `unlink(2)` would return before it is free.
+    /// Marks an unused inode as freed, and returns whether the caller must free it. Keep the lock between updating
+    /// `unlinked` or `opens` and this call. Otherwise a concurrent FUSE release could claim the inode, and `unlink(2)`
+    /// would return before the space is free.
     fn claim_if_unused(&mut self) -> bool {
         self.unlinked && self.opens == 0 && !std::mem::replace(&mut self.freed, true)
     }

@@ -19,7 +19,7 @@ use rustix::io::Errno;
 
 use super::scan::{Found, WalkError, walk};
 use super::{InodeId, Volume};
-use crate::quota::{Limits, LimitsError, QuotaId, Tree};
+use crate::quota::{BLOCK_BYTES, Limits, LimitsError, QuotaId, Tree};
 
 /// The extended attribute that stores a directory's limits, as JSON.
 pub(crate) const LIMITS_ATTRIBUTE: &str = "user.quotafs.limits";
@@ -192,21 +192,28 @@ impl Volume {
             return Err(LimitError::Shared { path: path.clone() });
         }
 
-        let accounts: Vec<_> = names.keys().filter_map(|id| self.accounts.get(*id)).collect();
         store()?;
-        let blocks = accounts.iter().map(|account| account.charge.read().extents.blocks()).sum();
-        let quota = self.tree.add(above, limits, blocks, accounts.len() as u64);
+        let accounts = names.keys().filter_map(|id| self.accounts.get(*id));
+        let accounts: Vec<_> = accounts.filter(|account| account.quota() == above).collect();
+        let mut nested = self.directory_quotas.all();
+        nested
+            .retain(|(below, other, _)| names.contains_key(below) && self.tree.above(*other) == Some(above));
 
-        for (below, other, _) in self.directory_quotas.all() {
-            if names.contains_key(&below) && self.tree.above(other) == Some(above) {
-                self.tree.set_above(other, quota);
-            }
+        let mut blocks = accounts.iter().map(|account| account.charge.read().extents.blocks()).sum();
+        let mut inodes = accounts.len() as u64;
+        // Take a nested quota's usage from the tree, because the walk misses its deleted files that are still open.
+        for (_, other, _) in &nested {
+            let space = self.tree.space(*other);
+            blocks += space.used_bytes / BLOCK_BYTES;
+            inodes += space.used_inodes;
+        }
+
+        let quota = self.tree.add(above, limits, blocks, inodes);
+        for (_, other, _) in nested {
+            self.tree.set_above(other, quota);
         }
         for account in accounts {
-            let mut charge = account.charge.write();
-            if charge.quota == above {
-                charge.quota = quota;
-            }
+            account.charge.write().quota = quota;
         }
         self.directory_quotas.add(id, quota, directory);
         Ok(())
