@@ -45,6 +45,7 @@ pub(super) async fn read(
     if frame.len() == length {
         return Ok(Some((frame.freeze(), memory)));
     }
+    // Box the future: it is large, and short requests do not need it.
     Box::pin(read_rest(frames, frame, length, memory, deadline)).await
 }
 

@@ -1,4 +1,6 @@
 //! Serves one connection: reads its requests, and writes the responses in request order.
+//!
+//! Rare steps are boxed, so that the state which every request touches spans few cache lines.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -35,7 +37,7 @@ use super::transport::Transport;
 
 /// The maximum number of queued responses per connection. Usually only producers that pipeline requests reach this
 /// limit.
-const IN_FLIGHT_MAX: usize = 64;
+pub(super) const IN_FLIGHT_MAX: usize = 64;
 /// The base timeout for receiving a request. Larger requests get additional time.
 const GRACE: Duration = Duration::from_secs(30);
 /// The memory counted for each array element of a request: its decoded form, and its part of the response.
@@ -85,7 +87,7 @@ pub(super) async fn serve<S: Service>(
     let both = async {
         tokio::try_join!(
             // Always poll the reader before the writer. Pushing to `in_flight` does not wake this task, so the writer
-            // must see a new request during the same poll.
+            // must see a new request, and its unsent bytes, during the same poll.
             biased;
             read,
             responses::write(&mut sender, &in_flight, &backlog, &server.metrics, idle_max)
@@ -170,6 +172,9 @@ async fn read_requests<'a, S: Service>(
             }
         };
 
+        // Wait for the queue first. The client controls how long that takes, so an earlier check of the node's
+        // response memory would be stale.
+        in_flight.wait_for_capacity().await;
         backlog.wait_for_capacity(header.api_key).await;
         if length > SHORT_BYTES {
             let decoded_bytes = count_elements(&header, &frame) * ELEMENT_BYTES;
@@ -179,7 +184,6 @@ async fn read_requests<'a, S: Service>(
             memory.holds(length + decoded_bytes);
         }
 
-        in_flight.wait_for_capacity().await;
         let span = spans.of(&header);
         let context = RequestContext {
             listener: Arc::clone(&peer.listener),

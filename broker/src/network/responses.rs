@@ -125,6 +125,7 @@ pub(super) async fn write<'a>(
             unless(lazy_sleep(max_wait), sender.send(&mut frames)).await.ok_or(ConnectionError::Unread)
         };
         tokio::select! {
+            // `overdue` must be polled after a response has completed.
             biased;
             written = write => written??,
             () = backlog.overdue(overdue_timer.as_mut()) => return Err(ConnectionError::Overdue),

@@ -11,7 +11,7 @@ pub(super) async fn unless<T>(interrupt: impl Future, work: impl Future<Output =
     }
 }
 
-/// Like Tokio's `sleep`, but the timer is created, and starts, only at the first poll.
+/// Like Tokio's `sleep`, but the timer starts only at the first poll, and is boxed to keep the caller's future small.
 pub(super) async fn lazy_sleep(duration: Duration) {
     Box::pin(tokio::time::sleep(duration)).await;
 }

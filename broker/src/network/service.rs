@@ -234,7 +234,8 @@ pub trait Service: Send + Sync + 'static {
 /// function paths after the service type implement [`permits`](Service::permits), [`left`](Service::left) and
 /// [`meter`](Service::meter). Each request type must implement [`Policy`](super::Policy), the authorization check
 /// that runs before the handler. The service must have a `request_errors` field. A handler that encodes its own
-/// response must record the response's errors in that field.
+/// response must record the response's errors in that field. A service with a `meter` function must take all its
+/// quotas from it, because its [`HAS_HANDLER_QUOTAS`](Service::HAS_HANDLER_QUOTAS) is false.
 macro_rules! apis {
     ($service:ty, $permits:path $(, $left:path, $meter:path)?: $($request:ident $min:literal..=$max:literal => $module:path,)*) => {
         $(const _: () = {

@@ -14,7 +14,7 @@ use super::admission::wait_until;
 /// one, because neither `push` nor `close` wakes it. With a channel the task would wake itself, which costs an extra
 /// poll and wakes another Tokio worker thread.
 pub(super) struct TaskQueue<T> {
-    /// There is usually at most one item, and never enough to need a ring buffer.
+    /// The usual single item needs no allocation. Popping shifts the others, so the capacity must be small.
     items: Mutex<SmallVec<[T; 1]>>,
     capacity: usize,
     has_room: Notify,

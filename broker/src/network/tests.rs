@@ -308,6 +308,39 @@ async fn a_client_that_pipelines_and_does_not_read_holds_one_large_response() {
 }
 
 #[tokio::test]
+async fn a_request_behind_a_full_queue_still_waits_for_response_memory() {
+    let served = serve(Limits { queued_bytes_max: 1 << 20, ..Limits::default() }).await;
+    let header = |api_key| wire::request::RequestHeader {
+        api_key,
+        api_version: 9,
+        correlation_id: 1,
+        client_id: Some("large".into()),
+    };
+    let produce =
+        |acks| wire::request::encode(&header(0), &ProduceRequest::default().with_acks(acks)).unwrap();
+    let metadata = wire::request::encode(&header(3), &MetadataRequest::default()).unwrap();
+    let requests = [vec![produce(-1)], vec![produce(1); connection::IN_FLIGHT_MAX], vec![metadata]].concat();
+    let mut stream = TcpStream::connect(served.address).await.unwrap();
+    stream.write_all(&requests.concat()).await.unwrap();
+    let all_read = async {
+        while served.admission.queued_bytes() < requests.iter().map(|frame| frame.len() - 4).sum() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), all_read).await.unwrap();
+
+    // This client's request completes the first Produce, and its response exhausts the memory.
+    let unread = pipeline_large(&served, 1).await;
+    let mut frames = wire::frame::FrameReader::new(stream, 2 * LARGE_BYTES);
+    for _ in 0..=connection::IN_FLIGHT_MAX {
+        frames.next().await.unwrap().unwrap();
+    }
+    assert!(served.admission.queued_bytes() < 2 * LARGE_BYTES);
+    drop(unread);
+    assert!(frames.next().await.unwrap().unwrap().len() > LARGE_BYTES);
+}
+
+#[tokio::test]
 async fn a_client_whose_unread_responses_exhaust_the_budget_is_disconnected() {
     let served = serve(Limits { queued_bytes_max: 1 << 20, ..Limits::default() }).await;
     let _unread = pipeline_large(&served, 2).await;

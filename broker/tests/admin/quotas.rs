@@ -110,8 +110,9 @@ async fn bytes_over_a_quota_throttle_only_that_client() {
 #[tokio::test(flavor = "multi_thread")]
 async fn request_time_over_a_quota_is_throttled_for_at_most_a_second() {
     let server = Server::start(&[]).await;
-    limit(&server, LIMITED, "request_percentage", 1e-6).await;
+    // The quota also applies to a connection that is already open.
     let client = connect(&server, "limited").await;
+    limit(&server, LIMITED, "request_percentage", 1e-6).await;
     client.call(MetadataRequest::default()).await.unwrap();
     let response = client.call(MetadataRequest::default()).await.unwrap();
     assert!((1..=1_000).contains(&response.throttle_time_ms), "{response:?}");

@@ -1,4 +1,6 @@
 //! A leader's appends: admission, queuing, and the wait for acknowledgements.
+//!
+//! Waits that an append may not need are boxed, to keep its futures small.
 
 use std::sync::Arc;
 

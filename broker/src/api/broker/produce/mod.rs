@@ -27,8 +27,8 @@ use write::{ProduceError, Topic, Write};
 /// for seconds.
 const HANDOVER_MAX: Duration = Duration::from_millis(500);
 
-/// The handler and some of its steps have their own boxes, to keep each allocation within the 1 KiB that glibc serves
-/// from a per-thread cache.
+/// The handler and some of its steps have their own boxes, because glibc's per-thread cache serves only allocations
+/// of up to 1 KiB.
 pub(super) fn handle<'a>(
     broker: &'a Arc<Broker>,
     context: &'a RequestContext,

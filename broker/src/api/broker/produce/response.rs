@@ -23,10 +23,10 @@ pub(super) async fn await_all(
     topics: &mut [Topic<Queued>],
     handover_by: Instant,
 ) -> ProduceResponse {
-    let mut responses = Vec::new();
+    let mut responses = Vec::with_capacity(topics.len());
     for topic in topics {
-        let mut results = Vec::new();
-        for (index, queued) in topic.partitions.drain(..) {
+        let mut results = Vec::with_capacity(topic.partitions.len());
+        for (index, queued) in std::mem::take(&mut topic.partitions) {
             let (error, rejected) = match queued {
                 Ok(Queued { append, rejected }) => match append.acknowledged().await {
                     Ok(appended) => {

@@ -72,8 +72,8 @@ impl Write {
             .any(|(id, known)| *id == header.producer_id && known.epoch > header.producer_epoch)
     }
 
-    /// Queues the batch for appending to its log. For a transactional batch, the verification guard in `self` is held
-    /// until this returns, so that the transaction's commit or abort marker cannot be queued ahead of the batch.
+    /// Queues the batch for appending to its log. The borrow of `self` keeps a transactional batch's verification
+    /// guard alive, so that the transaction's commit or abort marker cannot be queued ahead of the batch.
     async fn queue(&self, request_bytes: usize, request_batches: usize) -> Result<Queued, ProduceError> {
         let rejected = RejectedRecords::default();
         let mut incoming = Incoming::in_request(self.batch.bytes.clone(), request_bytes)
@@ -103,6 +103,7 @@ pub(super) fn resolve(
             return Err(ProduceError::Refused(ResponseError::TransactionalIdAuthorizationFailed, reason));
         }
         let replica = broker.replicas.find(&topic.name, topic.topic_id, data.index);
+        // `look_up` decides the error for an unknown topic, because `find` takes a nil topic id for a lookup by name.
         let is_internal = look_up(broker, context.api_version, topic).map_err(ProduceError::Replica)?;
         if let Err(error @ (ReplicaError::UnknownPartition | ReplicaError::UnknownTopicId)) = replica {
             return Err(ProduceError::Replica(error));
