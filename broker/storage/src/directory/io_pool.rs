@@ -1,11 +1,16 @@
 //! Thread pools for disk I/O. Each log directory has its own pools, so a hung disk blocks only that directory's
 //! threads.
 
-use std::collections::VecDeque;
+mod backlog;
+mod deferred;
+#[cfg(test)]
+mod tests;
+mod threads;
+
 use std::io;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::thread::{JoinHandle, Thread};
+use std::thread::JoinHandle;
 use std::time::Instant;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -13,6 +18,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::io_times::{Histogram, JobTimes};
 use crate::activity::Activity;
+pub(crate) use backlog::JobLength;
+use deferred::after_ready_tasks;
+use threads::{State, next_job, wake_one};
 
 /// A piece of work for one of the threads.
 pub(crate) type Job = Box<dyn FnOnce() + Send>;
@@ -52,24 +60,13 @@ pub(crate) struct IoPool {
     is_inline: bool,
 }
 
+type Jobs = State<QueuedJob>;
+
 #[derive(Default)]
 struct Queue {
     jobs: Mutex<Jobs>,
     activity: Activity,
     times: Histogram,
-}
-
-#[derive(Default)]
-struct Jobs {
-    waiting: VecDeque<QueuedJob>,
-    closed: bool,
-    /// Parked threads. The last one is woken first, because its stack is still in the CPU's cache.
-    idle: Vec<Thread>,
-    /// Whether a thread has been woken but has not checked the queue yet. No other thread is woken meanwhile; that
-    /// thread wakes the next one if jobs remain.
-    is_waking: bool,
-    running_threads: usize,
-    wanted_threads: usize,
 }
 
 /// Returns the number of threads in each of a directory's two pools (read and write). This is `num.io.threads` if it
@@ -103,7 +100,7 @@ impl IoPool {
     pub(crate) fn resize(&self, wanted: usize) -> io::Result<()> {
         let mut threads = self.threads.lock();
         let mut jobs = self.queue.lock();
-        if std::mem::replace(&mut jobs.wanted_threads, wanted) == wanted || jobs.closed || self.is_inline {
+        if std::mem::replace(&mut jobs.wanted_threads, wanted) == wanted || jobs.is_closed || self.is_inline {
             return Ok(());
         }
         threads.retain(|thread| !thread.is_finished());
@@ -137,17 +134,18 @@ impl IoPool {
 
     /// Queues a job. If the pool is closed, drops the job and returns false.
     pub(crate) fn push(&self, job: Job) -> bool {
-        self.enqueue(QueuedJob::Once(job))
+        self.enqueue(QueuedJob::Once(job), JobLength::Unknown)
     }
 
-    /// Like [`push`](Self::push), for a job that is queued many times.
-    pub(crate) fn push_shared(&self, job: Arc<dyn SharedJob>) -> bool {
-        self.enqueue(QueuedJob::Shared(job))
+    /// Like [`push`](Self::push), for a job that is queued many times. A short job may start only after the calling
+    /// task has yielded.
+    pub(crate) fn push_shared(&self, job: Arc<dyn SharedJob>, length: JobLength) -> bool {
+        self.enqueue(QueuedJob::Shared(job), length)
     }
 
-    fn enqueue(&self, job: QueuedJob) -> bool {
+    fn enqueue(&self, job: QueuedJob, length: JobLength) -> bool {
         let mut jobs = self.queue.lock();
-        if jobs.closed {
+        if jobs.is_closed {
             return false;
         }
         if self.is_inline {
@@ -155,16 +153,38 @@ impl IoPool {
             job.run();
             return true;
         }
-        jobs.waiting.push_back(job);
-        wake_one(jobs);
+
+        jobs.backlog.push(job, length);
+        match length {
+            JobLength::Short => self.defer_wake_up(jobs),
+            JobLength::Unknown => wake_one(jobs),
+        }
         true
+    }
+
+    /// Lets the jobs of all ready tasks on this Tokio worker share one wake-up. A thread that is woken at once often
+    /// preempts the worker, runs one job and parks again.
+    fn defer_wake_up(&self, mut jobs: MutexGuard<'_, Jobs>) {
+        let caller = std::thread::current().id();
+        if jobs.deferring.contains(&caller) {
+            return;
+        }
+        jobs.deferring.push(caller);
+        drop(jobs);
+
+        let queue = Arc::clone(&self.queue);
+        after_ready_tasks(move || {
+            let mut jobs = queue.lock();
+            jobs.deferring.retain(|thread| *thread != caller);
+            wake_one(jobs);
+        });
     }
 
     /// Rejects new jobs. The threads drain the queue and exit.
     pub(crate) fn close(&self) {
         self.slots.close();
         let mut jobs = self.queue.lock();
-        jobs.closed = true;
+        jobs.is_closed = true;
         jobs.wake_all();
     }
 
@@ -191,101 +211,28 @@ impl Queue {
     }
 
     fn work(&self) {
-        while let Some(job) = self.next() {
+        let mut jobs = self.lock();
+        while let Some((job, length)) = next_job(jobs) {
             let began = Instant::now();
             // Catch a job's panic so that the pool does not lose a thread. The job's caller gets no result.
             if self.activity.track(|| std::panic::catch_unwind(AssertUnwindSafe(|| job.run()))).is_err() {
                 tracing::error!("an operation on a log directory panicked");
             }
-            self.times.observe(began.elapsed());
+            let took = began.elapsed();
+            self.times.observe(took);
+
+            jobs = self.lock();
+            jobs.backlog.finish(length, took);
         }
-    }
-
-    fn next(&self) -> Option<QueuedJob> {
-        let mut jobs = self.lock();
-        loop {
-            let is_surplus = jobs.running_threads > jobs.wanted_threads;
-            let job = if is_surplus { None } else { jobs.waiting.pop_front() };
-            if job.is_some() || is_surplus || jobs.closed {
-                jobs.running_threads -= usize::from(job.is_none());
-                wake_one(jobs);
-                return job;
-            }
-            let me = std::thread::current();
-            let id = me.id();
-            jobs.idle.push(me);
-            // Loop, because `park` can return spuriously.
-            while jobs.idle.iter().any(|idle| idle.id() == id) {
-                MutexGuard::unlocked(&mut jobs, std::thread::park);
-            }
-            jobs.is_waking = false;
-        }
-    }
-}
-
-impl Jobs {
-    fn wake_all(&mut self) {
-        self.idle.drain(..).for_each(|thread| thread.unpark());
-    }
-}
-
-/// Wakes an idle thread to run the queued jobs, unless another thread is already waking up. Waking a thread costs
-/// more than a small append, so it is cheaper to let that thread take the jobs and wake the next one if needed.
-fn wake_one(mut jobs: MutexGuard<'_, Jobs>) {
-    if !jobs.is_waking
-        && !jobs.waiting.is_empty()
-        && let Some(thread) = jobs.idle.pop()
-    {
-        jobs.is_waking = true;
-        drop(jobs);
-        thread.unpark();
     }
 }
 
 impl std::fmt::Debug for Queue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let jobs = self.lock();
-        f.debug_struct("Queue").field("waiting", &jobs.waiting.len()).field("closed", &jobs.closed).finish()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::mpsc;
-
-    use super::*;
-
-    #[test]
-    fn pools_are_sized_from_the_machine_unless_configured() {
-        let sizes = [(1, 2), (1, 64), (4, 64), (16, 64)].map(|(dirs, cpus)| size_for(None, dirs, cpus));
-        assert_eq!(sizes, [8, 64, 16, 8]);
-        assert_eq!([1, 5, 1 << 20].map(|threads| size_for(Some(threads), 4, 64)), [1, 5, 256]);
-    }
-
-    #[test]
-    fn blocked_jobs_get_a_thread_each_after_every_resize() {
-        let io_pool = IoPool::start("test", 2, 1).unwrap();
-        for threads in [2, 7, 1, 4].repeat(50) {
-            io_pool.resize(threads).unwrap();
-            let barrier = Arc::new(std::sync::Barrier::new(threads + 1));
-            for barrier in std::iter::repeat_n(Arc::clone(&barrier), threads) {
-                assert!(io_pool.push(Box::new(move || _ = barrier.wait())));
-            }
-            barrier.wait();
-        }
-        io_pool.close();
-        io_pool.join();
-        assert_eq!(io_pool.queue.lock().running_threads, 0);
-    }
-
-    #[test]
-    fn a_thread_survives_a_panicking_job() {
-        let io_pool = IoPool::start("test", 1, 1).unwrap();
-        assert!(io_pool.push(Box::new(|| panic!("as meant"))));
-        let (done, wait) = mpsc::channel();
-        assert!(io_pool.push(Box::new(move || done.send(()).unwrap())));
-        wait.recv().unwrap();
-        io_pool.close();
-        io_pool.join();
+        f.debug_struct("Queue")
+            .field("waiting", &jobs.backlog.len())
+            .field("closed", &jobs.is_closed)
+            .finish()
     }
 }

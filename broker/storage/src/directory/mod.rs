@@ -35,7 +35,7 @@ pub use ballast::{ballast_bytes, remove_ballast};
 use checkpoint::Checkpointed;
 pub(crate) use health::Access;
 use io_pool::IoPool;
-pub(crate) use io_pool::{SharedJob, Slot, pool_size};
+pub(crate) use io_pool::{JobLength, SharedJob, Slot, pool_size};
 pub use io_times::{IoTimes, JobTimes};
 pub use lock::DirectoryLock;
 pub use meta_properties::{MetaProperties, MetaPropertiesError};

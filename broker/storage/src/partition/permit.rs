@@ -7,17 +7,22 @@ use std::sync::Arc;
 use tokio::sync::{OwnedRwLockReadGuard, oneshot};
 use wire::ids::LeaderEpoch;
 
+use super::queue::Task;
 use super::reserve::leader_access;
 use super::{LogError, Partition, PartitionError, PartitionLog, Queued, QueuedAppend};
 use crate::clock::now_ms;
-use crate::directory::{Access, Slot};
+use crate::directory::{Access, JobLength, Slot};
 use crate::log::{Appended, Incoming, Log, Origin};
+
+/// The size up to which an append is a [short](JobLength::Short) job.
+const SHORT_BYTES_MAX: usize = 8 << 10;
 
 /// The right to queue one operation that modifies a log.
 #[derive(Debug)]
 pub(super) struct WritePermit {
     place: Arc<Partition>,
     access: Access,
+    length: JobLength,
     slot: Slot,
     move_guard: OwnedRwLockReadGuard<()>,
 }
@@ -38,7 +43,7 @@ impl PartitionLog {
         place.admit(access)?;
 
         let slot = place.directory.writes.slot().await.ok_or(PartitionError::Closed)?;
-        Ok(WritePermit { place, access, slot, move_guard })
+        Ok(WritePermit { place, access, length: JobLength::Unknown, slot, move_guard })
     }
 
     /// Waits until the log directory's queue has room for a leader append of `batches`.
@@ -68,9 +73,9 @@ impl WritePermit {
         T: Send + 'static,
         E: Into<LogError>,
     {
-        let Self { place, access, slot, move_guard } = self;
+        let Self { place, access, length, slot, move_guard } = self;
         let (sender, receiver) = oneshot::channel();
-        place.push(Box::new(move |partition, mut log| {
+        let task: Task = Box::new(move |partition, mut log| {
             let mut result = partition.with(log.as_deref_mut(), access, work);
             if result.is_ok() && log.as_ref().is_some_and(|log| log.is_flush_due(now_ms())) {
                 let flushed = partition.with(log, Access::Administer, Log::flush);
@@ -80,7 +85,8 @@ impl WritePermit {
             then(&result);
             // Ignore a send error, which only means that the caller has stopped waiting.
             let _ = sender.send(result);
-        }));
+        });
+        place.push(task, length);
         Queued(receiver)
     }
 
@@ -96,12 +102,16 @@ impl WritePermit {
 }
 
 impl AppendPermit<'_> {
-    /// Queues the append, as [`PartitionLog::queue_leader`] does.
+    /// Queues the append, as [`PartitionLog::queue_leader`] does. A small append may start only after the calling
+    /// task has yielded.
     pub fn queue(
-        self,
+        mut self,
         epoch: LeaderEpoch,
         then: impl FnOnce(&Result<Appended, PartitionError>) + Send + 'static,
     ) -> QueuedAppend {
+        if self.batches.size_bytes() <= SHORT_BYTES_MAX {
+            self.permit.length = JobLength::Short;
+        }
         let directory = Arc::clone(&self.permit.place.directory);
         let result = self.permit.queue_append(self.batches.clone(), epoch, self.origin, then);
         QueuedAppend { directory, result }

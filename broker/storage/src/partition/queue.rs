@@ -7,7 +7,7 @@ use parking_lot::{Mutex, MutexGuard};
 use smallvec::SmallVec;
 
 use super::Partition;
-use crate::directory::SharedJob;
+use crate::directory::{JobLength, SharedJob};
 use crate::log::Log;
 
 /// A queued operation. It is passed `None` if the log was deleted or moved before it ran.
@@ -39,18 +39,18 @@ impl std::fmt::Debug for Queue {
 
 impl Partition {
     /// Queues an operation. The operation is dropped if the log directory closes before it runs.
-    pub(super) fn push(self: &Arc<Self>, task: Task) {
+    pub(super) fn push(self: &Arc<Self>, task: Task, length: JobLength) {
         let mut queue = self.queue.lock();
         queue.waiting.push(task);
         if !std::mem::replace(&mut queue.scheduled, true) {
             drop(queue);
-            self.schedule();
+            self.schedule(length);
         }
     }
 
-    fn schedule(self: &Arc<Self>) {
+    fn schedule(self: &Arc<Self>, length: JobLength) {
         let partition = Arc::clone(self);
-        if !self.directory.writes.push_shared(partition) {
+        if !self.directory.writes.push_shared(partition, length) {
             let dropped = std::mem::take(&mut *self.queue.lock());
             drop(dropped);
         }
@@ -75,7 +75,7 @@ impl SharedJob for Partition {
         queue.scheduled = !queue.waiting.is_empty();
         if queue.scheduled {
             drop(queue);
-            self.schedule();
+            self.schedule(JobLength::Unknown);
         }
     }
 }
