@@ -42,11 +42,11 @@ pub(crate) enum PendingAppend {
 }
 
 impl PendingAppend {
-    /// Waits for the acknowledgements that the append's `acks` requires.
-    pub(crate) async fn acknowledged(self) -> Result<Appended, ReplicaError> {
-        match self {
+    /// Waits for the acknowledgements that the append's `acks` requires. Call this only once.
+    pub(crate) async fn acknowledged(&mut self) -> Result<Appended, ReplicaError> {
+        match *self {
             Self::Duplicate(appended) => Ok(appended),
-            Self::Queued { append, leader, epoch, acks } => {
+            Self::Queued { ref mut append, ref leader, epoch, acks } => {
                 let appended = append.written().await?;
                 if let Acks::All(deadline) = acks
                     && !leader.is_committed(appended.last_offset, epoch)?
@@ -85,7 +85,8 @@ impl Partition {
         origin: Origin,
         acks: Acks,
     ) -> Result<Appending, ReplicaError> {
-        Ok(self.queue_unboxed(&batches.into(), origin, acks).await?.acknowledged().boxed())
+        let mut append = self.queue_unboxed(&batches.into(), origin, acks).await?;
+        Ok(async move { append.acknowledged().await }.boxed())
     }
 
     /// Like [`queue`](Self::queue), but without an allocation for the result.

@@ -36,7 +36,10 @@ impl QueuedAppend {
     ///
     /// # Errors
     /// When the append fails, or its directory stalls first. After a stall the batches may still be written.
-    pub async fn written(self) -> Result<Appended, PartitionError> {
-        self.directory.unless_stalled(self.result).await?
+    ///
+    /// # Panics
+    /// When an earlier call has returned the append's result.
+    pub async fn written(&mut self) -> Result<Appended, PartitionError> {
+        self.directory.unless_stalled(&mut self.result).await?
     }
 }

@@ -7,7 +7,7 @@ use kafka_protocol::messages::produce_response::{
 };
 use kafka_protocol::protocol::StrBytes;
 use storage::Appended;
-use storage::log::{RejectedRecord, RejectedRecords};
+use storage::log::RejectedRecord;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 use wire::ids::BrokerId;
@@ -16,35 +16,43 @@ use super::write::{ProduceError, Queued, Topic};
 use crate::api::broker::Broker;
 use crate::replica::ReplicaError;
 
-/// Takes the batches out of `topics`, and waits for the outcome of each.
+/// Waits for the outcome of each batch. The future lives for the whole wait, so it borrows the batches to stay small,
+/// and allocates the response only afterwards.
 pub(super) async fn await_all(
     broker: &Broker,
     listener: &str,
     topics: &mut [Topic<Queued>],
     handover_by: Instant,
 ) -> ProduceResponse {
-    let mut responses = Vec::with_capacity(topics.len());
+    let topic_count = topics.len();
+    let mut responses = Vec::new();
     for topic in topics {
-        let mut results = Vec::with_capacity(topic.partitions.len());
-        for (index, queued) in std::mem::take(&mut topic.partitions) {
-            let (error, rejected) = match queued {
+        let partition_count = topic.partitions.len();
+        let mut results = Vec::new();
+        for (index, queued) in &mut topic.partitions {
+            // Box the futures of errors, because they are large.
+            let result = match queued {
                 Ok(Queued { append, rejected }) => match append.acknowledged().await {
-                    Ok(appended) => {
-                        results.push(succeeded(index, appended));
-                        continue;
+                    Ok(appended) => succeeded(*index, appended),
+                    Err(error) => {
+                        let error = ProduceError::Replica(error);
+                        let topic = (&topic.name.0, topic.id);
+                        Box::pin(failed(broker, topic, *index, &error, rejected.get(), handover_by)).await
                     }
-                    Err(error) => (ProduceError::Replica(error), rejected),
                 },
-                Err(error) => (error, RejectedRecords::default()),
+                Err(error) => {
+                    Box::pin(failed(broker, (&topic.name.0, topic.id), *index, error, None, handover_by))
+                        .await
+                }
             };
-            // Box the future: it is large, and only errors need it.
-            let failure =
-                Box::pin(failed(broker, (&topic.name.0, topic.id), index, error, rejected, handover_by));
-            results.push(failure.await);
+            results.reserve_exact(partition_count - results.len());
+            results.push(result);
         }
+
         let response = TopicProduceResponse::default()
             .with_name(std::mem::take(&mut topic.name))
             .with_topic_id(topic.id);
+        responses.reserve_exact(topic_count - responses.len());
         responses.push(response.with_partition_responses(results));
     }
 
@@ -64,20 +72,20 @@ async fn failed(
     broker: &Broker,
     topic: (&StrBytes, Uuid),
     index: i32,
-    error: ProduceError,
-    rejected: RejectedRecords,
+    error: &ProduceError,
+    rejected: Option<&Vec<RejectedRecord>>,
     handover_by: Instant,
 ) -> PartitionProduceResponse {
     let mut response = PartitionProduceResponse::default().with_index(index).with_base_offset(-1);
-    response.record_errors = rejected.get().into_iter().flatten().map(record_error).collect();
+    response.record_errors = rejected.into_iter().flatten().map(record_error).collect();
     let error = match error {
         ProduceError::Replica(error) => error,
         ProduceError::Throttled(reason) => {
             let response = response.with_error_code(ResponseError::KafkaStorageError.code());
-            return response.with_error_message(Some(reason.into()));
+            return response.with_error_message(Some(reason.clone().into()));
         }
         ProduceError::Refused(error, reason) => {
-            return response.with_error_code(error.code()).with_error_message(Some(reason.into()));
+            return response.with_error_code(error.code()).with_error_message(Some((*reason).into()));
         }
     };
 
@@ -90,7 +98,7 @@ async fn failed(
         // so that the client finds the new leader when it retries. If the wait times out, send the error anyway.
         let _ = timeout_at(handover_by, broker.replicas.handed_over(topic.0, topic.1, index)).await;
     }
-    refused(broker, topic, response, &error)
+    refused(broker, topic, response, error)
 }
 
 /// Whether Kafka includes the log start offset in a partition response that has this error.

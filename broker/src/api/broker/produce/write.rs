@@ -6,6 +6,7 @@ use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{ProduceRequest, TopicName};
+use smallvec::SmallVec;
 use storage::log::RejectedRecords;
 use storage::{Incoming, Origin};
 use uuid::Uuid;
@@ -30,7 +31,7 @@ const INVALID_ACKS: ProduceError =
 pub(super) struct Topic<T> {
     pub(super) name: TopicName,
     pub(super) id: Uuid,
-    pub(super) partitions: Vec<(i32, Result<T, ProduceError>)>,
+    pub(super) partitions: SmallVec<[(i32, Result<T, ProduceError>); 1]>,
 }
 
 /// The reason why a partition's batch was rejected.
@@ -157,22 +158,22 @@ fn look_up(broker: &Broker, version: i16, topic: &TopicProduceData) -> Result<bo
 }
 
 /// Queues the batches in the order of the request.
-pub(super) async fn queue(topics: Vec<Topic<Write>>) -> Vec<Topic<Queued>> {
+pub(super) async fn queue(mut topics: Vec<Topic<Write>>) -> SmallVec<[Topic<Queued>; 1]> {
     let writes =
         topics.iter().flat_map(|topic| &topic.partitions).filter_map(|(_, write)| write.as_ref().ok());
     let (count, bytes) =
         writes.fold((0, 0), |(count, bytes), write| (count + 1, bytes + write.batch.bytes.len()));
-    let mut queued = Vec::with_capacity(topics.len());
-    for topic in topics {
-        let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for (index, write) in topic.partitions {
+    let mut queued = SmallVec::with_capacity(topics.len());
+    for topic in &mut topics {
+        let mut partitions = SmallVec::with_capacity(topic.partitions.len());
+        for (index, write) in topic.partitions.drain(..) {
             let outcome = match write {
                 Ok(ref write) => Box::pin(write.queue(bytes, count)).await,
                 Err(error) => Err(error),
             };
             partitions.push((index, outcome));
         }
-        queued.push(Topic { name: topic.name, id: topic.id, partitions });
+        queued.push(Topic { name: std::mem::take(&mut topic.name), id: topic.id, partitions });
     }
     queued
 }

@@ -326,8 +326,8 @@ impl Log {
 
         let file = segment.log.get_for_append(position)?;
         let mut tail = self.tail;
-        let mut offsets = Vec::new();
-        let mut times = Vec::new();
+        let mut offsets = SmallVec::<[_; 1]>::new();
+        let mut times = SmallVec::<[_; 1]>::new();
         let mut end = position;
         for batch in batches {
             debug_assert!(batch.header.base_offset >= segment.base_offset, "a batch precedes its segment");
