@@ -7,10 +7,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::TryFutureExt as _;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
 use kafka_protocol::messages::{ApiVersionsRequest, ProduceRequest};
 use kafka_protocol::protocol::Request;
+use storage::cpu_cache::prefetch_shared;
 use tokio::io::AsyncRead;
 use tokio::net::TcpStream;
 use tokio::time::sleep;
@@ -25,7 +27,7 @@ use super::connection_error::ConnectionError;
 use super::peer::Peer;
 use super::request_errors::shortened;
 use super::responses::{self, InFlightRequest};
-use super::select::unless;
+use super::select::{lazy_sleep, unless};
 use super::sender::Sender;
 use super::service::{Api, Frame, Reply, RequestContext, Service};
 use super::session::{Outcome, SASL_APIS, Session};
@@ -62,9 +64,9 @@ pub(super) async fn serve<S: Service>(
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(peer = %peer.address, %error, "TCP_NODELAY was refused");
     }
-    let accept = peer.accept(stream, AUTHENTICATION_TIMEOUT.min(server.admission.limits().idle_max));
-    let Some(Some((Transport { reader, writer, .. }, session))) =
-        unless(stop.requested(), Box::pin(accept)).await
+    let accept =
+        Box::pin(peer.accept(stream, AUTHENTICATION_TIMEOUT.min(server.admission.limits().idle_max)));
+    let Some(Some((Transport { reader, writer, .. }, mut session))) = unless(stop.requested(), accept).await
     else {
         return;
     };
@@ -72,24 +74,20 @@ pub(super) async fn serve<S: Service>(
     let mut sender = Sender::new(writer);
     let backlog = Backlog::new(&server.admission);
     let in_flight = TaskQueue::new(IN_FLIGHT_MAX);
-    let frames = FrameReader::new(reader, server.admission.limits().request_bytes_max);
+    let mut frames = FrameReader::new(reader, server.admission.limits().request_bytes_max);
     // Allow extra time after the authentication deadline, so that a failed login still gets its delayed error
     // response.
-    let login_overdue = session.login_overdue(peer.security.failure_delay + DRAIN_TIMEOUT);
+    let login_overdue = pin!(session.login_overdue(peer.security.failure_delay + DRAIN_TIMEOUT));
 
     // Reading and writing share one task, so that a ready response needs no cross-thread wake-up.
     let idle_max = server.admission.limits().idle_max;
-    let read = async {
-        read_requests(frames, session, &peer, &server, &backlog, &in_flight, &stop).await?;
-        in_flight.close();
-        Ok(())
-    };
     let both = async {
         tokio::try_join!(
             // Always poll the reader before the writer. Pushing to `in_flight` does not wake this task, so the writer
             // must see a new request, and its unsent bytes, during the same poll.
             biased;
-            read,
+            read_requests(&mut frames, &mut session, &peer, &server, &backlog, &in_flight, &stop)
+                .map_ok(|()| in_flight.close()),
             responses::write(&mut sender, &in_flight, &backlog, &server.metrics, idle_max)
         )
     };
@@ -99,7 +97,7 @@ pub(super) async fn serve<S: Service>(
         () = login_overdue => Err(ConnectionError::Refused(peer.failed("timed out"))),
         // At shutdown, give pending responses only `DRAIN_TIMEOUT` to complete. Some could take much longer: a
         // JoinGroup response, for example, waits for the group's other members.
-        () = async { stop.requested().await; sleep(DRAIN_TIMEOUT).await } => Ok(()),
+        () = async { stop.requested().await; lazy_sleep(DRAIN_TIMEOUT).await } => Ok(()),
     };
 
     drop(in_flight);
@@ -120,8 +118,8 @@ pub(super) async fn serve<S: Service>(
 }
 
 async fn read_requests<'a, S: Service>(
-    mut frames: FrameReader<impl AsyncRead + Unpin>,
-    mut session: Session,
+    frames: &mut FrameReader<impl AsyncRead + Unpin>,
+    session: &mut Session,
     peer: &Peer,
     server: &Arc<Server<S>>,
     backlog: &'a Backlog<'a>,
@@ -146,6 +144,11 @@ async fn read_requests<'a, S: Service>(
         };
         let Some(length) = length? else { return Ok(()) };
 
+        // Each request clones these.
+        spans.prefetch();
+        prefetch_shared(&session.principal.kind);
+        prefetch_shared(&session.principal.name);
+
         let Some(()) = unless(stopped.as_mut(), throttle.wait()).await else { return Ok(()) };
         if let Some(refusal) = session.refuse_frame(length) {
             respond(refusal).await;
@@ -154,7 +157,7 @@ async fn read_requests<'a, S: Service>(
 
         let Some(permit) = unless(stopped.as_mut(), backlog.admit(length)).await else { return Ok(()) };
         let max_wait = GRACE + Duration::from_secs(length as u64 / PACE_BYTES_PER_S);
-        let frame = body::read(&mut frames, length, &server.admission, max_wait).await?;
+        let frame = body::read(frames, length, &server.admission, max_wait).await?;
         let (mut frame, mut memory) = frame.ok_or(ConnectionError::Stalled { length })?;
 
         let since = Instant::now();

@@ -2,9 +2,11 @@
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use storage::cpu_cache::prefetched;
 use tokio::net::{TcpListener, TcpSocket, lookup_host};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -198,7 +200,7 @@ impl Listener {
                 if !delay.is_zero() {
                     tokio::time::sleep(delay).await;
                 }
-                connection::serve(stream, peer, server, shutdown).await;
+                prefetched(pin!(connection::serve(stream, peer, server, shutdown))).await;
                 drop(place);
             });
         }

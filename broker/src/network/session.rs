@@ -98,7 +98,7 @@ impl Session {
         let has_logged_in = Arc::clone(&self.has_logged_in);
         async move {
             if let Some(deadline) = deadline {
-                tokio::time::sleep_until(deadline + grace).await;
+                Box::pin(tokio::time::sleep_until(deadline + grace)).await;
                 if !has_logged_in.load(Ordering::Relaxed) {
                     return;
                 }

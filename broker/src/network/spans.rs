@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use kafka_protocol::protocol::StrBytes;
 use smallvec::SmallVec;
+use storage::cpu_cache::{prefetch, prefetch_shared};
 use tracing::Span;
 use wire::request::RequestHeader;
 
@@ -26,6 +27,10 @@ pub(super) struct RequestSpans {
 impl RequestSpans {
     pub(super) const fn new(peer: SocketAddr, apis: &'static [Api]) -> Self {
         Self { peer, apis, client_id: None, spans: SmallVec::new_const() }
+    }
+
+    pub(super) fn prefetch(&self) {
+        self.spans.iter().for_each(|(_, span)| prefetch_shared(span));
     }
 
     pub(super) fn of(&mut self, header: &RequestHeader) -> Arc<Span> {
@@ -54,5 +59,8 @@ pub(super) fn within<F: Future + ?Sized>(
     span: &Span,
     mut work: Pin<&mut F>,
 ) -> impl Future<Output = F::Output> {
-    poll_fn(move |context| span.in_scope(|| work.as_mut().poll(context)))
+    poll_fn(move |context| {
+        prefetch(&*work);
+        span.in_scope(|| work.as_mut().poll(context))
+    })
 }

@@ -5,11 +5,12 @@ use std::io;
 use std::time::Duration;
 
 use security::tls::{Certificate, explain};
-use tokio::io::{AsyncRead, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
-use tokio::net::tcp::OwnedWriteHalf;
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
 
 use super::secure::Tls;
 use super::service::Principal;
@@ -17,7 +18,7 @@ use super::service::Principal;
 /// The read buffer size of a TLS connection: two TLS records. Unbuffered, rustls reads only 4 KiB per system call.
 pub(super) const TLS_READ_BYTES: usize = 32 << 10;
 
-pub(super) type Reader = Box<dyn AsyncRead + Send + Unpin>;
+pub(super) type Reader = Either<OwnedReadHalf, tokio::io::ReadHalf<TlsStream<BufReader<TcpStream>>>>;
 pub(super) type TlsWriter = tokio::io::WriteHalf<TlsStream<BufReader<TcpStream>>>;
 
 pub(super) enum Writer {
@@ -42,7 +43,7 @@ pub(super) enum HandshakeError {
 impl Transport {
     pub(super) fn plaintext(stream: TcpStream) -> Self {
         let (reader, writer) = stream.into_split();
-        Self { reader: Box::new(reader), writer: Writer::Plaintext(writer), principal: None }
+        Self { reader: Either::Left(reader), writer: Writer::Plaintext(writer), principal: None }
     }
 
     /// Runs the TLS handshake. If `maps_principal` is set, the principal is derived from the client's certificate.
@@ -74,7 +75,7 @@ impl Transport {
         let principal =
             presented.map(|der| principal(der, tls)).transpose().map_err(HandshakeError::Failed)?;
         let (reader, writer) = tokio::io::split(stream);
-        Ok(Self { reader: Box::new(reader), writer: Writer::Tls(writer), principal })
+        Ok(Self { reader: Either::Right(reader), writer: Writer::Tls(writer), principal })
     }
 }
 

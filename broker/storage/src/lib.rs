@@ -3,6 +3,7 @@
 mod activity;
 mod clock;
 mod config;
+pub mod cpu_cache;
 mod deprecated;
 mod directory;
 mod file;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use storage::cpu_cache::{prefetch, prefetch_shared};
 use storage::{Appended, Incoming, Origin, QueuedAppend};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -48,6 +49,7 @@ impl PendingAppend {
             Self::Duplicate(appended) => Ok(appended),
             Self::Queued { ref mut append, ref leader, epoch, acks } => {
                 let appended = append.written().await?;
+                prefetch_shared(leader);
                 if let Acks::All(deadline) = acks
                     && !leader.is_committed(appended.last_offset, epoch)?
                 {
@@ -60,6 +62,13 @@ impl PendingAppend {
 }
 
 impl Partition {
+    /// Prefetches the state that an append uses into the CPU's cache.
+    pub(in crate::replica) fn prefetch(self: &Arc<Self>) {
+        prefetch_shared(self);
+        prefetch_shared(&self.appends);
+        self.log.prefetch();
+    }
+
     /// Appends as the leader, and waits for the acknowledgements that `acks` requires.
     ///
     /// # Errors
@@ -154,6 +163,8 @@ impl Partition {
         let leader = Arc::clone(self);
         let bytes = batches.size_bytes();
         let on_written = move |appended: &Result<Appended, _>| {
+            leader.prefetch();
+            prefetch(&*leader.purgatory);
             if let Ok(appended) = appended {
                 leader.traffic.add_produced(bytes, appended.last_offset.0 - appended.first_offset.0 + 1);
                 leader.step(Event::Appended { end: leader.log.end_offset(), now: Instant::now() });

@@ -18,6 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::io_times::{Histogram, JobTimes};
 use crate::activity::Activity;
+use crate::cpu_cache::prefetch_shared;
 pub(crate) use backlog::JobLength;
 use deferred::after_ready_tasks;
 use threads::{State, next_job, wake_one};
@@ -137,8 +138,8 @@ impl IoPool {
         self.enqueue(QueuedJob::Once(job), JobLength::Unknown)
     }
 
-    /// Like [`push`](Self::push), for a job that is queued many times. A short job may start only after the calling
-    /// task has yielded.
+    /// Like [`push`](Self::push), for a job that is queued many times. A short job might not start until the calling
+    /// task yields.
     pub(crate) fn push_shared(&self, job: Arc<dyn SharedJob>, length: JobLength) -> bool {
         self.enqueue(QueuedJob::Shared(job), length)
     }
@@ -155,11 +156,21 @@ impl IoPool {
         }
 
         jobs.backlog.push(job, length);
+        self.wake_for(length, jobs);
+        true
+    }
+
+    /// Requests a wake-up for work that was added to a waiting job. The caller that pushed the job may have deferred
+    /// its own wake-up, and be busy.
+    pub(crate) fn wake(&self, length: JobLength) {
+        self.wake_for(length, self.queue.lock());
+    }
+
+    fn wake_for(&self, length: JobLength, jobs: MutexGuard<'_, Jobs>) {
         match length {
             JobLength::Short => self.defer_wake_up(jobs),
             JobLength::Unknown => wake_one(jobs),
         }
-        true
     }
 
     /// Lets the jobs of all ready tasks on this Tokio worker share one wake-up. A thread that is woken at once often
@@ -212,7 +223,7 @@ impl Queue {
 
     fn work(&self) {
         let mut jobs = self.lock();
-        while let Some((job, length)) = next_job(jobs) {
+        while let Some((job, running)) = next_job(jobs) {
             let began = Instant::now();
             // Catch a job's panic so that the pool does not lose a thread. The job's caller gets no result.
             if self.activity.track(|| std::panic::catch_unwind(AssertUnwindSafe(|| job.run()))).is_err() {
@@ -222,7 +233,11 @@ impl Queue {
             self.times.observe(took);
 
             jobs = self.lock();
-            jobs.backlog.finish(length, took);
+            jobs.backlog.finish(running, took);
+            // Load the job after the next one while the next one runs.
+            if let Some(QueuedJob::Shared(job)) = jobs.backlog.iter().nth(1) {
+                prefetch_shared(job);
+            }
         }
     }
 }

@@ -3,6 +3,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use tokio::sync::{OwnedRwLockReadGuard, oneshot};
 use wire::ids::LeaderEpoch;
@@ -11,6 +12,7 @@ use super::queue::Task;
 use super::reserve::leader_access;
 use super::{LogError, Partition, PartitionError, PartitionLog, Queued, QueuedAppend};
 use crate::clock::now_ms;
+use crate::cpu_cache::{prefetch, prefetch_shared};
 use crate::directory::{Access, JobLength, Slot};
 use crate::log::{Appended, Incoming, Log, Origin};
 
@@ -36,6 +38,11 @@ pub struct AppendPermit<'a> {
 }
 
 impl PartitionLog {
+    /// Prefetches this handle into the CPU's cache.
+    pub fn prefetch(&self) {
+        prefetch(&*self.0);
+    }
+
     pub(super) async fn write_permit(&self, access: Access) -> Result<WritePermit, PartitionError> {
         let move_guard = Arc::clone(&self.0.gate).read_owned().await;
         let place = self.place();
@@ -55,6 +62,9 @@ impl PartitionLog {
         batches: &'a Incoming,
         origin: Origin,
     ) -> Result<AppendPermit<'a>, PartitionError> {
+        prefetch_shared(&self.0.gate);
+        prefetch_shared(&self.at());
+
         // Pass the future by reference, because each async function that took it by value would store a copy.
         let permit = pin!(self.write_permit(leader_access(batches, origin)));
         Ok(AppendPermit { permit: self.unless_stalled(permit).await??, batches, origin })
@@ -76,8 +86,11 @@ impl WritePermit {
         let Self { place, access, length, slot, move_guard } = self;
         let (sender, receiver) = oneshot::channel();
         let task: Task = Box::new(move |partition, mut log| {
+            prefetch_shared(OwnedRwLockReadGuard::rwlock(&move_guard));
             let mut result = partition.with(log.as_deref_mut(), access, work);
-            if result.is_ok() && log.as_ref().is_some_and(|log| log.is_flush_due(now_ms())) {
+            let must_flush = result.is_ok() && log.as_ref().is_some_and(|log| log.is_flush_due(now_ms()));
+            partition.was_flushed.store(must_flush, Ordering::Relaxed);
+            if must_flush {
                 let flushed = partition.with(log, Access::Administer, Log::flush);
                 result = flushed.and(result);
             }
@@ -102,14 +115,15 @@ impl WritePermit {
 }
 
 impl AppendPermit<'_> {
-    /// Queues the append, as [`PartitionLog::queue_leader`] does. A small append may start only after the calling
-    /// task has yielded.
+    /// Queues the append, as [`PartitionLog::queue_leader`] does. A small append might not start until the calling
+    /// task yields, so do not block the thread on its result.
     pub fn queue(
         mut self,
         epoch: LeaderEpoch,
         then: impl FnOnce(&Result<Appended, PartitionError>) + Send + 'static,
     ) -> QueuedAppend {
-        if self.batches.size_bytes() <= SHORT_BYTES_MAX {
+        let expects_flush = self.permit.place.was_flushed.load(Ordering::Relaxed);
+        if self.batches.size_bytes() <= SHORT_BYTES_MAX && !expects_flush {
             self.permit.length = JobLength::Short;
         }
         let directory = Arc::clone(&self.permit.place.directory);

@@ -31,6 +31,8 @@ pub(crate) struct Partition {
     /// Whether the log was deleted, moved or closed. It is set before the files are removed, so that a reader does
     /// not mistake a missing file for a disk failure.
     is_closed: AtomicBool,
+    /// Whether the latest queued operation ended with a sync, as every append does with `flush.messages=1`.
+    pub(super) was_flushed: AtomicBool,
     /// The log's producer count, cached so that it can be read without the log's lock.
     pub(super) producer_count: AtomicUsize,
     /// The first offset of the oldest open transaction, and the time at which it was first seen to be the oldest.
@@ -50,6 +52,7 @@ impl Partition {
             queue: Queue::default(),
             condition: Kept::default(),
             is_closed: AtomicBool::new(false),
+            was_flushed: AtomicBool::new(false),
         })
     }
 

@@ -7,6 +7,7 @@ use parking_lot::{Mutex, MutexGuard};
 use smallvec::SmallVec;
 
 use super::Partition;
+use crate::cpu_cache::prefetch;
 use crate::directory::{JobLength, SharedJob};
 use crate::log::Log;
 
@@ -23,6 +24,8 @@ struct State {
     waiting: SmallVec<[Task; 1]>,
     /// Whether a job to drain the queue has been submitted.
     scheduled: bool,
+    /// Whether that job is short and has not started, so that its wake-up may still be deferred.
+    is_deferred: bool,
 }
 
 impl Queue {
@@ -43,8 +46,12 @@ impl Partition {
         let mut queue = self.queue.lock();
         queue.waiting.push(task);
         if !std::mem::replace(&mut queue.scheduled, true) {
+            queue.is_deferred = length == JobLength::Short;
             drop(queue);
             self.schedule(length);
+        } else if queue.is_deferred {
+            drop(queue);
+            self.directory.writes.wake(length);
         }
     }
 
@@ -60,9 +67,16 @@ impl Partition {
 impl SharedJob for Partition {
     /// Runs the operations queued so far. Later ones get a new job, so that other logs are not starved.
     fn run(self: Arc<Self>) {
-        let tasks = std::mem::take(&mut self.queue.lock().waiting);
+        let tasks = {
+            let mut queue = self.queue.lock();
+            queue.is_deferred = false;
+            std::mem::take(&mut queue.waiting)
+        };
+
         let mut log = self.log();
+        log.iter().for_each(Log::prefetch_view);
         for task in tasks {
+            prefetch(&*task);
             // Catch a panic in the task's completion callback, so that it cannot stall the queue. A panic in the log
             // operation itself has already been caught inside the task.
             let work = AssertUnwindSafe(|| task(&self, log.as_mut()));

@@ -92,3 +92,26 @@ async fn a_consumer_that_has_caught_up_does_not_wait_for_the_read_threads() {
     assert_eq!((pieces.concat(), stored.len()), (stored.to_vec(), size_bytes));
     manager.stop(None).await;
 }
+
+#[tokio::test]
+async fn a_blocked_worker_does_not_delay_other_appends_to_its_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let (manager, log) = start(dir.path(), LogConfig::default()).await;
+    let mut batch = BatchBuilder::new(Offset(0));
+    batch.append(now_ms(), None, Some(b"value"));
+    let batch = Incoming::from(batch.build());
+    let queue =
+        async || log.append_permit(&batch, Origin::Client).await.unwrap().queue(LeaderEpoch(0), |_| {});
+    let append_on_own_runtime = || {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        runtime.block_on(async { queue().await.written().await.unwrap() })
+    };
+
+    for round in 0..20 {
+        let mut first = queue().await;
+        let second = std::thread::scope(|scope| scope.spawn(append_on_own_runtime).join().unwrap());
+        assert_eq!(second.first_offset, Offset(2 * round + 1));
+        assert_eq!(first.written().await.unwrap().first_offset, Offset(2 * round));
+    }
+    manager.stop(None).await;
+}

@@ -17,7 +17,7 @@ use crate::api::broker::Broker;
 use crate::replica::ReplicaError;
 
 /// Waits for the outcome of each batch. The future lives for the whole wait, so it borrows the batches to stay small,
-/// and allocates the response only afterwards.
+/// and allocates the response only after the first outcome.
 pub(super) async fn await_all(
     broker: &Broker,
     listener: &str,

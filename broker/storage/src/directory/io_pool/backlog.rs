@@ -14,15 +14,25 @@ pub(crate) enum JobLength {
     Unknown,
 }
 
-/// The number of jobs that had been pushed at some time.
+/// A place in the queue, counted in jobs since the pool started.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Position(u64);
+
+/// A job that has left the queue.
+#[derive(Debug)]
+pub(super) struct Running {
+    position: Position,
+    length: JobLength,
+}
 
 /// A FIFO queue of jobs.
 pub(super) struct Backlog<T> {
     waiting: VecDeque<(T, JobLength)>,
     waiting_short: usize,
+    /// The number of running short jobs from `counted_from` on. Earlier ones let a job become overdue, so they may be
+    /// blocked.
     running_short: usize,
+    counted_from: Position,
     started: u64,
     /// Whether the latest short job was slow, or a job has become overdue since.
     is_slow: bool,
@@ -30,7 +40,14 @@ pub(super) struct Backlog<T> {
 
 impl<T> Default for Backlog<T> {
     fn default() -> Self {
-        Self { waiting: VecDeque::new(), waiting_short: 0, running_short: 0, started: 0, is_slow: false }
+        Self {
+            waiting: VecDeque::new(),
+            waiting_short: 0,
+            running_short: 0,
+            counted_from: Position(0),
+            started: 0,
+            is_slow: false,
+        }
     }
 }
 
@@ -43,25 +60,30 @@ impl<T> Backlog<T> {
         self.waiting.is_empty()
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
+        self.waiting.iter().map(|(job, _)| job)
+    }
+
     pub(super) fn push(&mut self, job: T, length: JobLength) {
         self.waiting_short += usize::from(length == JobLength::Short);
         self.waiting.push_back((job, length));
     }
 
     /// Takes the oldest job. The caller must report its end with [`finish`](Self::finish).
-    pub(super) fn start(&mut self) -> Option<(T, JobLength)> {
+    pub(super) fn start(&mut self) -> Option<(T, Running)> {
         let (job, length) = self.waiting.pop_front()?;
+        let position = Position(self.started);
         self.started += 1;
         if length == JobLength::Short {
             self.waiting_short -= 1;
             self.running_short += 1;
         }
-        Some((job, length))
+        Some((job, Running { position, length }))
     }
 
-    pub(super) fn finish(&mut self, length: JobLength, took: Duration) {
-        if length == JobLength::Short {
-            self.running_short -= 1;
+    pub(super) fn finish(&mut self, job: Running, took: Duration) {
+        if job.length == JobLength::Short {
+            self.running_short -= usize::from(job.position.0 >= self.counted_from.0);
             self.is_slow = took > SHORT_MAX;
         }
     }
@@ -78,7 +100,11 @@ impl<T> Backlog<T> {
     /// Whether a job before `position` is still waiting. If so, no job can wait until a short one finishes quickly.
     pub(super) fn check_overdue(&mut self, position: Position) -> bool {
         let is_overdue = self.started < position.0;
-        self.is_slow |= is_overdue;
+        if is_overdue {
+            self.is_slow = true;
+            self.running_short = 0;
+            self.counted_from = Position(self.started);
+        }
         is_overdue
     }
 }
@@ -107,10 +133,25 @@ mod tests {
     fn no_job_waits_while_short_jobs_are_slow() {
         let mut backlog = with_first_started(&[Short; 4]);
         for (took, can_wait) in [(2 * SHORT_MAX, false), (SHORT_MAX, true)] {
-            backlog.finish(Short, took);
-            backlog.start().unwrap();
+            let ((), job) = backlog.start().unwrap();
+            backlog.finish(job, took);
             assert_eq!(backlog.can_wait(), can_wait);
         }
+    }
+
+    #[test]
+    fn jobs_wait_only_once_for_a_blocked_job() {
+        let mut backlog = Backlog::default();
+        (0..4).for_each(|_| backlog.push((), Short));
+        let ((), blocked) = backlog.start().unwrap();
+        assert!(backlog.check_overdue(backlog.end()));
+        let ((), quick) = backlog.start().unwrap();
+        backlog.finish(quick, Duration::ZERO);
+        assert!(!backlog.can_wait());
+
+        backlog.start().unwrap();
+        backlog.finish(blocked, Duration::MAX);
+        assert_eq!(backlog.running_short, 1);
     }
 
     #[test]

@@ -4,8 +4,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Wake, Waker};
 
-/// Runs `callback` when Tokio would resume a task that yields now: once this worker has no ready task left, or at its
-/// next poll for I/O events. It also runs if the runtime stops first, and at once outside a runtime.
+/// Runs `callback` when Tokio would resume a task that yields now: once this worker finds no ready task, or at its
+/// next poll for I/O events. It also runs if the runtime stops first. Outside a worker it runs at once, so the caller
+/// must hold no lock that it takes.
 pub(super) fn after_ready_tasks(callback: impl Fn() + Send + Sync + 'static) {
     let waker = Waker::from(Arc::new(OnDrop(callback)));
     let _ = pin!(tokio::task::yield_now()).poll(&mut Context::from_waker(&waker));

@@ -63,18 +63,23 @@ fn short_jobs_that_block_get_a_thread_each() {
 #[tokio::test]
 async fn the_short_jobs_of_ready_tasks_share_one_wake_up() {
     let io_pool = Arc::new(IoPool::start("test", 2, 1).unwrap());
+    while !io_pool.queue.lock().is_at_rest() {
+        std::thread::yield_now();
+    }
     let tasks: Vec<_> = std::iter::repeat_n(Arc::clone(&io_pool), 10)
         .map(|io_pool| {
             tokio::spawn(async move {
-                let deferred_before = io_pool.queue.lock().deferring.len();
                 let (done, wait) = tokio::sync::oneshot::channel();
-                push_short(&io_pool, move || done.send(deferred_before).unwrap());
-                wait.await.unwrap()
+                push_short(&io_pool, move || done.send(()).unwrap());
+                assert!(io_pool.queue.lock().is_at_rest());
+                let waiting = io_pool.queue.lock().backlog.len();
+                wait.await.unwrap();
+                waiting
             })
         })
         .collect();
     for (index, task) in tasks.into_iter().enumerate() {
-        assert_eq!(task.await.unwrap(), index.min(1));
+        assert_eq!(task.await.unwrap(), index + 1);
     }
 }
 

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use parking_lot::MutexGuard;
 
-use super::backlog::{Backlog, JobLength};
+use super::backlog::{Backlog, Running};
 
-/// The time between the standby's checks. While a thread is idle, a job waits for at most two of these.
+/// The time between the standby's checks. If a job waits from one check to the next, another thread starts working.
 const STANDBY_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The state that a pool's threads share.
@@ -55,6 +55,11 @@ impl<T> State<T> {
         self.idle.drain(..).for_each(|thread| thread.unpark());
     }
 
+    #[cfg(test)]
+    pub(super) fn is_at_rest(&self) -> bool {
+        self.idle.len() == self.running_threads && !self.has_standby
+    }
+
     fn is_idle(&self, id: ThreadId) -> bool {
         self.idle.iter().any(|idle| idle.id() == id)
     }
@@ -75,7 +80,7 @@ pub(super) fn wake_one<T>(mut state: MutexGuard<'_, State<T>>) {
 }
 
 /// Waits for the current thread's next job. Returns `None` if the thread must exit.
-pub(super) fn next_job<T>(mut state: MutexGuard<'_, State<T>>) -> Option<(T, JobLength)> {
+pub(super) fn next_job<T>(mut state: MutexGuard<'_, State<T>>) -> Option<(T, Running)> {
     loop {
         let is_surplus = state.running_threads > state.wanted_threads;
         let job = if is_surplus { None } else { state.backlog.start() };

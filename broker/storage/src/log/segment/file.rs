@@ -8,6 +8,7 @@ use wire::ids::Offset;
 
 use super::descriptors::{Name, Slot};
 use crate::FileError;
+use crate::cpu_cache::prefetch;
 use crate::log::io::{self, DiskFile, is_not_found};
 use crate::log::names::{Kind, SWAP};
 
@@ -51,6 +52,13 @@ impl SegmentFile {
 
     fn slot(&self) -> &Arc<Slot> {
         self.slot.get_or_init(|| Slot::new(self.dir.parent().unwrap_or(&self.dir)))
+    }
+
+    /// Prefetches the file's entry in the descriptor pool into the CPU's cache.
+    pub(crate) fn prefetch(&self) {
+        if let Some(slot) = self.slot.get() {
+            prefetch(&**slot);
+        }
     }
 
     /// The file, if it is open.

@@ -12,6 +12,7 @@ use wire::ids::{LeaderEpoch, Offset};
 use super::incoming::Incoming;
 use super::{filler, validate};
 use crate::FileError;
+use crate::cpu_cache::{prefetch, prefetch_shared};
 use crate::log::Log;
 use crate::log::read::tail_cache::Append;
 use crate::log::segment::records::marker;
@@ -121,6 +122,10 @@ struct Staged {
 }
 
 impl Log {
+    pub(crate) fn prefetch_view(&self) {
+        prefetch(&*self.shared);
+    }
+
     /// Appends a client's or a coordinator's batches: checks them, gives them offsets and stamps `epoch`.
     ///
     /// # Errors
@@ -134,10 +139,13 @@ impl Log {
     ) -> Result<Appended, AppendError> {
         self.check_writable()?;
         let incoming = incoming.into();
+        prefetch(&*incoming.batches);
+        prefetch_shared(&self.shared.read().active);
         let mut batches = validate::check(&incoming, &self.config, origin, now_ms)?;
 
         let (start_offset, end_offset) = {
             let view = self.shared.read();
+            view.active.log.prefetch();
             (view.start_offset, view.end_offset)
         };
         let append_time_ms = match self.config.message_timestamp_type {
@@ -325,6 +333,7 @@ impl Log {
         let position = segment.size_bytes();
 
         let file = segment.log.get_for_append(position)?;
+        prefetch(&*file);
         let mut tail = self.tail;
         let mut offsets = SmallVec::<[_; 1]>::new();
         let mut times = SmallVec::<[_; 1]>::new();
