@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use kafka_protocol::protocol::StrBytes;
 use smallvec::SmallVec;
-use storage::cpu_cache::{prefetch, prefetch_shared};
+use storage::cpu_cache::prefetch_shared;
 use tracing::Span;
 use wire::request::RequestHeader;
 
@@ -59,8 +59,5 @@ pub(super) fn within<F: Future + ?Sized>(
     span: &Span,
     mut work: Pin<&mut F>,
 ) -> impl Future<Output = F::Output> {
-    poll_fn(move |context| {
-        prefetch(&*work);
-        span.in_scope(|| work.as_mut().poll(context))
-    })
+    poll_fn(move |context| span.in_scope(|| work.as_mut().poll(context)))
 }

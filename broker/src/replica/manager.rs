@@ -194,7 +194,7 @@ impl ReplicaManager {
 
     fn get(&self, topic: &str, partition: i32) -> Option<Arc<Partition>> {
         let partitions = self.partitions.read();
-        partitions.get(topic)?.get(&partition).inspect(|found| found.prefetch()).cloned()
+        partitions.get(topic)?.get(&partition).cloned()
     }
 
     /// The broker's remote storage, if it has any.

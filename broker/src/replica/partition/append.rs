@@ -63,7 +63,7 @@ impl PendingAppend {
 
 impl Partition {
     /// Prefetches the state that an append uses into the CPU's cache.
-    pub(in crate::replica) fn prefetch(self: &Arc<Self>) {
+    pub(crate) fn prefetch(self: &Arc<Self>) {
         prefetch_shared(self);
         prefetch_shared(&self.appends);
         self.log.prefetch();

@@ -122,12 +122,15 @@ impl AppendPermit<'_> {
         epoch: LeaderEpoch,
         then: impl FnOnce(&Result<Appended, PartitionError>) + Send + 'static,
     ) -> QueuedAppend {
-        let expects_flush = self.permit.place.was_flushed.load(Ordering::Relaxed);
-        if self.batches.size_bytes() <= SHORT_BYTES_MAX && !expects_flush {
-            self.permit.length = JobLength::Short;
-        }
+        self.permit.length = self.job_length();
         let directory = Arc::clone(&self.permit.place.directory);
         let result = self.permit.queue_append(self.batches.clone(), epoch, self.origin, then);
         QueuedAppend { directory, result }
+    }
+
+    pub(super) fn job_length(&self) -> JobLength {
+        let expects_flush = self.permit.place.was_flushed.load(Ordering::Relaxed);
+        let is_short = self.batches.size_bytes() <= SHORT_BYTES_MAX && !expects_flush;
+        if is_short { JobLength::Short } else { JobLength::Unknown }
     }
 }

@@ -5,6 +5,7 @@ use wire::batch::BatchBuilder;
 use wire::ids::{TopicIdPartition, TopicPartition};
 
 use super::*;
+use crate::directory::JobLength;
 use crate::{LogManager, Placement, StorageConfig};
 
 async fn start(dir: &Path, config: LogConfig) -> (Arc<LogManager>, PartitionLog) {
@@ -114,4 +115,24 @@ async fn a_blocked_worker_does_not_delay_other_appends_to_its_log() {
         assert_eq!(first.written().await.unwrap().first_offset, Offset(2 * round));
     }
     manager.stop(None).await;
+}
+
+#[tokio::test]
+async fn only_a_small_append_that_is_not_synced_is_a_short_job() {
+    for (flush_messages, value_bytes, expected) in [
+        (i64::MAX, 100, JobLength::Short),
+        (i64::MAX, 9000, JobLength::Unknown),
+        (1, 100, JobLength::Unknown),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let (manager, log) = start(dir.path(), LogConfig { flush_messages, ..LogConfig::default() }).await;
+        append(&log).await;
+        let mut batch = BatchBuilder::new(Offset(0));
+        batch.append(now_ms(), None, Some(&vec![0; value_bytes]));
+        let batch = Incoming::from(batch.build());
+
+        let length = log.append_permit(&batch, Origin::Client).await.unwrap().job_length();
+        assert_eq!(length, expected, "flush.messages={flush_messages}, {value_bytes} bytes");
+        manager.stop(None).await;
+    }
 }

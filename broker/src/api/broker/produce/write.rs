@@ -103,7 +103,8 @@ pub(super) fn resolve(
             let reason = "a request with a transactional batch must have a transactional id";
             return Err(ProduceError::Refused(ResponseError::TransactionalIdAuthorizationFailed, reason));
         }
-        let replica = broker.replicas.find(&topic.name, topic.topic_id, data.index);
+        let replica =
+            broker.replicas.find(&topic.name, topic.topic_id, data.index).inspect(Partition::prefetch);
         // `look_up` decides the error for an unknown topic, because `find` takes a nil topic id for a lookup by name.
         let is_internal = look_up(broker, context.api_version, topic).map_err(ProduceError::Replica)?;
         if let Err(error @ (ReplicaError::UnknownPartition | ReplicaError::UnknownTopicId)) = replica {

@@ -60,6 +60,10 @@ impl<T> State<T> {
         self.idle.len() == self.running_threads && !self.has_standby
     }
 
+    const fn has_surplus(&self) -> bool {
+        self.running_threads > self.wanted_threads
+    }
+
     fn is_idle(&self, id: ThreadId) -> bool {
         self.idle.iter().any(|idle| idle.id() == id)
     }
@@ -82,7 +86,7 @@ pub(super) fn wake_one<T>(mut state: MutexGuard<'_, State<T>>) {
 /// Waits for the current thread's next job. Returns `None` if the thread must exit.
 pub(super) fn next_job<T>(mut state: MutexGuard<'_, State<T>>) -> Option<(T, Running)> {
     loop {
-        let is_surplus = state.running_threads > state.wanted_threads;
+        let is_surplus = state.has_surplus();
         let job = if is_surplus { None } else { state.backlog.start() };
         if job.is_some() || is_surplus || state.is_closed {
             state.running_threads -= usize::from(job.is_none());
@@ -91,7 +95,7 @@ pub(super) fn next_job<T>(mut state: MutexGuard<'_, State<T>>) -> Option<(T, Run
         }
 
         park(&mut state);
-        let must_exit = state.is_closed || state.running_threads > state.wanted_threads;
+        let must_exit = state.is_closed || state.has_surplus();
         if state.backlog.can_wait() && !state.has_standby && !must_exit {
             stand_by(&mut state);
         }
