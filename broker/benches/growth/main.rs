@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 
+use self::metadata::AclKey;
 use node::Node;
 
 const ROUNDS: usize = 3;
@@ -38,9 +39,10 @@ impl Growth {
 type Costs = Vec<(&'static str, Growth, Duration)>;
 type Measure = fn(&mut Node, usize) -> LocalBoxFuture<'_, Costs>;
 
-const DIMENSIONS: [(&str, usize, Measure); 10] = [
+const DIMENSIONS: [(&str, usize, Measure); 11] = [
     ("topics", 1000, |node, size| Box::pin(metadata::topics(node, size))),
-    ("acls", 5000, |node, size| Box::pin(metadata::acls(node, size))),
+    ("acls", 5000, |node, size| Box::pin(metadata::acls(node, AclKey::Resource, size))),
+    ("acls-on-one-topic", 5000, |node, size| Box::pin(metadata::acls(node, AclKey::Principal, size))),
     ("segments", 1000, |node, size| Box::pin(records::segments(node, size))),
     ("producers", 2000, |node, size| Box::pin(records::producers(node, size))),
     ("transactional-ids", 2000, |node, size| Box::pin(records::transactional_ids(node, size))),

@@ -9,6 +9,7 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::*;
+use kafka_protocol::protocol::StrBytes;
 
 use crate::Costs;
 use crate::Growth::{Constant, Linear};
@@ -39,16 +40,36 @@ pub(crate) async fn topics(node: &mut Node, size: usize) -> Costs {
     ]
 }
 
-pub(crate) async fn acls(node: &mut Node, size: usize) -> Costs {
+/// The field in which the ACLs differ.
+#[derive(Clone, Copy)]
+pub(crate) enum AclKey {
+    Resource,
+    Principal,
+}
+
+impl AclKey {
+    fn resource(self, number: usize) -> StrBytes {
+        match self {
+            Self::Resource => name(number),
+            Self::Principal => "shared".into(),
+        }
+    }
+
+    fn principal(self, number: usize) -> Option<StrBytes> {
+        matches!(self, Self::Principal).then(|| format!("User:{number}").into())
+    }
+}
+
+pub(crate) async fn acls(node: &mut Node, key: AclKey, size: usize) -> Costs {
     create_topics(node, 0..1, 1).await;
-    let create_all = repeat(size / CHUNK, async |it| create_acls(node, chunk(it)).await);
-    let create_one = async |it| create_acls(node, size + it..size + it + 1).await;
-    let delete_one = async |it| delete_acls(node, size + it..size + it + 1).await;
-    let delete_all = repeat(size / CHUNK, async |it| delete_acls(node, chunk(it)).await);
+    let create_all = repeat(size / CHUNK, async |it| create_acls(node, key, chunk(it)).await);
+    let create_one = async |it| create_acls(node, key, size + it..size + it + 1).await;
+    let delete_one = async |it| delete_acls(node, key, size + it..size + it + 1).await;
+    let delete_all = repeat(size / CHUNK, async |it| delete_acls(node, key, chunk(it)).await);
     vec![
         ("create all", Linear, node.cost(create_all).await),
         ("create one", Constant, node.cost_of_one(create_one).await),
-        ("describe one", Constant, node.cost_of_one(async |it| describe_acl(node, it).await).await),
+        ("describe one", Constant, node.cost_of_one(async |it| describe_acl(node, key, it).await).await),
         ("describe a topic", Constant, node.cost_of_one(async |_| describe_topic(node, 0).await).await),
         ("delete one", Constant, node.cost_of_one(delete_one).await),
         ("delete all", Linear, node.cost(delete_all).await),
@@ -87,40 +108,46 @@ async fn delete_topic(node: &Node, number: usize) {
     assert_eq!(response.responses[0].error_code, 0);
 }
 
-async fn create_acls(node: &Node, numbers: Range<usize>) {
+async fn create_acls(node: &Node, key: AclKey, numbers: Range<usize>) {
     let acl = AclCreation::default()
         .with_resource_type(TOPIC_RESOURCE)
         .with_resource_pattern_type(LITERAL)
-        .with_principal("User:ANONYMOUS".into())
         .with_host("*".into())
         .with_operation(ALL_OPERATIONS)
         .with_permission_type(ALLOW);
-    let acls = numbers.map(|number| acl.clone().with_resource_name(name(number)));
+    let acls = numbers.map(|number| {
+        let principal = key.principal(number).unwrap_or_else(|| "User:ANONYMOUS".into());
+        acl.clone().with_resource_name(key.resource(number)).with_principal(principal)
+    });
     let response = node.call(CreateAclsRequest::default().with_creations(acls.collect())).await;
     response.results.iter().for_each(|result| assert_eq!(result.error_code, 0));
 }
 
-async fn describe_acl(node: &Node, number: usize) {
+async fn describe_acl(node: &Node, key: AclKey, number: usize) {
     let request = DescribeAclsRequest::default()
         .with_resource_type_filter(TOPIC_RESOURCE)
-        .with_resource_name_filter(Some(name(number)))
+        .with_resource_name_filter(Some(key.resource(number)))
+        .with_principal_filter(key.principal(number))
         .with_pattern_type_filter(LITERAL)
-        .with_principal_filter(None)
         .with_host_filter(None)
         .with_operation(ALL_OPERATIONS)
         .with_permission_type(ALLOW);
     assert_eq!(node.call(request).await.resources.len(), 1);
 }
 
-async fn delete_acls(node: &Node, numbers: Range<usize>) {
+async fn delete_acls(node: &Node, key: AclKey, numbers: Range<usize>) {
     let filter = DeleteAclsFilter::default()
         .with_resource_type_filter(TOPIC_RESOURCE)
         .with_pattern_type_filter(LITERAL)
-        .with_principal_filter(None)
         .with_host_filter(None)
         .with_operation(ALL_OPERATIONS)
         .with_permission_type(ALLOW);
-    let filters = numbers.map(|number| filter.clone().with_resource_name_filter(Some(name(number))));
+    let filters = numbers.map(|number| {
+        filter
+            .clone()
+            .with_resource_name_filter(Some(key.resource(number)))
+            .with_principal_filter(key.principal(number))
+    });
     let response = node.call(DeleteAclsRequest::default().with_filters(filters.collect())).await;
     response.filter_results.iter().for_each(|result| assert_eq!(result.matching_acls.len(), 1));
 }

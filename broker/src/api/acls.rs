@@ -56,12 +56,13 @@ pub(super) fn select<'a>(
     image: &'a MetadataImage,
     filter: &AclFilter<'_>,
 ) -> Vec<&'a AccessControlEntryRecord> {
+    let named = |name| image.acls_named(name, filter.principal);
     let mut candidates = match (filter.resource_name, filter.principal) {
-        (Some(name), _) if filter.pattern_type != AclFilter::MATCH => image.acls_named(name),
+        (Some(name), _) if filter.pattern_type != AclFilter::MATCH => named(name),
         (Some(name), _) if name.len() <= PREFIXES_MAX => {
             let prefixes = (0..=name.len()).filter_map(|length| name.get(..length));
             let names: BTreeSet<_> = prefixes.chain(["*"]).collect();
-            names.into_iter().flat_map(|name| image.acls_named(name)).collect()
+            names.into_iter().flat_map(named).collect()
         }
         (_, Some(principal)) => image.acls_of(principal),
         (_, None) => image.access().rules.values().map(Arc::as_ref).collect(),

@@ -1,5 +1,6 @@
 //! Looks up ACLs by resource name or principal, and finds the ACLs that differ between two metadata images.
 
+use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
@@ -11,23 +12,31 @@ use super::{AccessImage, MetadataImage};
 
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct AclIndex {
-    by_name: OrdSet<(Arc<str>, Uuid)>,
+    /// The resource name, the [hash] of the principal, and the id of each ACL.
+    by_name: OrdSet<(Arc<str>, u64, Uuid)>,
     /// The ACL ids of each principal. With one set per principal, a principal's name is stored once instead of once
     /// per ACL. A principal without ACLs has no entry.
     by_principal: OrdMap<Arc<str>, OrdSet<Uuid>>,
 }
 
+/// The hasher has a fixed key, so that images with equal ACLs have equal indexes.
+fn hash(principal: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(principal.as_bytes());
+    hasher.finish()
+}
+
 impl MetadataImage {
     pub(super) fn add_acl(&mut self, acl: AccessControlEntryRecord) {
         self.remove_acl(acl.id);
-        self.acl_index.by_name.insert((acl.resource_name.as_str().into(), acl.id));
+        self.acl_index.by_name.insert((acl.resource_name.as_str().into(), hash(&acl.principal), acl.id));
         self.acl_index.by_principal.entry(acl.principal.as_str().into()).or_default().insert(acl.id);
         self.access.rules.insert(acl.id, Arc::new(acl));
     }
 
     pub(super) fn remove_acl(&mut self, id: Uuid) {
         let Some(acl) = self.access.rules.remove(&id) else { return };
-        self.acl_index.by_name.remove(&(acl.resource_name.as_str().into(), id));
+        self.acl_index.by_name.remove(&(acl.resource_name.as_str().into(), hash(&acl.principal), id));
         if let Some(ids) = self.acl_index.by_principal.get_mut(acl.principal.as_str()) {
             ids.remove(&id);
             if ids.is_empty() {
@@ -36,12 +45,17 @@ impl MetadataImage {
         }
     }
 
-    /// The ACLs with exactly this resource name.
+    /// The ACLs with exactly this resource name and, if given, this principal.
     #[must_use]
-    pub fn acls_named(&self, name: &str) -> Vec<&AccessControlEntryRecord> {
+    pub fn acls_named(&self, name: &str, principal: Option<&str>) -> Vec<&AccessControlEntryRecord> {
         let name = Arc::<str>::from(name);
-        let entries = self.acl_index.by_name.range((name.clone(), Uuid::nil())..=(name, Uuid::max()));
-        self.acls_with(entries.map(|(_, id)| id))
+        let hash = principal.map(hash);
+        let first = (name.clone(), hash.unwrap_or(u64::MIN), Uuid::nil());
+        let last = (name, hash.unwrap_or(u64::MAX), Uuid::max());
+
+        let mut acls = self.acls_with(self.acl_index.by_name.range(first..=last).map(|(.., id)| id));
+        acls.retain(|acl| principal.is_none_or(|principal| principal == acl.principal));
+        acls
     }
 
     /// The ACLs with exactly this principal.
@@ -92,9 +106,15 @@ mod tests {
         image.add_acl(acl(1, "t", "User:a"));
         image.add_acl(acl(2, "t", "User:a"));
         image.add_acl(acl(1, "u", "User:b"));
-        assert_eq!(image.acls_named("t"), [&acl(2, "t", "User:a")]);
+        assert_eq!(image.acls_named("t", None), [&acl(2, "t", "User:a")]);
         assert_eq!(image.acls_of("User:a"), [&acl(2, "t", "User:a")]);
         assert_eq!(image.acls_of("User:b"), [&acl(1, "u", "User:b")]);
+
+        image.add_acl(acl(1, "t", "User:b"));
+        assert_eq!(image.acls_named("t", None).len(), 2);
+        assert_eq!(image.acls_named("t", Some("User:a")), [&acl(2, "t", "User:a")]);
+        assert_eq!(image.acls_named("t", Some("User:b")), [&acl(1, "t", "User:b")]);
+        assert!(image.acls_named("u", Some("User:b")).is_empty());
 
         image.remove_acl(Uuid::from_u128(1));
         image.remove_acl(Uuid::from_u128(2));

@@ -55,8 +55,8 @@ impl Decision {
 struct Acls {
     by_principal: HashMap<Principal, Patterns>,
     for_everyone: Patterns,
-    /// The ACLs of all principals combined, used to check whether a resource has any ACL at all.
-    all: Patterns,
+    /// The number of ACLs of all principals, used to check whether a resource has any ACL at all.
+    counts: Patterns<usize>,
 }
 
 /// The indexed ACLs. The cost of a decision does not depend on the ACLs of other principals or resources.
@@ -77,7 +77,7 @@ impl Authorizer {
     pub fn insert(&mut self, acl: &AccessControlEntryRecord) {
         let Some((kind, pattern, principal, rule)) = parse(acl) else { return };
         let acls = self.by_type.entry(kind).or_default();
-        acls.all.insert(pattern, &acl.resource_name, rule);
+        acls.counts.increment(pattern, &acl.resource_name);
         let own = match acl.principal.as_str() {
             EVERYONE => &mut acls.for_everyone,
             _ => acls.by_principal.entry(principal).or_default(),
@@ -89,14 +89,14 @@ impl Authorizer {
     pub fn remove(&mut self, acl: &AccessControlEntryRecord) {
         let Some((kind, pattern, principal, _)) = parse(acl) else { return };
         let acls = self.by_type.entry(kind).or_default();
-        acls.all.remove(pattern, &acl.resource_name, acl.id);
-        acls.for_everyone.remove(pattern, &acl.resource_name, acl.id);
+        let mut removed = acls.for_everyone.remove(pattern, &acl.resource_name, acl.id);
         if let Some(own) = acls.by_principal.get_mut(&principal) {
-            own.remove(pattern, &acl.resource_name, acl.id);
+            removed += own.remove(pattern, &acl.resource_name, acl.id);
             if own.is_empty() {
                 acls.by_principal.remove(&principal);
             }
         }
+        acls.counts.subtract(pattern, &acl.resource_name, removed);
     }
 
     /// Whether the principal is listed in `super.users`, and so bypasses all ACLs.
@@ -117,7 +117,9 @@ impl Authorizer {
             return Decision::SuperUser;
         }
         let mut allowed = None;
-        for rule in self.patterns(requester, resource.kind).flat_map(|own| own.matching(resource.name)) {
+        for rule in
+            self.patterns(requester, resource.kind).flat_map(|own| own.matching(resource.name).flatten())
+        {
             let is_named = names(rule, operation);
             match rule.permission {
                 _ if !rule.host.matches(requester.host) => {}
@@ -150,9 +152,9 @@ impl Authorizer {
         let is_denied = |pattern, name: &str| {
             let denies = |rule| has(rule, Permission::Deny);
             self.patterns(requester, kind).any(|own| match (pattern, name) {
-                (PatternType::Literal, WILDCARD) => own.covering("").any(denies),
-                (PatternType::Literal, _) => own.matching(name).any(denies),
-                (PatternType::Prefixed, _) => own.covering(name).any(denies),
+                (PatternType::Literal, WILDCARD) => own.covering("").flatten().any(denies),
+                (PatternType::Literal, _) => own.matching(name).flatten().any(denies),
+                (PatternType::Prefixed, _) => own.covering(name).flatten().any(denies),
             })
         };
         self.patterns(requester, kind).flat_map(Patterns::iter).any(|(pattern, name, rules)| {
@@ -167,7 +169,9 @@ impl Authorizer {
     }
 
     fn has_acls(&self, resource: Resource<'_>) -> bool {
-        self.by_type.get(&resource.kind).is_some_and(|acls| acls.all.matching(resource.name).next().is_some())
+        self.by_type
+            .get(&resource.kind)
+            .is_some_and(|acls| acls.counts.matching(resource.name).next().is_some())
     }
 }
 

@@ -47,7 +47,8 @@ proptest! {
         name in "[ab]{0,4}",
     ) {
         let mut authorizer = authorizer(allows_unprotected, &[removed.as_slice(), &kept].concat());
-        removed.iter().for_each(|acl| authorizer.remove(acl));
+        // A second removal must not make a resource look unprotected.
+        removed.iter().chain(removed.iter().step_by(2)).for_each(|acl| authorizer.remove(acl));
         for operation in [Read, Write, Describe] {
             let allowed = allows(&authorizer, ("User:alice", "10.0.0.1"), operation, &name);
             prop_assert_eq!(allowed, scan(&kept, allows_unprotected, operation, &name));

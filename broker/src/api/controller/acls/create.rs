@@ -99,8 +99,9 @@ fn new_ones<'a>(
         (codes, &acl.resource_name, &acl.principal, &acl.host)
     };
     let mut new: BTreeMap<_, _> = requested.map(|acl| (content(acl), acl)).collect();
-    let names: BTreeSet<_> = new.values().map(|acl| acl.resource_name.as_str()).collect();
-    for existing in names.into_iter().flat_map(|name| image.acls_named(name)) {
+    let keys: BTreeSet<_> =
+        new.values().map(|acl| (acl.resource_name.as_str(), acl.principal.as_str())).collect();
+    for existing in keys.into_iter().flat_map(|(name, principal)| image.acls_named(name, Some(principal))) {
         new.remove(&content(existing));
     }
     new.into_values().cloned().collect()
