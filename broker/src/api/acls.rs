@@ -1,7 +1,6 @@
 //! DescribeAcls, which brokers and controllers answer alike.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
@@ -56,16 +55,15 @@ pub(super) fn select<'a>(
     image: &'a MetadataImage,
     filter: &AclFilter<'_>,
 ) -> Vec<&'a AccessControlEntryRecord> {
-    let named = |name| image.acls_named(name, filter.principal);
-    let mut candidates = match (filter.resource_name, filter.principal) {
-        (Some(name), _) if filter.pattern_type != AclFilter::MATCH => named(name),
-        (Some(name), _) if name.len() <= PREFIXES_MAX => {
+    let named = |name| image.acls_with(Some(name), filter.principal, filter.host);
+    let mut candidates = match filter.resource_name {
+        Some(name) if filter.pattern_type != AclFilter::MATCH => named(name),
+        Some(name) if name.len() <= PREFIXES_MAX => {
             let prefixes = (0..=name.len()).filter_map(|length| name.get(..length));
             let names: BTreeSet<_> = prefixes.chain(["*"]).collect();
             names.into_iter().flat_map(named).collect()
         }
-        (_, Some(principal)) => image.acls_of(principal),
-        (_, None) => image.access().rules.values().map(Arc::as_ref).collect(),
+        _ => image.acls_with(None, filter.principal, filter.host),
     };
     candidates.retain(|acl| filter.matches(acl));
     candidates

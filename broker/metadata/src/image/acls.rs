@@ -1,4 +1,4 @@
-//! Looks up ACLs by resource name or principal, and finds the ACLs that differ between two metadata images.
+//! Looks up ACLs by resource name, principal or host, and finds the ACLs that differ between two metadata images.
 
 use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
@@ -14,9 +14,60 @@ use super::{AccessImage, MetadataImage};
 pub(super) struct AclIndex {
     /// The resource name, the [hash] of the principal, and the id of each ACL.
     by_name: OrdSet<(Arc<str>, u64, Uuid)>,
-    /// The ACL ids of each principal. With one set per principal, a principal's name is stored once instead of once
-    /// per ACL. A principal without ACLs has no entry.
-    by_principal: OrdMap<Arc<str>, OrdSet<Uuid>>,
+    by_principal: IdsByKey,
+    by_host: IdsByKey,
+}
+
+/// With one set per key, a key is stored once instead of once per ACL. A key without ACLs has no entry.
+#[derive(Clone, Default, PartialEq)]
+struct IdsByKey(OrdMap<Arc<str>, OrdSet<Uuid>>);
+
+impl IdsByKey {
+    fn insert(&mut self, key: &str, id: Uuid) {
+        self.0.entry(key.into()).or_default().insert(id);
+    }
+
+    fn remove(&mut self, key: &str, id: Uuid) {
+        let Some(ids) = self.0.get_mut(key) else { return };
+        ids.remove(&id);
+        if ids.is_empty() {
+            self.0.remove(key);
+        }
+    }
+
+    fn get(&self, key: &str) -> OrdSet<Uuid> {
+        self.0.get(key).cloned().unwrap_or_default()
+    }
+}
+
+impl AclIndex {
+    /// The ids from the index that has the fewest for these keys. Returns `None` if no key is given.
+    fn candidates(
+        &self,
+        name: Option<&str>,
+        principal: Option<&str>,
+        host: Option<&str>,
+    ) -> Option<Vec<Uuid>> {
+        let sets = [principal.map(|key| self.by_principal.get(key)), host.map(|key| self.by_host.get(key))];
+        let smallest = sets.into_iter().flatten().min_by_key(OrdSet::len);
+
+        if let Some(name) = name {
+            let limit = smallest.as_ref().map_or(usize::MAX, OrdSet::len);
+            let named = Vec::from_iter(self.named(name, principal).take(limit));
+            if named.len() < limit {
+                return Some(named);
+            }
+        }
+        smallest.map(|ids| ids.iter().copied().collect())
+    }
+
+    fn named(&self, name: &str, principal: Option<&str>) -> impl Iterator<Item = Uuid> {
+        let name = Arc::<str>::from(name);
+        let hash = principal.map(hash);
+        let first = (name.clone(), hash.unwrap_or(u64::MIN), Uuid::nil());
+        let last = (name, hash.unwrap_or(u64::MAX), Uuid::max());
+        self.by_name.range(first..=last).map(|(.., id)| *id)
+    }
 }
 
 /// The hasher has a fixed key, so that images with equal ACLs have equal indexes.
@@ -30,42 +81,35 @@ impl MetadataImage {
     pub(super) fn add_acl(&mut self, acl: AccessControlEntryRecord) {
         self.remove_acl(acl.id);
         self.acl_index.by_name.insert((acl.resource_name.as_str().into(), hash(&acl.principal), acl.id));
-        self.acl_index.by_principal.entry(acl.principal.as_str().into()).or_default().insert(acl.id);
+        self.acl_index.by_principal.insert(&acl.principal, acl.id);
+        self.acl_index.by_host.insert(&acl.host, acl.id);
         self.access.rules.insert(acl.id, Arc::new(acl));
     }
 
     pub(super) fn remove_acl(&mut self, id: Uuid) {
         let Some(acl) = self.access.rules.remove(&id) else { return };
         self.acl_index.by_name.remove(&(acl.resource_name.as_str().into(), hash(&acl.principal), id));
-        if let Some(ids) = self.acl_index.by_principal.get_mut(acl.principal.as_str()) {
-            ids.remove(&id);
-            if ids.is_empty() {
-                self.acl_index.by_principal.remove(acl.principal.as_str());
-            }
-        }
+        self.acl_index.by_principal.remove(&acl.principal, id);
+        self.acl_index.by_host.remove(&acl.host, id);
     }
 
-    /// The ACLs with exactly this resource name and, if given, this principal.
+    /// The ACLs with exactly this resource name, principal and host. `None` matches any value.
     #[must_use]
-    pub fn acls_named(&self, name: &str, principal: Option<&str>) -> Vec<&AccessControlEntryRecord> {
-        let name = Arc::<str>::from(name);
-        let hash = principal.map(hash);
-        let first = (name.clone(), hash.unwrap_or(u64::MIN), Uuid::nil());
-        let last = (name, hash.unwrap_or(u64::MAX), Uuid::max());
-
-        let mut acls = self.acls_with(self.acl_index.by_name.range(first..=last).map(|(.., id)| id));
-        acls.retain(|acl| principal.is_none_or(|principal| principal == acl.principal));
-        acls
-    }
-
-    /// The ACLs with exactly this principal.
-    #[must_use]
-    pub fn acls_of(&self, principal: &str) -> Vec<&AccessControlEntryRecord> {
-        self.acls_with(self.acl_index.by_principal.get(principal).into_iter().flatten())
-    }
-
-    fn acls_with<'a>(&self, ids: impl Iterator<Item = &'a Uuid>) -> Vec<&AccessControlEntryRecord> {
-        ids.filter_map(|id| self.access.rules.get(id).map(Arc::as_ref)).collect()
+    pub fn acls_with(
+        &self,
+        name: Option<&str>,
+        principal: Option<&str>,
+        host: Option<&str>,
+    ) -> Vec<&AccessControlEntryRecord> {
+        let Some(ids) = self.acl_index.candidates(name, principal, host) else {
+            return self.access.rules.values().map(Arc::as_ref).collect();
+        };
+        let matches = |acl: &&AccessControlEntryRecord| {
+            name.is_none_or(|name| name == acl.resource_name)
+                && principal.is_none_or(|principal| principal == acl.principal)
+                && host.is_none_or(|host| host == acl.host)
+        };
+        ids.iter().filter_map(|id| self.access.rules.get(id).map(Arc::as_ref)).filter(matches).collect()
     }
 }
 
@@ -92,32 +136,58 @@ impl AccessImage {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
-    #[test]
-    fn the_index_follows_replacements_and_removals() {
-        let acl = |id, name: &str, principal: &str| AccessControlEntryRecord {
+    fn acl(id: u128, [resource_name, principal, host]: [String; 3]) -> AccessControlEntryRecord {
+        AccessControlEntryRecord {
             id: Uuid::from_u128(id),
-            resource_name: name.into(),
-            principal: principal.into(),
+            resource_name,
+            principal,
+            host,
             ..Default::default()
-        };
-        let mut image = MetadataImage::default();
-        image.add_acl(acl(1, "t", "User:a"));
-        image.add_acl(acl(2, "t", "User:a"));
-        image.add_acl(acl(1, "u", "User:b"));
-        assert_eq!(image.acls_named("t", None), [&acl(2, "t", "User:a")]);
-        assert_eq!(image.acls_of("User:a"), [&acl(2, "t", "User:a")]);
-        assert_eq!(image.acls_of("User:b"), [&acl(1, "u", "User:b")]);
+        }
+    }
 
-        image.add_acl(acl(1, "t", "User:b"));
-        assert_eq!(image.acls_named("t", None).len(), 2);
-        assert_eq!(image.acls_named("t", Some("User:a")), [&acl(2, "t", "User:a")]);
-        assert_eq!(image.acls_named("t", Some("User:b")), [&acl(1, "t", "User:b")]);
-        assert!(image.acls_named("u", Some("User:b")).is_empty());
+    proptest! {
+        #[test]
+        fn the_index_agrees_with_a_scan_after_replacements_and_removals(
+            changes in prop::collection::vec((0..20_u128, prop::option::weighted(0.8, ["[ab]"; 3])), 0..60),
+            keys in prop::array::uniform3(prop::option::of("[abc]")),
+        ) {
+            let mut image = MetadataImage::default();
+            for (id, fields) in changes {
+                match fields {
+                    Some(fields) => image.add_acl(acl(id, fields)),
+                    None => image.remove_acl(Uuid::from_u128(id)),
+                }
+            }
 
-        image.remove_acl(Uuid::from_u128(1));
-        image.remove_acl(Uuid::from_u128(2));
-        assert!(image.acl_index == AclIndex::default());
+            let scanned = image.access.rules.values().map(Arc::as_ref).filter(|acl| {
+                let fields = [&acl.resource_name, &acl.principal, &acl.host];
+                keys.iter().zip(fields).all(|(key, field)| key.as_ref().is_none_or(|key| key == field))
+            });
+            let [name, principal, host] = keys.each_ref().map(Option::as_deref);
+            let mut found = image.acls_with(name, principal, host);
+            found.sort_by_key(|acl| acl.id);
+            prop_assert_eq!(found, Vec::from_iter(scanned));
+
+            (0..20).for_each(|id| image.remove_acl(Uuid::from_u128(id)));
+            prop_assert!(image.acl_index == AclIndex::default());
+        }
+    }
+
+    #[test]
+    fn a_lookup_visits_one_acl_if_any_of_its_keys_is_unique() {
+        for unique in 0..3 {
+            let fields = |id: u128| [0, 1, 2].map(|field| if field == unique { id } else { 0 }.to_string());
+            let mut image = MetadataImage::default();
+            (0..100).for_each(|id| image.add_acl(acl(id, fields(id))));
+
+            let [name, principal, host] = fields(7);
+            let visited = image.acl_index.candidates(Some(&name), Some(&principal), Some(&host));
+            assert_eq!(visited, Some(vec![Uuid::from_u128(7)]));
+        }
     }
 }

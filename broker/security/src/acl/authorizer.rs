@@ -89,9 +89,11 @@ impl Authorizer {
     pub fn remove(&mut self, acl: &AccessControlEntryRecord) {
         let Some((kind, pattern, principal, _)) = parse(acl) else { return };
         let acls = self.by_type.entry(kind).or_default();
-        let mut removed = acls.for_everyone.remove(pattern, &acl.resource_name, acl.id);
-        if let Some(own) = acls.by_principal.get_mut(&principal) {
-            removed += own.remove(pattern, &acl.resource_name, acl.id);
+        let mut removed = 0;
+        if acl.principal == EVERYONE {
+            removed = acls.for_everyone.remove(pattern, &acl.resource_name, acl.id);
+        } else if let Some(own) = acls.by_principal.get_mut(&principal) {
+            removed = own.remove(pattern, &acl.resource_name, acl.id);
             if own.is_empty() {
                 acls.by_principal.remove(&principal);
             }

@@ -1,6 +1,6 @@
 //! CreateAcls. An ACL that exists already counts as created.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
@@ -99,11 +99,10 @@ fn new_ones<'a>(
         (codes, &acl.resource_name, &acl.principal, &acl.host)
     };
     let mut new: BTreeMap<_, _> = requested.map(|acl| (content(acl), acl)).collect();
-    let keys: BTreeSet<_> =
-        new.values().map(|acl| (acl.resource_name.as_str(), acl.principal.as_str())).collect();
-    for existing in keys.into_iter().flat_map(|(name, principal)| image.acls_named(name, Some(principal))) {
-        new.remove(&content(existing));
-    }
+    new.retain(|wanted, acl| {
+        let similar = image.acls_with(Some(&acl.resource_name), Some(&acl.principal), Some(&acl.host));
+        similar.into_iter().all(|existing| content(existing) != *wanted)
+    });
     new.into_values().cloned().collect()
 }
 
