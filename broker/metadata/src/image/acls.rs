@@ -1,6 +1,5 @@
 //! Looks up ACLs by resource name, principal or host, and finds the ACLs that differ between two metadata images.
 
-use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
@@ -12,8 +11,8 @@ use super::{AccessImage, MetadataImage};
 
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct AclIndex {
-    /// The resource name, the [hash] of the principal, and the id of each ACL.
-    by_name: OrdSet<(Arc<str>, u64, Uuid)>,
+    /// The resource name, principal and id of each ACL.
+    by_name: OrdSet<(Arc<str>, Arc<str>, Uuid)>,
     by_principal: IdsByKey,
     by_host: IdsByKey,
 }
@@ -62,25 +61,22 @@ impl AclIndex {
     }
 
     fn named(&self, name: &str, principal: Option<&str>) -> impl Iterator<Item = Uuid> {
-        let name = Arc::<str>::from(name);
-        let hash = principal.map(hash);
-        let first = (name.clone(), hash.unwrap_or(u64::MIN), Uuid::nil());
-        let last = (name, hash.unwrap_or(u64::MAX), Uuid::max());
-        self.by_name.range(first..=last).map(|(.., id)| *id)
+        let first = (Arc::<str>::from(name), Arc::<str>::from(principal.unwrap_or_default()), Uuid::nil());
+        let entries = self.by_name.range(first..).take_while(move |(other_name, other_principal, _)| {
+            **other_name == *name && principal.is_none_or(|principal| **other_principal == *principal)
+        });
+        entries.map(|(.., id)| *id)
     }
-}
-
-/// The hasher has a fixed key, so that images with equal ACLs have equal indexes.
-fn hash(principal: &str) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    hasher.write(principal.as_bytes());
-    hasher.finish()
 }
 
 impl MetadataImage {
     pub(super) fn add_acl(&mut self, acl: AccessControlEntryRecord) {
         self.remove_acl(acl.id);
-        self.acl_index.by_name.insert((acl.resource_name.as_str().into(), hash(&acl.principal), acl.id));
+        self.acl_index.by_name.insert((
+            acl.resource_name.as_str().into(),
+            acl.principal.as_str().into(),
+            acl.id,
+        ));
         self.acl_index.by_principal.insert(&acl.principal, acl.id);
         self.acl_index.by_host.insert(&acl.host, acl.id);
         self.access.rules.insert(acl.id, Arc::new(acl));
@@ -88,7 +84,11 @@ impl MetadataImage {
 
     pub(super) fn remove_acl(&mut self, id: Uuid) {
         let Some(acl) = self.access.rules.remove(&id) else { return };
-        self.acl_index.by_name.remove(&(acl.resource_name.as_str().into(), hash(&acl.principal), id));
+        self.acl_index.by_name.remove(&(
+            acl.resource_name.as_str().into(),
+            acl.principal.as_str().into(),
+            id,
+        ));
         self.acl_index.by_principal.remove(&acl.principal, id);
         self.acl_index.by_host.remove(&acl.host, id);
     }
