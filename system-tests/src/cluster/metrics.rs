@@ -1,4 +1,4 @@
-//! Parses the log directory states from a broker's `/metrics`.
+//! Parses the log directory states and ballast sizes from a broker's `/metrics`.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{IpAddr, SocketAddr, TcpStream};
@@ -10,6 +10,7 @@ pub(super) const PORT: u16 = 29_404;
 const TIMEOUT: Duration = Duration::from_secs(2);
 const CONTROLLER_STATE: &str = "plimsoll_controller_metadata_dir_state{state=\"";
 const STATE: &str = "log_directory_state{";
+const BALLAST: &str = "plimsoll_log_directory_ballast_bytes{path=\"";
 
 /// Fetches a broker's `/metrics`.
 pub(super) fn scrape(broker: IpAddr) -> io::Result<String> {
@@ -30,6 +31,14 @@ pub(super) fn get(broker: IpAddr, path: &str) -> io::Result<String> {
 /// Extracts each log directory's state, such as `online` or `saturated` (disk full), from the metrics text.
 pub(super) fn directory_states(metrics: &str) -> Vec<(PathBuf, String)> {
     metrics.lines().filter_map(state).collect()
+}
+
+/// Extracts the size of each log directory's ballast from the metrics text. A released ballast has size 0.
+pub(super) fn ballast_sizes(metrics: &str) -> impl Iterator<Item = (PathBuf, u64)> {
+    metrics.lines().filter_map(|line| {
+        let (path, bytes) = line.strip_prefix(BALLAST)?.rsplit_once("\"} ")?;
+        Some((path.into(), bytes.parse().ok()?))
+    })
 }
 
 /// The state of a controller's metadata directory, such as `repairing`.

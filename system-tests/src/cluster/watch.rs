@@ -101,6 +101,11 @@ fn watch_metrics(
                     recorder.state(name, &state);
                 }
             }
+            for (path, bytes) in metrics::ballast_sizes(&metrics) {
+                if let Some(name) = names.get(&path) {
+                    recorder.ballast(name, bytes);
+                }
+            }
             recorder.metrics(node, metrics);
         }
         std::thread::sleep(METRICS_INTERVAL);

@@ -1,12 +1,17 @@
 //! The outages and faults stored in `events.json`. Times are in seconds since the scenario began.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::applications::Applications;
 use super::record::{RunRecord, ScenarioRecord};
 
-/// The version of the format of `events.json`.
-pub(super) const VERSION: u32 = 1;
+/// The version of the format of `events.json`. Version 1 has no ballast sizes.
+pub(super) const VERSION: u32 = 2;
+
+/// `(time, bytes)` for each change of the ballast's size, by the name of its disk.
+pub(crate) type Ballasts = BTreeMap<String, Vec<(f64, u64)>>;
 
 /// The node, disk or other component that an outage or fault affected.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -97,16 +102,25 @@ pub(super) struct ScenarioEvents {
     pub(super) events: Vec<Event>,
     #[serde(default, skip_serializing_if = "Applications::is_empty")]
     pub(super) applications: Applications,
+    #[serde(default)]
+    pub(super) ballasts: Ballasts,
 }
 
 impl RunEvents {
-    pub(crate) fn add(&mut self, scenario: &ScenarioRecord, events: Vec<Event>, applications: Applications) {
+    pub(crate) fn add(
+        &mut self,
+        scenario: &ScenarioRecord,
+        events: Vec<Event>,
+        applications: Applications,
+        ballasts: Ballasts,
+    ) {
         self.0.push(ScenarioEvents {
             name: scenario.name.clone(),
             target: scenario.target.clone(),
             duration_s: scenario.duration_s,
             events,
             applications,
+            ballasts,
         });
     }
 

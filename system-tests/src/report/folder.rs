@@ -60,8 +60,8 @@ fn read_events(directory: &Path, run: &RunRecord) -> anyhow::Result<RunEvents> {
     let file: EventsFile =
         serde_json::from_str(&text).with_context(|| format!("{} is not a list of events", path.display()))?;
     ensure!(
-        file.version == events::VERSION,
-        "{} has version {}, and this release reads version {}",
+        (1..=events::VERSION).contains(&file.version),
+        "{} has version {}, and this release reads versions 1 to {}",
         path.display(),
         file.version,
         events::VERSION

@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::applications::ApplicationLog;
-use super::events::{Event, EventKind, EventLog, Subject};
+use super::events::{Ballasts, Event, EventKind, EventLog, Subject};
 use super::excerpt::terminal_text;
 use super::record::{DiskSeries, LoadSeries, ScenarioRecord, Step, TestOutcome, split_partition};
 use super::throughput::Throughput;
@@ -25,6 +25,7 @@ pub struct Recorder {
     record: Mutex<ScenarioRecord>,
     events: Mutex<EventLog>,
     applications: Mutex<ApplicationLog>,
+    ballasts: Mutex<Ballasts>,
     running: Mutex<Running>,
     metrics: Mutex<BTreeMap<i32, String>>,
     /// The most recent step transition (started, passed or failed) and its time. The watchdog uses it to detect a
@@ -92,6 +93,7 @@ impl Recorder {
             record: Mutex::new(record),
             events: Mutex::default(),
             applications: Mutex::default(),
+            ballasts: Mutex::default(),
             running: Mutex::default(),
             metrics: Mutex::default(),
             activity: Mutex::default(),
@@ -265,6 +267,19 @@ impl Recorder {
         if disk.states.last().is_none_or(|(_, last)| last != state) {
             disk.states.push((now_s, state.to_owned()));
         }
+    }
+
+    /// Records the reported size of a directory's ballast, if it has changed.
+    pub(crate) fn ballast(&self, name: &str, bytes: u64) {
+        let mut ballasts = self.ballasts.lock();
+        let changes = ballasts.entry(name.to_owned()).or_default();
+        if changes.last().is_none_or(|(_, last)| *last != bytes) {
+            changes.push((self.now_s(), bytes));
+        }
+    }
+
+    pub(crate) fn ballasts(&self) -> Ballasts {
+        self.ballasts.lock().clone()
     }
 
     /// Stores a node's latest metrics scrape.

@@ -36,7 +36,9 @@ fn event(subject: Subject, kind: EventKind, name: &str) -> Event {
 /// Renders the HTML report for `scenarios`, giving each scenario the same `events`.
 fn page(scenarios: Vec<ScenarioRecord>, events: &[Event]) -> String {
     let mut all = RunEvents::default();
-    scenarios.iter().for_each(|scenario| all.add(scenario, events.to_vec(), Default::default()));
+    scenarios
+        .iter()
+        .for_each(|scenario| all.add(scenario, events.to_vec(), Default::default(), Default::default()));
     html::page(&RunRecord { started_at_ms: 1, seed: 1, scenarios }, &all)
 }
 
@@ -86,7 +88,7 @@ fn partitions_with_one_history_share_a_labelled_row() {
 #[test]
 fn outages_and_faults_are_drawn_by_name() {
     let mut record = ScenarioRecord { disks: vec![disk("2/data-0", &["online"])], ..scenario("faults") };
-    record.disks[0].samples.push((19.5, 90, 2048));
+    record.disks[0].samples.push((19.5, 90, 90));
     record.leaders.insert("orders-0".into(), vec![(1.0, 2), (7.0, 1)]);
     let events = [
         event(Subject::Node(2), EventKind::Outage, "killed"),
@@ -96,7 +98,43 @@ fn outages_and_faults_are_drawn_by_name() {
     let page = page(vec![record], &events);
 
     assert_in_order(&page, &["<b>node 2</b> killed", "left:25.00%;width:25.00%", "<b>2/data-0</b> filled"]);
-    assert_in_order(&page, &["resized to 2KiB", "node is down", "node 2 killed: 5.0 to 7.0 s"]);
+    assert_in_order(&page, &["resized to 90", "node is down", "node 2 killed: 5.0 to 7.0 s"]);
+}
+
+#[test]
+fn the_final_enlargement_neither_sets_the_scale_nor_counts_as_a_fault() {
+    let samples = vec![(0.0, 0, 1024), (10.0, 1024, 1024), (15.0, 512, 1024), (16.0, 512, 1 << 30)];
+    let disks = vec![DiskSeries { samples, ..disk("1/data-0", &["online"]) }];
+
+    let page = page(vec![ScenarioRecord { disks, ..scenario("fills") }], &[]);
+
+    assert_in_order(&page, &["M0.00,100L50.00,0L75.00,50", r#"limit" d="M0.00,0L75.00,0""#, ">1KiB<"]);
+    assert!(!page.contains("injected fault") && !page.contains("1GiB"));
+}
+
+#[test]
+fn a_disk_that_shrinks_after_it_grew_has_a_fault_until_it_grows_again() {
+    let samples = [(0.0, 1024), (2.0, 4096), (4.0, 2048), (6.0, 3072), (8.0, 256), (9.0, 512), (10.0, 1024)];
+    let samples = samples.map(|(at_s, size)| (at_s, 100, size)).into();
+    let disks = vec![DiskSeries { samples, ..disk("1/data-0", &[]) }];
+
+    let page = page(vec![ScenarioRecord { disks, ..scenario("shrinks") }], &[]);
+
+    assert_in_order(&page, &["2KiB: 4.0 to 6.0 s", "8.0 to 9.0 s", "9.0 to 10.0 s"]);
+    assert_eq!(page.matches("title=\"resized to").count(), 3);
+}
+
+#[test]
+fn a_saved_report_shows_when_the_ballast_was_released() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name| directory.path().join(name);
+    fs::write(path("events.json"), include_str!("../../tests/fixtures/report/events-2.json")).unwrap();
+    let record = ScenarioRecord { disks: vec![disk("1/data-0", &["online"])], ..scenario("fills") };
+
+    write(directory.path(), &RunRecord { started_at_ms: 1, seed: 1, scenarios: vec![record] }).unwrap();
+
+    let band = r#"ballast" d="M5.00,90L50.00,90L50.00,100L75.00,100L75.00,90L95.00,90V100H5.00Z""#;
+    assert_in_order(&fs::read_to_string(path("report.html")).unwrap(), &["</i>ballast<", band]);
 }
 
 #[test]
@@ -210,8 +248,8 @@ fn a_saved_report_keeps_its_events_and_another_run_does_not_get_them() {
     run.started_at_ms += 1;
     assert!(!has_events(&run));
 
-    fs::write(path("events.json"), r#"{"version":2,"started_at_ms":0,"scenarios":[]}"#).unwrap();
-    assert!(write(directory.path(), &run).unwrap_err().to_string().contains("has version 2"));
+    fs::write(path("events.json"), r#"{"version":3,"started_at_ms":0,"scenarios":[]}"#).unwrap();
+    assert!(write(directory.path(), &run).unwrap_err().to_string().contains("has version 3"));
 }
 
 #[test]

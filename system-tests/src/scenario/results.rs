@@ -46,13 +46,19 @@ impl Results {
     ) -> anyhow::Result<()> {
         let logs = format!("logs/{}-{}", scenario.name, scenario.target.replace(' ', "-"));
         let index = self.positions.partition_point(|other| *other < position);
-        self.events.add(&scenario, context.recorder.events(), context.recorder.applications().snapshot());
+        let recorder = &context.recorder;
+        self.events.add(
+            &scenario,
+            recorder.events(),
+            recorder.applications().snapshot(),
+            recorder.ballasts(),
+        );
         self.positions.insert(index, position);
         self.record.scenarios.insert(index, scenario);
 
         let Some(directory) = &self.report else { return Ok(()) };
         self.write(directory)?;
-        copy_logs(&context.folder, &context.recorder.last_metrics(), &directory.join(logs))
+        copy_logs(&context.folder, &recorder.last_metrics(), &directory.join(logs))
     }
 
     pub(super) fn write(&self, directory: &Path) -> anyhow::Result<()> {

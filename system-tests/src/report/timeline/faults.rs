@@ -39,10 +39,10 @@ impl Timeline<'_> {
             }
         }
 
-        let resized: Vec<_> = self.record.disks.iter().filter_map(|disk| self.resizes(disk)).collect();
+        let shrunk: Vec<_> = self.record.disks.iter().filter_map(|disk| self.shrinks(disk)).collect();
         let mut keys: Vec<_> = events().map(|event| style(event.kind)).collect();
-        keys.extend(resized.first().map(|_| style(EventKind::Fault)));
-        rows.extend(resized);
+        keys.extend(shrunk.first().map(|_| style(EventKind::Fault)));
+        rows.extend(shrunk);
         if rows.is_empty() {
             return html! {};
         }
@@ -57,18 +57,21 @@ impl Timeline<'_> {
         group("Outages and faults", keys, &rows)
     }
 
-    /// Builds a timeline row with a bar for each period in which the disk's size differed from its initial size.
-    fn resizes(&self, disk: &DiskSeries) -> Option<Row> {
+    /// Builds a timeline row with a bar for each period in which the disk was smaller than at first or than just
+    /// before. An enlargement is no fault.
+    fn shrinks(&self, disk: &DiskSeries) -> Option<Row> {
         let mut sizes: Vec<_> = disk.samples.iter().map(|(at_s, _, size)| (*at_s, *size)).collect();
         sizes.dedup_by_key(|(_, size)| *size);
         let (_, initial) = *sizes.first()?;
-        let (first_s, _) = *sizes.get(1)?;
 
-        let changed = self.axis.intervals(&sizes).filter(|(_, _, size)| **size != initial);
-        let bars = changed.map(|(from_s, to_s, size)| {
-            bar(self.axis, "fault", from_s, to_s, &format!("resized to {}", Size(*size)))
+        let changes = self.axis.intervals(&sizes).skip(1).zip(&sizes);
+        let shrinks = changes.filter(|((_, _, size), (_, before))| **size < initial.max(*before));
+        let shrinks: Vec<_> = shrinks.map(|(period, _)| period).collect();
+        let (first_s, ..) = *shrinks.first()?;
+        let bars = shrinks.iter().map(|(from_s, to_s, size)| {
+            bar(self.axis, "fault", *from_s, *to_s, &format!("resized to {}", Size(**size)))
         });
-        Some(Row { subject: disk.name.clone(), name: "resized".into(), bars: bars.collect(), first_s })
+        Some(Row { subject: disk.name.clone(), name: "shrunk".into(), bars: bars.collect(), first_s })
     }
 
     pub(super) fn event_bar(&self, event: &Event, class: &str) -> Markup {

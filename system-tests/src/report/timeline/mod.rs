@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 
-use super::events::{Event, ScenarioEvents};
+use super::events::{Ballasts, Event, ScenarioEvents};
 use super::record::ScenarioRecord;
 use axis::Axis;
 use shapes::{Key, group};
@@ -22,6 +22,7 @@ use shapes::{Key, group};
 struct Timeline<'a> {
     record: &'a ScenarioRecord,
     events: &'a [Event],
+    ballasts: Option<&'a Ballasts>,
     axis: Axis,
 }
 
@@ -29,7 +30,7 @@ struct Timeline<'a> {
 pub(super) fn timeline(record: &ScenarioRecord, recorded: Option<&ScenarioEvents>) -> Markup {
     let events = recorded.map(|recorded| recorded.events.as_slice()).unwrap_or_default();
     let axis = Axis::new(record.duration_s);
-    let timeline = Timeline { record, events, axis };
+    let timeline = Timeline { record, events, ballasts: recorded.map(|recorded| &recorded.ballasts), axis };
     let failed = topics::failed(record);
     let is_other = |topic: &str| !failed.contains(&topic);
     let produced: BTreeSet<_> =
