@@ -24,13 +24,19 @@ const ROUNDS: usize = 3;
 enum Growth {
     Constant,
     Linear,
+    /// N log N, for work on every item of a tree.
+    Linearithmic,
 }
 
 impl Growth {
+    /// The highest allowed ratio of the costs at 10 N and at N. A scan would give 10 for one item and 100 for all.
     const fn ratio_max(self) -> f64 {
         match self {
             Self::Constant => 2.0,
             Self::Linear => 12.0,
+            // N log N alone gives 12.7 at N = 5,000. Each level of the larger tree also costs more, because the tree
+            // no longer fits into the CPU's cache. So this allows each item to cost as much more as `Constant` does.
+            Self::Linearithmic => 10.0 * Self::Constant.ratio_max(),
         }
     }
 }

@@ -12,7 +12,7 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
 
 use crate::Costs;
-use crate::Growth::{Constant, Linear};
+use crate::Growth::{Constant, Linear, Linearithmic};
 use crate::node::{Node, name, repeat};
 
 const TOPIC_RESOURCE: i8 = 2;
@@ -67,12 +67,12 @@ pub(crate) async fn acls(node: &mut Node, key: AclKey, size: usize) -> Costs {
     let delete_one = async |it| delete_acls(node, key, size + it..size + it + 1).await;
     let delete_all = repeat(size / CHUNK, async |it| delete_acls(node, key, chunk(it)).await);
     vec![
-        ("create all", Linear, node.cost(create_all).await),
+        ("create all", Linearithmic, node.cost(create_all).await),
         ("create one", Constant, node.cost_of_one(create_one).await),
         ("describe one", Constant, node.cost_of_one(async |it| describe_acl(node, key, it).await).await),
         ("describe a topic", Constant, node.cost_of_one(async |_| describe_topic(node, 0).await).await),
         ("delete one", Constant, node.cost_of_one(delete_one).await),
-        ("delete all", Linear, node.cost(delete_all).await),
+        ("delete all", Linearithmic, node.cost(delete_all).await),
     ]
 }
 
