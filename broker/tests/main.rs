@@ -26,6 +26,7 @@ mod fenced_broker;
 mod full_directory;
 mod group_apis;
 mod layers;
+mod librdkafka;
 mod manual;
 mod metadata_snapshot;
 mod misbehaving_clients;

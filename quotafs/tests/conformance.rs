@@ -75,7 +75,7 @@ fn passes(command: &mut Command) {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long, and needs root"]
 fn soak_pjdfstest_passes() {
     let (disk, other, settings) =
         (QuotaDir::builder().build().unwrap(), tempfile::tempdir().unwrap(), "pjdfstest.toml");
@@ -91,6 +91,7 @@ fn soak_pjdfstest_passes() {
 }
 
 #[test]
+#[ignore = "long"]
 fn soak_fsx_passes_where_its_file_just_fits() {
     let disk = QuotaDir::builder().quota(MIB).build().unwrap();
     for seed in 1..=5 {
@@ -101,6 +102,7 @@ fn soak_fsx_passes_where_its_file_just_fits() {
 }
 
 #[test]
+#[ignore = "long"]
 fn soak_fsx_overwrites_a_full_disk_while_its_quota_moves() {
     let disk = QuotaDir::builder().quota(MIB).build().unwrap();
     let (file, done) = (disk.path().join("file"), AtomicBool::new(false));

@@ -374,7 +374,7 @@ fn bytes_run_out_as_on_tmpfs_above_xfs_too() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long, and needs root"]
 fn soak_many_seeds_run_out_as_on_tmpfs() {
     run(2000, 0, 200);
     run(2000, INODES, 200);

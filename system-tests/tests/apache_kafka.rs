@@ -30,6 +30,7 @@ const REASONS: &[(&str, &str)] = &[
 ];
 
 #[test]
+#[ignore = "long"]
 fn soak_apache_kafka_fails_each_scenario_for_the_expected_reason() -> anyhow::Result<()> {
     let cast = ClusterSpec::new(ApacheKafka::prepare(|line| eprintln!("{line}"))?);
     let patience = Duration::from_secs(90);

@@ -13,7 +13,8 @@ fn replay(arguments: &[&str]) -> anyhow::Result<(Output, String)> {
 }
 
 #[test]
-fn plimsoll_agrees_with_the_recordings() -> anyhow::Result<()> {
+#[ignore = "long"]
+fn long_plimsoll_agrees_with_the_recordings() -> anyhow::Result<()> {
     let (output, text) = replay(&["--jobs", "8"])?;
     assert!(output.status.success(), "{text}");
     Ok(())

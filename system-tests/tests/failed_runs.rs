@@ -63,7 +63,8 @@ fn block_after(cause: &str) -> anyhow::Result<()> {
 }
 
 #[test]
-fn sigterm_ends_a_run_and_leaves_only_the_report() -> anyhow::Result<()> {
+#[ignore = "long"]
+fn long_sigterm_ends_a_run_and_leaves_only_the_report() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
     let report = directory.path().join("report");
     let mut runner = Command::new(RUNNER)

@@ -33,6 +33,7 @@ fn seeds_are_selected_by_their_features() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "long"]
 fn soak_a_known_failure_that_passes_is_noticed() -> anyhow::Result<()> {
     let (code, text) = soak("soak one-node+combined-controllers+settings Fails.", "--recheck")?;
     assert!(code == Some(1) && text.contains("delete it from the known failures"), "{text}");

@@ -12,31 +12,37 @@ use system_tests::target::{ClusterSpec, Plimsoll};
 use system_tests::view::View;
 
 #[test]
+#[ignore = "long"]
 fn soak_a_broker_that_loses_records_is_caught() -> anyhow::Result<()> {
     catches(Sabotage::Loses, "one-directory-fills", "is lost")
 }
 
 #[test]
+#[ignore = "long"]
 fn soak_a_broker_that_reorders_records_is_caught() -> anyhow::Result<()> {
     catches(Sabotage::Reorders, "one-directory-fills", "comes after")
 }
 
 #[test]
+#[ignore = "long"]
 fn soak_a_broker_that_repeats_records_is_caught() -> anyhow::Result<()> {
     catches(Sabotage::Repeats, "one-directory-fills", "is there 2 times")
 }
 
 #[test]
+#[ignore = "long"]
 fn soak_a_broker_that_keeps_its_ballast_is_caught() -> anyhow::Result<()> {
     catches(Sabotage::KeepsBallast, "ballast", "the ballast is")
 }
 
 #[test]
+#[ignore = "long"]
 fn soak_a_broker_that_halts_is_caught() -> anyhow::Result<()> {
     catches(Sabotage::Halts, "every-directory-fills", "exited unexpectedly")
 }
 
 #[test]
+#[ignore = "long"]
 fn soak_a_broker_that_never_returns_is_caught() -> anyhow::Result<()> {
     catches(Sabotage::NeverReturns, "quota-flaps", "flood has space again: timed out")
 }
@@ -124,12 +130,14 @@ mod checks {
     }
 
     #[test]
+    #[ignore = "long"]
     fn soak_a_record_that_a_share_group_never_gets_is_found() -> anyhow::Result<()> {
         let setup = Setup { groups: &[GroupType::Share], timeout: SHORT_TIMEOUT, ..PLAIN };
         finds(Bug::Withholds, &setup, "group share never got p0#7 at 0:7")
     }
 
     #[test]
+    #[ignore = "long"]
     fn soak_a_last_stable_offset_that_stays_behind_is_found() -> anyhow::Result<()> {
         finds(
             Bug::HoldsStableOffset,
@@ -139,11 +147,13 @@ mod checks {
     }
 
     #[test]
+    #[ignore = "long"]
     fn soak_a_partition_that_takes_no_writes_is_found() -> anyhow::Result<()> {
         finds(Bug::RefusesWrites, &Setup { timeout: SHORT_TIMEOUT, ..PLAIN }, "idle-1 takes no writes")
     }
 
     #[test]
+    #[ignore = "long"]
     fn soak_a_replica_that_does_not_rejoin_is_found() -> anyhow::Result<()> {
         let setup = Setup { nodes: 2, timeout: SHORT_TIMEOUT, ..PLAIN };
         finds(Bug::NeverRejoins, &setup, "has leader 1, replicas [1, 2] and ISR [1]")

@@ -35,7 +35,6 @@ const BROKERS: i32 = 4;
 const TOPIC: &str = "t";
 const MIN_ISR: &str = "min.insync.replicas";
 const STEPS: usize = 600;
-const SEEDS: u64 = 1_000;
 const SESSION: Duration = Duration::from_secs(9);
 const LAG_MAX: Duration = Duration::from_secs(3);
 
@@ -217,11 +216,30 @@ fn simulate(seeds: std::ops::Range<u64>) {
 fn brokers_keep_what_they_acknowledge() {
     match std::env::var("SEED") {
         Ok(seed) => println!("{} records acknowledged", run(seed.parse().unwrap(), true)),
-        Err(_) => simulate(0..SEEDS),
+        Err(_) => simulate(0..100),
     }
 }
 
 #[test]
+#[ignore = "long"]
+fn long_brokers_keep_what_they_acknowledge_1() {
+    simulate(100..400);
+}
+
+#[test]
+#[ignore = "long"]
+fn long_brokers_keep_what_they_acknowledge_2() {
+    simulate(400..700);
+}
+
+#[test]
+#[ignore = "long"]
+fn long_brokers_keep_what_they_acknowledge_3() {
+    simulate(700..1_000);
+}
+
+#[test]
+#[ignore = "long"]
 fn soak_brokers_keep_what_they_acknowledge() {
-    simulate(SEEDS..20_000);
+    simulate(1_000..20_000);
 }

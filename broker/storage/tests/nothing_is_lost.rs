@@ -228,6 +228,7 @@ fn acknowledged_records_are_read_back_once_and_in_order() {
 }
 
 #[test]
+#[ignore = "long"]
 fn soak_acknowledged_records_are_read_back_once_and_in_order() {
     runs(500, RngSeed::Random);
 }

@@ -166,6 +166,7 @@ fn what_was_synced_survives_a_power_loss() {
 }
 
 #[test]
+#[ignore = "long"]
 fn soak_what_was_synced_survives_a_power_loss() {
     runs(600, RngSeed::Random);
 }

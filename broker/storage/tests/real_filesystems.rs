@@ -116,28 +116,28 @@ async fn used_up_inodes_are_a_full_disk() {
 }
 
 #[tokio::test]
-#[ignore = "needs root"]
+#[ignore = "long, and needs root"]
 async fn soak_ext4_fills_and_returns() {
     let mount = Mount::on_loop_device("mkfs.ext4", 128);
     fills_and_returns(&mount.path(), &SIZES_BYTES).await;
 }
 
 #[tokio::test]
-#[ignore = "needs root"]
+#[ignore = "long, and needs root"]
 async fn soak_xfs_fills_and_returns() {
     let mount = Mount::on_loop_device("mkfs.xfs", 320);
     fills_and_returns(&mount.path(), &SIZES_BYTES).await;
 }
 
 #[tokio::test]
-#[ignore = "needs root"]
+#[ignore = "long, and needs root"]
 async fn soak_btrfs_fills_and_returns() {
     let mount = Mount::on_loop_device("mkfs.btrfs", 320);
     fills_and_returns(&mount.path(), &SIZES_BYTES).await;
 }
 
 #[tokio::test]
-#[ignore = "needs root"]
+#[ignore = "long, and needs root"]
 async fn soak_root_has_its_reserve_within_the_reserved_blocks_of_ext4() {
     let mount = Mount::on_loop_device("mkfs.ext4", 256);
     let manager = start(&[&mount.path()]).await;

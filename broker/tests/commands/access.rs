@@ -9,7 +9,7 @@ const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.author
     super.users=User:admin;User:ANONYMOUS\noffsets.topic.replication.factor=1\noffsets.topic.num.partitions=1";
 
 /// Builds the `--command-config` argument that authenticates as `user` with SCRAM.
-fn login(user: &str, password: &str) -> String {
+pub(crate) fn login(user: &str, password: &str) -> String {
     format!(
         "--command-config <(printf '%s\\n' security.protocol=SASL_PLAINTEXT sasl.mechanism=SCRAM-SHA-256 \
          'sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username={user} \

@@ -1,6 +1,6 @@
 //! Tests the `plimsoll` admin commands, run both from scripts and on a terminal.
 
-mod access;
+pub(crate) mod access;
 mod brokers;
 mod groups;
 mod mistakes;

@@ -152,20 +152,8 @@ async fn assert_losses_were_announced(cluster: &Cluster, topic: &Topic) {
     // If the record that this test corrupted is still in the log, start reading after it. Only losses caused by the
     // commands that `log-dirs --advise` suggested count here.
     let from = topic.damaged.filter(|offset| !topic.given_up.contains(offset)).map_or(0, |offset| offset + 1);
-    let arguments = [
-        "-C",
-        "-e",
-        "-t",
-        &topic.name,
-        "-o",
-        &from.to_string(),
-        "-X",
-        "auto.offset.reset=earliest",
-        "-f",
-        "%o\n",
-    ];
-    let read: BTreeSet<i64> =
-        kcat(cluster.address(1), &arguments, "").await.lines().map(|it| it.parse().unwrap()).collect();
+    let records = librdkafka::consume(cluster.address(1), &topic.name, from).await;
+    let read: BTreeSet<i64> = records.iter().map(|record| record.offset).collect();
 
     let first_kept = read.first().copied().unwrap_or(topic.records);
     let needed = if topic.is_compacted { topic.records - COMPACTED_KEYS } else { from };
@@ -203,12 +191,21 @@ async fn check(seed: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn following_the_advice_ends_fixed_full_states() {
-    for seed in 0..6 {
+    for seed in 0..2 {
         check(seed).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn long_following_the_advice_ends_more_fixed_full_states() {
+    for seed in 2..6 {
+        check(seed).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn soak_following_the_advice_ends_random_full_states() {
     if let Ok(seed) = std::env::var("ADVICE_SEED") {
         return check(seed.parse().unwrap()).await;

@@ -80,6 +80,7 @@ async fn until_reported(address: &str, what: &str, is_reached: impl Fn(&Value) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn soak_retention_relieves_a_full_disk_with_10000_partitions() {
     const PARTITIONS: u64 = 10_000;
     let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum;
@@ -98,13 +99,11 @@ async fn soak_retention_relieves_a_full_disk_with_10000_partitions() {
     // Write to as many partitions as the descriptor limit allows, so that retention has producer state to save for
     // each. Every such partition keeps three more files open in quotafs.
     let keys = limit.unwrap_or(u64::MAX) / 8;
-    let records: String =
-        (0..5 * PARTITIONS).map(|index| format!("{}:{index:05000}\n", index % keys)).collect();
-    let produce = ["-P", "-t", "t", "-K:", "-X", "enable.idempotence=true", "-X", "message.timeout.ms=0"];
-    kcat(address, &produce, &records).await;
+    let records = (0..5 * PARTITIONS).map(|index| ((index % keys).to_string(), format!("{index:05000}")));
+    let timeout = [("message.timeout.ms", "900000")];
+    librdkafka::produce(address, "t", &timeout, records).await;
     leave_free(&disk, 0);
-    let last = format!("last:{:020000}\n", 0);
-    let refused = kcat(address, &produce, &last);
+    let refused = librdkafka::produce(address, "t", &timeout, [("last".into(), "0".repeat(20_000))]);
     let relieve = async {
         until_reported(address, "the directory is saturated", |it| it["state"] == "saturated").await;
         let config =

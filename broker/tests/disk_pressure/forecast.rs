@@ -71,8 +71,9 @@ async fn dev_works_and_warns_on_a_disk_that_is_96_percent_full() {
     disk.set_quota(used_bytes(&disk) * 100 / 96).unwrap();
     let logged = |text: &str| std::fs::read_to_string(&log).unwrap().contains(text);
     until("the watermark is logged", async || logged("passed its critical watermark")).await;
-    kcat(address, &["-P", "-t", "greetings"], "hello\n").await;
-    assert_eq!(kcat(address, &["-C", "-e", "-t", "greetings"], "").await, "hello\n");
+    librdkafka::produce(address, "greetings", &[], [("key".into(), "hello".into())]).await;
+    let records = librdkafka::consume(address, "greetings", 0).await;
+    assert_eq!(Vec::from_iter(records.iter().map(|record| &record.value)), [b"hello"]);
     until("the forecast is logged", async || logged("will be full soon")).await;
     dev.kill().await.unwrap();
 }

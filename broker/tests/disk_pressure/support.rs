@@ -1,7 +1,7 @@
 //! Settings, commands and clients that these tests share.
 
 use std::path::{Path, PathBuf};
-use std::process::{Output, Stdio};
+use std::process::Output;
 
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -18,6 +18,7 @@ use tokio::process::Command;
 use wire::ids::{BrokerId, DirectoryId};
 
 use crate::cluster::{Cluster, until};
+pub(crate) use crate::librdkafka;
 
 pub(crate) const MIB: u64 = 1 << 20;
 /// The size of the records that [`write`] sends. Four fill a segment.
@@ -136,20 +137,10 @@ pub(crate) async fn until_directory(
     .await;
 }
 
-/// Runs kcat, and returns its output.
-pub(crate) async fn kcat(address: impl ToString, arguments: &[&str], input: &str) -> String {
-    let mut command = Command::new("timeout");
-    command.args(["900", "kcat", "-q", "-b", &address.to_string()]).args(arguments);
-    let mut kcat =
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    kcat.stdin.take().unwrap().write_all(input.as_bytes()).await.unwrap();
-    stdout(kcat.wait_with_output().await.unwrap())
-}
-
 /// The keys of a topic's records, as librdkafka reads them from the beginning.
 pub(crate) async fn consume(cluster: &Cluster, topic: &str) -> Vec<usize> {
-    let keys = kcat(cluster.address(1), &["-C", "-e", "-t", topic, "-f", "%k\n"], "").await;
-    keys.lines().map(|key| key.parse().unwrap()).collect()
+    let records = librdkafka::consume(cluster.address(1), topic, 0).await;
+    records.iter().map(|record| record.key.parse().unwrap()).collect()
 }
 
 /// Commits a group's offset in a topic's only partition.

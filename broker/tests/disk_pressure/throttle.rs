@@ -51,9 +51,8 @@ async fn a_throttled_producer_delivers_every_record_once_and_in_order() {
     leave_free(disk(&cluster, 1), CRITICAL);
     cluster.configure(ALL_BROKERS, RATE, "50000").await;
     until_refused(&cluster, "probe", RECORD_BYTES).await;
-    let records: String = (0..100).map(|key| format!("{key}:{key:01000}\n")).collect();
-    let arguments = ["-P", "-t", "t", "-K:", "-X", "enable.idempotence=true", "-X", "batch.size=20000"];
-    kcat(cluster.address(1), &arguments, &records).await;
+    let records = (0..100).map(|key| (key.to_string(), format!("{key:01000}")));
+    librdkafka::produce(cluster.address(1), "t", &[("batch.size", "20000")], records).await;
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..100));
     cluster.stop().await;
 }

@@ -79,7 +79,8 @@ fn start_together_with(nodes: &mut [Process], servers: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn voters_move_one_at_a_time_and_all_at_once() {
+#[ignore = "long"]
+async fn long_voters_move_one_at_a_time_and_all_at_once() {
     let mut nodes = started().await;
     for index in 0..3 {
         nodes[index].stop(Signal::TERM).await;
@@ -149,7 +150,8 @@ async fn a_backup_starts_beside_its_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_starts_although_an_election_fell_between_its_snapshots() {
+#[ignore = "long"]
+async fn long_a_backup_starts_although_an_election_fell_between_its_snapshots() {
     let mut nodes = started().await;
     let [first, second] = [0, 1].map(|index| copy_of(&nodes[index], true));
     // Force an election before the third node is copied, by restarting each node in turn. One of them must be the
@@ -182,7 +184,8 @@ async fn a_backup_starts_although_an_election_fell_between_its_snapshots() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restored_node_does_not_join_the_original_cluster_in_place_of_one_that_is_down() {
+#[ignore = "long"]
+async fn long_a_restored_node_does_not_join_the_original_cluster_in_place_of_one_that_is_down() {
     let mut nodes = started().await;
     let mut restored = back_up(&nodes).await;
     nodes[2].stop(Signal::KILL).await;

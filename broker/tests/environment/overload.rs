@@ -123,7 +123,7 @@ async fn consume(node: &Process, consumer: usize, topic: Uuid, end: Instant) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root"]
+#[ignore = "long, and needs root"]
 async fn soak_a_small_container_survives_overload_and_loses_nothing() {
     let cgroup = Cgroup::new();
     let [mut node] = cluster([BOTH], &[]);

@@ -9,7 +9,8 @@ use wire::client::Client;
 
 use super::server::Server;
 use super::tiering::TOPIC;
-use crate::disk_pressure::support::kcat;
+use crate::commands::access::login;
+use crate::commands::shell::{Shell, column};
 use crate::one_node::ask;
 
 pub(crate) async fn write(client: &Client) {
@@ -36,13 +37,9 @@ pub(crate) async fn write(client: &Client) {
 }
 
 pub(crate) async fn verify(server: &Server) {
-    let login = [
-        "security.protocol=SASL_PLAINTEXT",
-        "sasl.mechanism=SCRAM-SHA-256",
-        "sasl.username=reader",
-        "sasl.password=secret",
-    ];
-    let arguments: Vec<_> = login.into_iter().flat_map(|setting| ["-X", setting]).chain(["-L"]).collect();
-    let listed = kcat(server.sasl.as_ref().unwrap(), &arguments, "").await;
-    assert!(listed.contains(" 1 topics:") && listed.contains(TOPIC), "{listed}");
+    let shell = Shell::new(server.sasl.as_ref().unwrap());
+    // The user may list its topic, but not the log directories, which have the sizes.
+    let command = format!("plimsoll topic list --internal --json {}", login("reader", "secret"));
+    let listed = shell.fails(&command, "CLUSTER_AUTHORIZATION_FAILED").await;
+    assert_eq!(column(&serde_json::from_str(&listed).unwrap(), "topic"), serde_json::json!([TOPIC]));
 }

@@ -337,7 +337,8 @@ fn is_derived(name: &Path) -> bool {
 }
 
 #[test]
-fn an_import_survives_a_power_loss_at_any_point() {
+#[ignore = "long"]
+fn long_an_import_survives_a_power_loss_at_any_point() {
     interrupt(
         "import",
         |_| {},

@@ -49,8 +49,8 @@ async fn list_offsets_has_the_tiers_and_finds_remote_records_by_time() {
     alter(&cluster, "t", &[OFFLOAD[0], ("local.retention.bytes", "1500000")]).await.unwrap();
     until("two segments are only remote", async || variants().await == [0, 8, 11, 12]).await;
 
-    let times = kcat(cluster.address(1), &["-C", "-e", "-t", "t", "-f", "%T\n"], "").await;
-    let times: Vec<i64> = times.lines().map(|time| time.parse().unwrap()).collect();
+    let records = librdkafka::consume(cluster.address(1), "t", 0).await;
+    let times: Vec<i64> = records.iter().map(|record| record.timestamp).collect();
     assert_eq!(times.len(), 16);
     for time in times.iter().flat_map(|time| [*time, time + 1]).chain([0]) {
         let expected = times.iter().position(|found| *found >= time).map_or(-1, |offset| offset as i64);
@@ -128,11 +128,8 @@ async fn the_gaps_of_a_topic_that_was_compacted_are_skipped() {
     alter(&cluster, "t", &[("cleanup.policy", "delete"), OFFLOAD[0], OFFLOAD[1]]).await.unwrap();
     until_offset(&cluster, 1, "t", EARLIEST_LOCAL, 16).await;
     assert_eq!(consume(&cluster, "t").await, [0, 1, 2, 9, 3]);
-    for (from, expected) in [("2", "9"), ("7", "9"), ("10", "15")] {
-        assert_eq!(
-            kcat(cluster.address(1), &["-C", "-c1", "-t", "t", "-o", from, "-f", "%o"], "").await,
-            expected
-        );
+    for (from, expected) in [(2, 9), (7, 9), (10, 15)] {
+        assert_eq!(librdkafka::consume(cluster.address(1), "t", from).await[0].offset, expected);
     }
     cluster.stop().await;
 }

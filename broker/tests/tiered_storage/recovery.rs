@@ -114,9 +114,8 @@ async fn a_rebuild_names_lost_segments_and_takes_another_name_if_the_old_one_is_
     let id = refused.split("--topic-id ").nth(1).unwrap().split(' ').next().unwrap();
     let done = plimsoll(&cluster, &["rebuild-topics", "--topic-id", id, "--as", "old"]).await.unwrap();
     assert!(done.contains("offsets 0 to 3 and 8 to 11"), "{done}");
-    let from_eight =
-        kcat(cluster.address(1), &["-C", "-e", "-t", "old", "-p", "0", "-o", "8", "-f", "%k "], "").await;
-    assert_eq!(from_eight, "8 9 10 11 ");
+    let from_eight = librdkafka::consume(cluster.address(1), "old", 8).await;
+    assert_eq!(Vec::from_iter(from_eight.iter().map(|record| &record.key)), ["8", "9", "10", "11"]);
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..4));
     cluster.stop().await;
 }

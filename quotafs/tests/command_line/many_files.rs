@@ -24,6 +24,7 @@ fn each_path(root: &Path, mut visit: impl FnMut(&Path)) {
 }
 
 #[test]
+#[ignore = "long"]
 fn soak_a_million_files_fit_into_half_a_gibibyte() {
     let fixture = Fixture::new();
     for folder in 0..FILES / 1000 {

@@ -91,7 +91,7 @@ fn an_output_may_be_read_before_its_input() {
 }
 
 #[test]
-fn long_ids_that_differ_only_at_the_end_are_distinct() {
+fn ids_that_differ_only_after_a_long_prefix_are_distinct() {
     let long = "a".repeat(100);
     let verdict =
         verdict(expectation(Delivery::AtLeastOnce), &format!("{long}1 {long}2"), &format!("{long}1"));

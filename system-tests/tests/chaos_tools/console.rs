@@ -50,8 +50,8 @@ impl Drop for Terminal {
 }
 
 #[test]
-#[ignore = "needs tmux, which ci/lib/tools installs as root"]
-fn a_session_survives_a_hang_and_a_kill_and_is_saved_beside_older_files() -> anyhow::Result<()> {
+#[ignore = "long, and needs tmux, which ci/lib/tools installs as root"]
+fn long_a_session_survives_a_hang_and_a_kill_and_is_saved_beside_older_files() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
     let path = directory.path().to_owned();
     for name in ["chaos.toml", "steps.json"] {
@@ -76,8 +76,8 @@ fn a_session_survives_a_hang_and_a_kill_and_is_saved_beside_older_files() -> any
 }
 
 #[test]
-#[ignore = "needs tmux, which ci/lib/tools installs as root"]
-fn three_nodes_survive_each_kind_of_fault() -> anyhow::Result<()> {
+#[ignore = "long, and needs tmux, which ci/lib/tools installs as root"]
+fn long_three_nodes_survive_each_kind_of_fault() -> anyhow::Result<()> {
     let terminal = Terminal::open(tempfile::tempdir()?, "--save session.toml")?;
     let screen = terminal.shows("q quit")?;
     assert_eq!([":29092", "data-1", "metadata"].map(|text| screen.matches(text).count()), [3; 3]);

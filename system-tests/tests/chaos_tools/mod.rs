@@ -34,7 +34,8 @@ fn wait_for_text(wanted: &str, read: impl Fn() -> anyhow::Result<String>) -> any
 
 /// Runs the scenarios that use the broker's CLI or change its authorizer, on a secured cluster.
 #[test]
-fn scenarios_pass_with_sasl_ssl_and_acls() -> anyhow::Result<()> {
+#[ignore = "long"]
+fn long_scenarios_pass_with_sasl_ssl_and_acls() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
     let (code, text) =
         run(directory.path(), &["run", "--secure", "--verbose", "deleted-files", "refused-starts"])?;

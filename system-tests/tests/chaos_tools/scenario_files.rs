@@ -45,7 +45,8 @@ fn example_failing_fsync() -> anyhow::Result<()> {
 }
 
 #[test]
-fn example_partition_and_power_loss() -> anyhow::Result<()> {
+#[ignore = "long"]
+fn long_example_partition_and_power_loss() -> anyhow::Result<()> {
     example("partition-and-power-loss")
 }
 

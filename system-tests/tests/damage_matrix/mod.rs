@@ -2,7 +2,7 @@
 //! single-node cluster and on one node of a three-node cluster.
 //!
 //! A single node must serve every record or report an explicit error. A three-node cluster must lose nothing. See
-//! docs/testing/system-tests.md.
+//! docs/testing/system-tests.md. The tests named `long_…` run every combination, and the others a sample.
 
 mod damage;
 mod files;
@@ -18,7 +18,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use system_tests::cluster::tail;
 
-use files::{Files, file_name, node_kinds, partition_kinds};
+use files::{Files, Kinds, file_name, node_kinds, partition_kinds};
 use fixture::{CELLS, Fixture};
 use results::{Cell, conclude, report};
 
@@ -42,22 +42,41 @@ enum Outcome {
 
 #[test]
 fn partition_files_on_one_node() -> anyhow::Result<()> {
-    partition_files(1)
+    partition_files(1, Cell::diagonal)
+}
+
+#[test]
+#[ignore = "long"]
+fn long_partition_files_on_one_node() -> anyhow::Result<()> {
+    partition_files(1, Cell::selected)
 }
 
 #[test]
 fn partition_files_on_one_of_three() -> anyhow::Result<()> {
-    partition_files(3)
+    partition_files(3, Cell::diagonal)
+}
+
+#[test]
+#[ignore = "long"]
+fn long_partition_files_on_one_of_three() -> anyhow::Result<()> {
+    partition_files(3, Cell::selected)
 }
 
 #[test]
 fn node_files_on_one_node() -> anyhow::Result<()> {
-    node_files(1)
+    node_files(1, Cell::each_damage_once)
 }
 
 #[test]
-fn node_files_on_one_of_three() -> anyhow::Result<()> {
-    node_files(3)
+#[ignore = "long"]
+fn long_node_files_on_one_node() -> anyhow::Result<()> {
+    node_files(1, Cell::selected)
+}
+
+#[test]
+#[ignore = "long"]
+fn long_node_files_on_one_of_three() -> anyhow::Result<()> {
+    node_files(3, Cell::selected)
 }
 
 fn stopped_fixture(nodes: u8, partitions: usize) -> anyhow::Result<Fixture> {
@@ -68,9 +87,9 @@ fn stopped_fixture(nodes: u8, partitions: usize) -> anyhow::Result<Fixture> {
 
 /// Tests damage to partition files. Each combination of file and damage gets its own partition, so one restart
 /// covers all.
-fn partition_files(nodes: u8) -> anyhow::Result<()> {
+fn partition_files(nodes: u8, select: fn(&Kinds) -> Vec<Cell>) -> anyhow::Result<()> {
     let kinds = |fixture: &Fixture, index| partition_kinds(&fixture.directory(&(CELLS.into(), index)));
-    let cells = Cell::selected(&kinds(&stopped_fixture(nodes, 1)?, 0));
+    let cells = select(&kinds(&stopped_fixture(nodes, 1)?, 0));
     let mut fixture = stopped_fixture(nodes, cells.len() + 1)?;
     let (intact, logged) = (Files::read(fixture.node()), fixture.node().log().len());
 
@@ -104,8 +123,8 @@ fn partition_files(nodes: u8) -> anyhow::Result<()> {
 }
 
 /// Tests damage to files outside partitions, with one restart per combination of file and damage.
-fn node_files(nodes: u8) -> anyhow::Result<()> {
-    let cells = Cell::selected(&node_kinds(stopped_fixture(nodes, 1)?.node()));
+fn node_files(nodes: u8, select: fn(&Kinds) -> Vec<Cell>) -> anyhow::Result<()> {
+    let cells = select(&node_kinds(stopped_fixture(nodes, 1)?.node()));
     std::thread::scope(|scope| {
         let shares = (0..CLUSTERS).map(|first| cells.iter().skip(first).step_by(CLUSTERS));
         let workers: Vec<_> = shares.map(|share| scope.spawn(move || node_cells(nodes, share))).collect();

@@ -31,6 +31,18 @@ impl Cell {
         cells
     }
 
+    /// Every kind of file once, with the kinds of damage in turn.
+    pub(crate) fn diagonal(kinds: &Kinds) -> Vec<Self> {
+        let cells = kinds.keys().zip(Damage::ALL.into_iter().cycle());
+        cells.map(|(kind, damage)| Self { kind: kind.clone(), damage }).collect()
+    }
+
+    /// Every kind of damage once, on kinds of file that are spread over the list.
+    pub(crate) fn each_damage_once(kinds: &Kinds) -> Vec<Self> {
+        let spread = kinds.keys().cycle().step_by((kinds.len() / Damage::ALL.len()).max(1));
+        spread.zip(Damage::ALL).map(|(kind, damage)| Self { kind: kind.clone(), damage }).collect()
+    }
+
     pub(crate) fn name(&self) -> String {
         format!("{}:{}", self.kind, self.damage.name())
     }

@@ -11,7 +11,7 @@
 //!
 //! ```sh
 //! COORDINATOR_FIRST_SEED=7 COORDINATOR_SEEDS=1 \
-//!     cargo nextest run --profile soak --no-capture -p coordinator soak_coordinators_keep_their_guarantees
+//!     cargo nextest run --profile soak --run-ignored all --no-capture -p coordinator soak_coordinators_keep_their_guarantees
 //! ```
 
 mod fault;
@@ -105,12 +105,14 @@ fn a_seed_repeats_its_run() {
 }
 
 #[test]
+#[ignore = "long"]
 fn soak_coordinators_keep_their_guarantees() {
     let first = number_from_environment("COORDINATOR_FIRST_SEED", CI_SEEDS);
     run_seeds(first..first + number_from_environment("COORDINATOR_SEEDS", SOAK_SEEDS));
 }
 
 #[test]
+#[ignore = "long"]
 fn soak_known_failures_still_fail() {
     let mut unseen = known_failures();
     for seed in 0..SOAK_SEEDS {

@@ -127,6 +127,7 @@ fn a_reachable_majority_has_a_leader() {
 }
 
 #[test]
+#[ignore = "long"]
 fn soak_a_reachable_majority_has_a_leader() {
     SOAK_SEEDS.for_each(|seed| drop(seeds::play_in(TEST, seed)));
 }

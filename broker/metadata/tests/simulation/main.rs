@@ -27,7 +27,6 @@ use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 use wire::ids::BrokerId;
 
-const SEEDS: u64 = 1_000;
 const STEPS: usize = 40;
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -124,7 +123,7 @@ async fn run(seed: u64) {
 
 #[test]
 fn controllers_agree() {
-    let Ok(seed) = std::env::var("SEED") else { return seeds::play_all(0..SEEDS) };
+    let Ok(seed) = std::env::var("SEED") else { return seeds::play_each(0..40) };
     seeds::block_on(run(seed.parse().unwrap()));
 }
 
@@ -142,6 +141,31 @@ fn a_seed_repeats_its_run_exactly() {
 }
 
 #[test]
+#[ignore = "long"]
+fn long_controllers_agree_1() {
+    seeds::play_each(40..280);
+}
+
+#[test]
+#[ignore = "long"]
+fn long_controllers_agree_2() {
+    seeds::play_each(280..520);
+}
+
+#[test]
+#[ignore = "long"]
+fn long_controllers_agree_3() {
+    seeds::play_each(520..760);
+}
+
+#[test]
+#[ignore = "long"]
+fn long_controllers_agree_4() {
+    seeds::play_each(760..1_000);
+}
+
+#[test]
+#[ignore = "long"]
 fn soak_controllers_agree() {
-    seeds::play_all(SEEDS..10_000);
+    seeds::play_all(1_000..10_000);
 }

@@ -76,6 +76,7 @@ async fn voters_agree_although_elections_and_snapshots_fell_between_their_backup
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "long"]
 async fn soak_restored_voters_agree() {
     for seed in CI_SEEDS..100 {
         restore(seed).await;

@@ -44,13 +44,18 @@ pub(crate) fn play_in(name: &str, seed: u64) -> String {
     trace
 }
 
+/// Runs seeds one after the other.
+pub(crate) fn play_each(seeds: impl Iterator<Item = u64>) {
+    seeds.for_each(|seed| drop(play(seed)));
+}
+
 /// Runs seeds on all processors.
 pub(crate) fn play_all(seeds: Range<u64>) {
     let processors = std::thread::available_parallelism().unwrap().get();
     std::thread::scope(|threads| {
         for first in 0..processors {
             let share = seeds.clone().skip(first).step_by(processors);
-            threads.spawn(|| share.for_each(|seed| drop(play(seed))));
+            threads.spawn(|| play_each(share));
         }
     });
 }

@@ -80,6 +80,7 @@ fn a_seed_does_the_same_in_every_run() {
 /// Runs many random seeds. If `MODEL_SEED` is set, runs only that seed, shrinks its sequence if it fails, and prints
 /// the state after each operation.
 #[test]
+#[ignore = "long"]
 fn soak_random_seeds_pass() {
     if let Some(seed) = variable("MODEL_SEED") {
         let failure = cluster::run(&generate(seed), &mut Coverage::default()).err();

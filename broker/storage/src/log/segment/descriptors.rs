@@ -328,7 +328,7 @@ mod tests {
     use super::fair_share;
 
     #[test]
-    fn long_logs_share_what_short_ones_leave() {
+    fn logs_with_many_segments_share_what_short_ones_leave() {
         assert_eq!(fair_share(vec![500, 2, 1, 90], 100), 48);
         assert_eq!(fair_share(vec![50, 50], 100), usize::MAX);
         assert_eq!(fair_share(vec![1; 200], 100), 1);
