@@ -51,13 +51,34 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Returns the median of the metric `name` for the broker implementations `self.first` and `other`.
-    pub(super) fn pair(&self, name: &str, nodes: Option<u8>, other: &str) -> Option<(f64, f64)> {
-        let median = |target| {
-            let mut figures = self.figures.iter();
-            figures.find(|it| it.name == name && it.nodes == nodes && it.target == target)?.median
+    /// Returns each run's medians of the metric `name` for `self.first` and `other`, in the order of their ratios.
+    fn runs(&self, name: &str, nodes: Option<u8>, other: &str) -> Vec<(f64, f64)> {
+        let medians = |target| {
+            let figures =
+                self.figures.iter().filter(|it| it.name == name && it.nodes == nodes && it.target == target);
+            Vec::from_iter(figures.map(|figure| figure.median))
         };
-        median(self.first).zip(median(other))
+        let pairs = medians(self.first).into_iter().zip(medians(other));
+        let mut runs = Vec::from_iter(pairs.filter_map(|(own, other)| own.zip(other)));
+        runs.sort_by(|a, b| (a.0 / a.1).total_cmp(&(b.0 / b.1)));
+        runs
+    }
+
+    /// Returns the pair of the run with the median ratio.
+    pub(super) fn pair(&self, name: &str, nodes: Option<u8>, other: &str) -> Option<(f64, f64)> {
+        let runs = self.runs(name, nodes, other);
+        runs.get(runs.len() / 2).copied()
+    }
+
+    /// Returns the two figures and their ratio, with the range of the ratios if there are several runs.
+    fn cells(&self, name: &str, nodes: Option<u8>, other: &str) -> Option<[String; 3]> {
+        let ratio = |(own, other): (f64, f64)| rounded(own / other);
+        let pair = self.pair(name, nodes, other)?;
+        let range = match self.runs(name, nodes, other)[..] {
+            [lowest, .., highest] => format!(" ({} to {})", ratio(lowest), ratio(highest)),
+            _ => String::new(),
+        };
+        Some([rounded(pair.0), rounded(pair.1), ratio(pair) + &range])
     }
 }
 
@@ -93,16 +114,14 @@ pub(crate) fn markdown(figures: &[Stored]) -> String {
 
     for name in &comparison.names {
         for other in &comparison.others {
-            let pairs =
-                Vec::from_iter(comparison.sizes.iter().map(|nodes| comparison.pair(name, *nodes, other)));
-            if pairs.iter().all(Option::is_none) {
+            let sizes =
+                Vec::from_iter(comparison.sizes.iter().map(|nodes| comparison.cells(name, *nodes, other)));
+            if sizes.iter().all(Option::is_none) {
                 continue;
             }
             let baseline = other.trim_start_matches("a ");
             let against = if *other == second { String::new() } else { format!(" (against the {baseline})") };
-            let cells = pairs.into_iter().flat_map(|pair| {
-                pair.map(|(own, other)| [own, other, own / other].map(rounded)).unwrap_or_default()
-            });
+            let cells = sizes.into_iter().flat_map(Option::unwrap_or_default);
             let _ = writeln!(text, "| {}{against} | {} |", label(name), Vec::from_iter(cells).join(" | "));
         }
     }
@@ -115,6 +134,13 @@ pub(super) mod tests {
 
     pub(in crate::bench) fn stored(target: &str, name: &'static str, median: f64, nodes: u8) -> Stored {
         Stored::new(&Figure { target: target.into(), name, median, lowest: 0.0, highest: 0.0 }, Some(nodes))
+    }
+
+    #[test]
+    fn repeated_runs_give_their_median_and_range() {
+        let figures = [("a", 8.0), ("b", 2.0), ("a", 3.0), ("b", 3.0), ("a", 4.0), ("b", 2.0)];
+        let table = markdown(&figures.map(|(target, median)| stored(target, "x", median, 1)));
+        assert_eq!(table.lines().nth(2), Some("| x | 4.00 | 2.00 | 2.00 (1.00 to 4.00) |"));
     }
 
     #[test]
