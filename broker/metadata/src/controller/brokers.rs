@@ -18,7 +18,7 @@ use super::eligibility::Loss;
 use super::incarnation::have_same_lock;
 use super::partition::Election;
 use crate::features::{CORDON_LEVEL, METADATA_VERSION};
-use crate::image::{BrokerImage, PartitionImage, TopicImage};
+use crate::image::{BrokerImage, ConfigResource, PartitionImage, TopicImage};
 
 /// Directory ids below this value are reserved for special states such as UNASSIGNED and LOST (KIP-858).
 const RESERVED_DIRECTORY_IDS: u128 = 100;
@@ -205,7 +205,8 @@ pub fn unregister(draft: &mut Draft<'_>, request: &UnregisterBrokerRequest) -> R
     draft.fence(broker_id);
     draft.sessions.end(broker_id);
     draft.push(UnregisterBrokerRecord { broker_id, broker_epoch });
-    Ok(())
+    // Otherwise a new broker with this id would start cordoned.
+    draft.set_config(&ConfigResource::Broker(Some(broker_id)), "cordoned.log.dirs", None)
 }
 
 fn unregistered(id: BrokerId) -> ApiError {

@@ -73,6 +73,7 @@ fn create(draft: &mut Draft<'_>, wanted: &CreatePartitionsTopic) -> Result<(), A
                 assignments.iter().map(|chosen| chosen.broker_ids.iter().map(|id| BrokerId(id.0)).collect());
             let chosen: Vec<Vec<BrokerId>> = chosen.collect();
             chosen.iter().try_for_each(|replicas| draft.check_assignment(replicas))?;
+            chosen.iter().try_for_each(|replicas| draft.check_cordons(replicas))?;
             let is_whole =
                 i32::try_from(chosen.len()) == Ok(added) && chosen.iter().all(|one| one.len() == replicas);
             if !is_whole {

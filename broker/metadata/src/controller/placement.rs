@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use kafka_protocol::ResponseError;
-use wire::ids::{BrokerId, LeaderEpoch, TopicId};
+use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, TopicId};
 use wire::records::metadata::PartitionRecord;
 
 use super::draft::{ApiError, Draft};
@@ -122,6 +122,21 @@ impl Draft<'_> {
             }
             if self.image().broker(*broker).is_none() {
                 return refused(format!("broker {broker} is not registered"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses an assignment with a broker whose directories an operator has all cordoned (KIP-1066). As in Kafka,
+    /// that includes a broker that has the replica already.
+    pub(super) fn check_cordons(&self, replicas: &[BrokerId]) -> Result<(), ApiError> {
+        for broker in replicas.iter().filter_map(|id| self.image().broker(*id)) {
+            // A broker also lists the reserve id of each saturated directory, which no operator has cordoned.
+            let cordoned = || broker.cordoned.iter().flatten().filter(|id| !id.is_reserve());
+            let is_cordoned = |directory: &DirectoryId| cordoned().any(|id| id.is_named_by(*directory));
+            if !broker.directories.is_empty() && broker.directories.iter().all(is_cordoned) {
+                let message = format!("all log directories of broker {} are cordoned", broker.id);
+                return Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
             }
         }
         Ok(())

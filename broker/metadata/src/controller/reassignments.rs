@@ -77,6 +77,7 @@ fn reassign(
         return Err(ApiError::new(ResponseError::PolicyViolation, message));
     }
     draft.check_assignment(&wanted)?;
+    draft.check_cordons(&wanted)?;
     let factor = partition.replicas.iter().filter(|broker| !partition.removing.contains(broker)).count();
     if !may_resize && wanted.len() != factor {
         let message =

@@ -136,6 +136,7 @@ fn assigned(draft: &Draft<'_>, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerI
         }
         let replicas: Vec<_> = assignment.broker_ids.iter().map(|broker| BrokerId(broker.0)).collect();
         draft.check_assignment(&replicas)?;
+        draft.check_cordons(&replicas)?;
         if partitions.first().is_some_and(|first| first.len() != replicas.len()) {
             return refused("every partition needs the same number of replicas");
         }
