@@ -22,7 +22,7 @@ pub use directory::{
 pub use file::FileError;
 pub use log::{
     AbortedTransaction, AppendError, Appended, Damage, History, Incoming, LocalSegment, LogConfig, Origin,
-    Producer, Restored, SendError, Slice, TimedOffset, Truncated,
+    PendingDeletions, Producer, Restored, SendError, Slice, TimedOffset, Truncated,
 };
 pub use manager::{
     CreateError, LogIdentity, LogManager, LogUsage, OldestSegment, Pace, Placement, Released, RelocateError,

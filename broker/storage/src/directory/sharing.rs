@@ -96,7 +96,7 @@ impl LogDirectory {
     }
 
     /// Returns the other log directories that are in `state` and share this directory's free space.
-    pub(super) fn sharers(&self, state: State) -> Vec<Arc<Self>> {
+    pub(crate) fn sharers(&self, state: State) -> Vec<Arc<Self>> {
         let neighbors = self.sharing.neighbors.get().into_iter().flatten().filter_map(Weak::upgrade);
         let candidates = neighbors.filter(|other| other.state() == state && other.check_responsive().is_ok());
         candidates

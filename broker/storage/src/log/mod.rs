@@ -43,7 +43,7 @@ pub use read::view::Offsets;
 pub use read::{LogReader, ReadError};
 pub use repair::Truncated;
 pub(crate) use repair::{Patch, Remaining, Superseded};
-pub use retention::Reclaimed;
+pub use retention::{PendingDeletions, Reclaimed};
 pub(crate) use segment::descriptors::retained_per_log;
 pub use segment::transaction_index::AbortedTransaction;
 pub use state::damage::Damage;

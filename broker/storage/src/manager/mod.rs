@@ -7,6 +7,7 @@ mod compactor;
 mod create;
 mod damage;
 mod delete;
+mod deletions;
 mod directory_kind;
 mod file_watcher;
 mod load;

@@ -107,7 +107,7 @@ impl PartitionLog {
     }
 
     /// Runs an operation on the log on an I/O thread, even if some of the log's files are missing.
-    async fn administer<T: Send + 'static>(
+    pub(super) async fn administer<T: Send + 'static>(
         &self,
         mut work: impl FnMut(&mut Log) -> Result<T, FileError> + Send + 'static,
     ) -> Result<T, PartitionError> {

@@ -72,6 +72,16 @@ impl Log {
     /// Plans to split a segment at the log start offset, so that the deleted records before it can be freed.
     /// Retention deletes only whole segments, and one segment may fill the disk.
     fn plan_trim(&mut self, policy: ReclamationPolicy, now_ms: i64) -> Result<Option<Split>, FileError> {
+        let Some((segment, deleted_bytes)) = self.worthwhile_trim(policy)? else { return Ok(None) };
+        let start_offset = self.shared.read().start_offset;
+        if Arc::ptr_eq(&segment, &self.shared.read().active) {
+            self.roll_to_free_space(now_ms)?;
+        }
+        Ok(Some(self.plan_split(segment.base_offset, start_offset, deleted_bytes)))
+    }
+
+    /// The segment that has the log start offset, and its bytes before that offset, if a split there is worthwhile.
+    fn worthwhile_trim(&self, policy: ReclamationPolicy) -> Result<Option<(Arc<Segment>, u64)>, FileError> {
         let (segment, start_offset) = {
             let view = self.shared.read();
             let (segment, _) = view.segment_at(view.start_offset);
@@ -82,13 +92,22 @@ impl Log {
         };
         let deleted_bytes = bytes_before(&segment, start_offset)?;
         let kept_bytes = segment.size_bytes() - deleted_bytes;
-        if !policy.is_worthwhile(deleted_bytes, kept_bytes) || deleted_bytes < kept_bytes / COPY_RATIO_MAX {
-            return Ok(None);
+        let is_worthwhile =
+            policy.is_worthwhile(deleted_bytes, kept_bytes) && deleted_bytes >= kept_bytes / COPY_RATIO_MAX;
+        Ok(is_worthwhile.then_some((segment, deleted_bytes)))
+    }
+
+    /// The bytes that a saturated directory will free by a split at the log start offset, if it can copy
+    /// `moved_bytes_max`.
+    pub(in crate::log) fn trimmable_bytes(&self, moved_bytes_max: u64) -> Result<u64, FileError> {
+        if !self.reader().damage().is_empty() {
+            return Ok(0);
         }
-        if Arc::ptr_eq(&segment, &self.shared.read().active) {
-            self.roll_to_free_space(now_ms)?;
-        }
-        Ok(Some(self.plan_split(segment.base_offset, start_offset, deleted_bytes)))
+        let policy = ReclamationPolicy { may_compact: false, is_urgent: false, is_internal: false };
+        Ok(match self.worthwhile_trim(policy)? {
+            Some((segment, bytes)) if segment.size_bytes() - bytes <= moved_bytes_max => bytes,
+            _ => 0,
+        })
     }
 
     fn plan_urgent_compaction(

@@ -1,5 +1,6 @@
 //! Retention deletes segments by age, by size, and below the log start offset.
 
+mod pending;
 mod removed;
 mod usage;
 
@@ -8,6 +9,7 @@ use wire::ids::Offset;
 use super::segment::Segment;
 use super::{Log, io};
 use crate::FileError;
+pub use pending::PendingDeletions;
 
 /// The data that retention deleted from a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,0 +1,61 @@
+//! The space that a log's deleted and expired records still take.
+
+use std::fs::Metadata;
+use std::ops::AddAssign;
+use std::os::unix::fs::MetadataExt as _;
+
+use crate::FileError;
+use crate::log::Log;
+
+/// The files of a segment: its records and two indexes.
+const SEGMENT_INODES: u64 = 3;
+
+/// The space that returns without any further request: files that wait for `file.delete.delay.ms`, and records that
+/// wait for the next retention check or for the split of their segment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PendingDeletions {
+    /// The bytes that return.
+    pub bytes: u64,
+    /// The inodes that return.
+    pub inodes: u64,
+}
+
+impl PendingDeletions {
+    pub(crate) fn of_file(file: &Metadata) -> Self {
+        Self { bytes: file.blocks() * 512, inodes: 1 }
+    }
+}
+
+impl AddAssign for PendingDeletions {
+    fn add_assign(&mut self, other: Self) {
+        self.bytes += other.bytes;
+        self.inodes += other.inodes;
+    }
+}
+
+impl Log {
+    /// `retention_at_ms` is absent if retention does not run for this log, and `split_bytes_max` if its directory
+    /// splits no segments.
+    pub(crate) fn pending_deletions(
+        &self,
+        retention_at_ms: Option<i64>,
+        split_bytes_max: Option<u64>,
+    ) -> Result<PendingDeletions, FileError> {
+        let mut pending = PendingDeletions::default();
+        let files = self.deleted.iter().filter_map(|(path, _)| path.symlink_metadata().ok());
+        files.filter(|file| file.nlink() == 1).for_each(|file| pending += PendingDeletions::of_file(&file));
+
+        if let Some(now_ms) = retention_at_ms {
+            let high_watermark = self.shared.read().high_watermark;
+            let count = self.deletable_segments(now_ms, high_watermark)?;
+            for segment in self.shared.read().segments().take(count) {
+                pending += PendingDeletions { bytes: segment.size_bytes(), inodes: SEGMENT_INODES };
+            }
+        }
+        if let Some(bytes_max) = split_bytes_max {
+            pending.bytes += self.trimmable_bytes(bytes_max)?;
+        }
+        Ok(pending)
+    }
+}

@@ -1,0 +1,71 @@
+//! The space that deletions will free without any further request.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::sync::Arc;
+
+use wire::ids::DirectoryId;
+
+use super::LogManager;
+use super::directory_kind::DirectoryKind;
+use crate::FileError;
+use crate::clock::now_ms;
+use crate::directory::{Access, LogDirectory, State};
+use crate::log::{PendingDeletions, io};
+
+impl LogManager {
+    /// Measures the deletions under way in a log directory and in those that share its space, and then its free space
+    /// for [`directories`](Self::directories). In that order, a file that is removed meanwhile counts twice and not
+    /// never. Returns `None` if the directory is offline or stalled.
+    pub async fn pending_deletions(&self, id: DirectoryId) -> Option<PendingDeletions> {
+        let directory = self.directory(id)?;
+        let own = Arc::clone(directory);
+        let sharers = directory
+            .run(Access::Administer, move || {
+                Ok([State::Online, State::Saturated].map(|state| own.sharers(state)).concat())
+            })
+            .await?
+            .ok()?;
+
+        let mut pending = PendingDeletions::default();
+        for directory in sharers.iter().chain([directory]) {
+            pending += self.pending_deletions_in(directory).await?;
+        }
+        let own = Arc::clone(directory);
+        directory.run(Access::Administer, move || Ok(own.refresh_space())).await?.ok()??;
+        Some(pending)
+    }
+
+    async fn pending_deletions_in(&self, directory: &Arc<LogDirectory>) -> Option<PendingDeletions> {
+        let mut pending = PendingDeletions::default();
+        for log in self.logs.current.within(directory) {
+            let directory = Arc::clone(directory);
+            let is_configured = log.is_configured();
+            let measured = log.administer(move |log| {
+                let is_saturated = directory.state() == State::Saturated;
+                let split_bytes_max = is_saturated.then(|| directory.split_budget().moved_bytes_max());
+                log.pending_deletions(is_configured.then(now_ms), split_bytes_max)
+            });
+            // A log that has been closed meanwhile is deleted or moved, and is counted below.
+            pending += measured.await.unwrap_or_default();
+        }
+        let path = directory.path.clone();
+        pending += directory.run(Access::Administer, move || deleted_logs(&path)).await?.ok()?;
+        Some(pending)
+    }
+}
+
+/// The space of the deleted logs in a log directory, which wait for `file.delete.delay.ms`.
+fn deleted_logs(directory: &Path) -> Result<PendingDeletions, FileError> {
+    let mut pending = PendingDeletions::default();
+    for log in io::list(directory)?.into_iter().map(|name| directory.join(name)) {
+        if DirectoryKind::of(&log) == DirectoryKind::Deleted {
+            // The log's removal may be under way.
+            let files = log.read_dir().into_iter().flatten().filter_map(|entry| entry.ok()?.metadata().ok());
+            for file in files.filter(|file| file.nlink() == 1) {
+                pending += PendingDeletions::of_file(&file);
+            }
+        }
+    }
+    Ok(pending)
+}
