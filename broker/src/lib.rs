@@ -1,9 +1,8 @@
 //! A Kafka-compatible broker that stays up when its disks fill.
 
-// Use anstream's print macros. Unlike the standard ones, they ignore a closed pipe, so a command finishes its work
-// and keeps its exit code.
+// Unlike the standard print macros, these do not panic on a full disk or a closed pipe.
 #[macro_use(eprintln, print, println)]
-extern crate anstream;
+extern crate admin;
 
 pub mod api;
 pub mod cli;

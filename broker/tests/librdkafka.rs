@@ -1,12 +1,12 @@
 //! Produces and consumes with librdkafka, so that a test sees what a real client sees.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
-use rdkafka::error::KafkaError;
+use rdkafka::error::{KafkaError, KafkaResult};
 use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer as _, ProducerContext};
 use rdkafka::{ClientContext, Message as _, Offset, TopicPartitionList};
 
@@ -14,6 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Debug)]
 pub(crate) struct Record {
+    pub(crate) partition: i32,
     pub(crate) offset: i64,
     pub(crate) timestamp: i64,
     pub(crate) key: String,
@@ -29,40 +30,52 @@ fn config(address: impl ToString, settings: &[(&str, &str)]) -> ClientConfig {
     config
 }
 
-/// Produces `(key, value)` pairs with idempotence, and waits until all are acknowledged.
+/// Produces `(key, value)` pairs with idempotence, and returns the partition and offset of each. With a
+/// `transactional.id` among the `settings`, they are one committed transaction.
 pub(crate) async fn produce(
     address: impl ToString,
     topic: &str,
     settings: &[(&str, &str)],
     records: impl IntoIterator<Item = (String, String)>,
-) {
+) -> Vec<(i32, i64)> {
     let mut config = config(address, settings);
-    let producer: BaseProducer<Failures> =
-        config.set("enable.idempotence", "true").create_with_context(Failures::default()).unwrap();
-    for (key, value) in records {
-        producer.send(BaseRecord::to(topic).key(&key).payload(&value)).map_err(|(error, _)| error).unwrap();
-    }
-    let flush = move || {
+    let is_transactional = config.get("transactional.id").is_some();
+    let producer: BaseProducer<Deliveries> =
+        config.set("enable.idempotence", "true").create_with_context(Deliveries::default()).unwrap();
+    let (topic, records) = (topic.to_owned(), Vec::from_iter(records));
+    let send = move || {
+        if is_transactional {
+            producer.init_transactions(TIMEOUT).and_then(|()| producer.begin_transaction()).unwrap();
+        }
+        for (index, (key, value)) in records.iter().enumerate() {
+            let record = BaseRecord::with_opaque_to(&topic, index).key(key).payload(value);
+            producer.send(record).map_err(|(error, _)| error).unwrap();
+        }
         // Each record is acknowledged or fails within `message.timeout.ms`.
-        while producer.in_flight_count() > 0 {
+        while producer.context().0.lock().len() < records.len() {
             producer.poll(Duration::from_millis(10));
         }
-        assert_eq!(producer.context().0.lock().first(), None);
+        if is_transactional {
+            producer.commit_transaction(TIMEOUT).unwrap();
+        }
+        producer.context().0.lock().values().cloned().collect::<Result<_, _>>().unwrap()
     };
-    tokio::task::spawn_blocking(flush).await.unwrap();
+    tokio::task::spawn_blocking(send).await.unwrap()
 }
 
-/// The errors of the records that were not acknowledged.
+/// The partition and offset of each record, or its error, by the record's index.
 #[derive(Default)]
-struct Failures(Mutex<Vec<KafkaError>>);
+struct Deliveries(Mutex<BTreeMap<usize, KafkaResult<(i32, i64)>>>);
 
-impl ClientContext for Failures {}
+impl ClientContext for Deliveries {}
 
-impl ProducerContext for Failures {
-    type DeliveryOpaque = ();
+impl ProducerContext for Deliveries {
+    type DeliveryOpaque = usize;
 
-    fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
-        self.0.lock().extend(result.as_ref().err().map(|(error, _)| error.clone()));
+    fn delivery(&self, result: &DeliveryResult<'_>, index: usize) {
+        let result =
+            result.as_ref().map(|it| (it.partition(), it.offset())).map_err(|(error, _)| error.clone());
+        self.0.lock().insert(index, result);
     }
 }
 
@@ -96,6 +109,7 @@ fn read_to_end(consumer: &BaseConsumer, topic: &str, from: i64) -> Vec<Record> {
     while !unfinished.is_empty() {
         match consumer.poll(deadline.saturating_duration_since(Instant::now())) {
             Some(Ok(message)) => records.push(Record {
+                partition: message.partition(),
                 offset: message.offset(),
                 timestamp: message.timestamp().to_millis().unwrap_or(-1),
                 key: String::from_utf8(message.key().unwrap_or_default().to_vec()).unwrap(),

@@ -9,8 +9,8 @@ use admin::terminal::Output;
 use clap::Args;
 use futures::future::BoxFuture;
 
-use super::connection;
-use crate::pressure::report::{PressureReport, PressureRequest};
+use super::connect;
+use crate::pressure::report::PressureRequest;
 
 #[derive(Debug, Args)]
 pub(super) struct Rebalance {
@@ -24,7 +24,7 @@ pub(super) struct Rebalance {
 
 impl Rebalance {
     pub(super) async fn run(self) -> anyhow::Result<()> {
-        let admin = connection::admin(&self.options).await?;
+        let admin = connect::admin(&self.options).await?;
         self.arguments.run(&admin, &ReportedWatermarks, self.output).await
     }
 }
@@ -39,8 +39,7 @@ impl Watermarks for ReportedWatermarks {
             if peer.version::<PressureRequest>().is_err() {
                 return Ok(BTreeMap::new());
             }
-            let response = peer.call(PressureRequest::default()).await?;
-            let report: PressureReport = crate::network::from_json(&response.0).unwrap_or_default();
+            let report = peer.call(PressureRequest::default()).await?.read().unwrap_or_default();
             let rooms = report.directories.iter().map(|directory| {
                 let room_bytes = directory.room_bytes(directory.watermarks.low_free_bytes);
                 (directory.path.to_string_lossy().into_owned(), room_bytes)

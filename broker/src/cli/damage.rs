@@ -2,17 +2,16 @@
 
 use std::fmt::Write as _;
 
-use wire::client::Client;
-
+use super::broker_client::BrokerClient;
 use crate::api::broker::log_dirs::{Damaged, DropDamagedRequest};
 
 pub(super) async fn drop_damaged(
-    client: &Client,
+    client: &BrokerClient<'_>,
     partition: &str,
     force: bool,
     json: bool,
 ) -> anyhow::Result<()> {
-    let result = client.call(DropDamagedRequest::new(partition, force)).await?.read()?;
+    let result = client.call_slow(DropDamagedRequest::new(partition, force)).await?.read()?;
     if json {
         println!("{}", serde_json::to_string_pretty(&result)?);
     } else if result.dropped_offsets.is_empty() && result.error.is_none() {

@@ -3,28 +3,26 @@
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
-use admin::client::{ADDRESS_VARIABLE, DEFAULT_ADDRESS};
+use admin::client::Options;
 pub(super) use admin::terminal::{bytes, quote};
 use anyhow::Context as _;
 use clap::Args;
 
-use super::connection::CommandConfig;
+use super::broker_client::BrokerClient;
 use super::forecast::{self, JsonPressure};
-use super::{advice, damage, removal, strays};
+use super::{advice, connect, damage, removal, strays};
 use crate::api::broker::log_dirs::{
-    Damaged, Directory, LogDirsReportRequest, Report, Restoration, RestoreLogDirsRequest, RestoredLog,
+    Damaged, Directory, Report, Restoration, RestoreLogDirsRequest, RestoredLog,
 };
 use crate::api::broker::strays::StrayLog;
 use crate::pressure::report::PressureReport;
 
 /// Shows a running broker's log directories and how fast they fill, and handles deleted files.
 #[derive(Debug, Args)]
+#[command(mut_arg("broker", |broker| {
+    broker.help("The broker to query. Of several, separated by commas, the first that responds is shown, and none is changed")
+}))]
 pub(super) struct LogDirs {
-    /// The broker to query. Of several, separated by commas, the first that responds is shown, and none is changed.
-    #[arg(short, long, env = ADDRESS_VARIABLE, default_value = DEFAULT_ADDRESS, value_name = "HOST:PORT")]
-    broker: String,
-    #[command(flatten)]
-    config: CommandConfig,
     /// Restore files that were deleted or replaced while the broker had them open.
     #[arg(long)]
     restore: bool,
@@ -46,6 +44,8 @@ pub(super) struct LogDirs {
     json: bool,
     #[command(flatten)]
     strays: strays::StrayOptions,
+    #[command(flatten)]
+    options: Options,
 }
 
 /// A directory in the output of `--json`.
@@ -80,23 +80,26 @@ impl<'a> JsonReport<'a> {
 
 impl LogDirs {
     pub(super) async fn run(self) -> anyhow::Result<()> {
-        let place = || format!("sending a request to the broker at {}", self.broker);
+        let addresses = self.options.addresses();
         let is_change = self.strays.is_requested()
             || self.restore
             || !self.confirm_removal.is_empty()
             || self.drop_damaged.is_some();
         anyhow::ensure!(
-            !is_change || !self.broker.contains(','),
+            !is_change || addresses.len() == 1,
             "this changes the files of one broker, so --broker must name only that one, not {}",
-            self.broker
+            addresses.join(",")
         );
 
-        let client = self.config.connect(&self.broker, "plimsoll-log-dirs").await?;
+        let admin = connect::admin(&self.options).await?;
+        let client = BrokerClient::first(&admin).await?;
+        let address = client.peer.address().to_owned();
+        let place = || format!("sending a request to the broker at {address}");
         if self.strays.is_requested() {
             return self.strays.run(&client).await;
         }
         if self.restore {
-            let response = client.call(RestoreLogDirsRequest::default()).await.with_context(place)?;
+            let response = client.call_slow(RestoreLogDirsRequest::default()).await.with_context(place)?;
             let restoration = response.read().with_context(place)?;
             if self.json {
                 println!("{}", serde_json::to_string_pretty(&restoration)?);
@@ -113,18 +116,18 @@ impl LogDirs {
             return damage::drop_damaged(&client, partition, self.force, self.json).await;
         }
         if self.advise {
-            print!("{}", advice::advise(&client, self.json).await.with_context(place)?);
+            print!("{}", advice::advise(client, self.json).await.with_context(place)?);
             return Ok(());
         }
-        let response = client.call(LogDirsReportRequest::default()).await.with_context(place)?;
-        let report = response.read().with_context(place)?;
-        let strays = strays::list(&client).await.with_context(place)?;
-        let pressure = PressureReport::request(&client).await.with_context(place)?.unwrap_or_default();
+        let report = client.report().await.with_context(place)?;
+        let strays = client.strays().await.with_context(place)?;
+        let pressure = client.pressure().await.with_context(place)?;
+        let connection = Vec::from_iter(client.connection().iter().map(|word| quote(word))).join(" ");
         if self.json {
             println!("{}", serde_json::to_string_pretty(&JsonReport::new(&report, &pressure, &strays))?);
         } else {
-            print!("{}{}", described(&report, &pressure), strays::describe(&strays, &client.arguments()));
-            print!("{}", damage::describe(&report.damaged, &client.arguments()));
+            print!("{}{}", described(&report, &pressure), strays::describe(&strays, &connection));
+            print!("{}", damage::describe(&report.damaged, &connection));
         }
         Ok(())
     }

@@ -2,10 +2,11 @@
 
 mod advice;
 mod balance;
+mod broker_client;
 mod brokers;
 mod check;
 mod completions;
-mod connection;
+mod connect;
 mod container;
 mod damage;
 mod dev;
@@ -74,7 +75,8 @@ enum Command {
     ///
     /// It lists the ways to free space, from harmless to destructive, and carries out those that you pick. With
     /// --lossless or --up-to it picks them itself, the least harmful first, until no directory is full. If none is
-    /// full to begin with, it works on those that are past their high disk watermark.
+    /// full to begin with, it works on those that are past their high disk watermark. It waits for work under way
+    /// before it deletes, and trims only as far as a directory needs.
     Free(free::Free),
     /// List, create, trim and delete topics, and write and read their records.
     Topic(Noun<TopicCommand>),
@@ -162,15 +164,25 @@ pub fn run() -> ExitCode {
     // Flush the log before printing the final error.
     crate::log_levels::report_suppressed();
     drop(log);
-    match done {
+    match done.and_then(|()| check_output()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("plimsoll: {}", describe(&error));
-            if let Some(hint) = connection::hint(&error) {
+            if let Some(hint) = connect::hint(&error) {
                 eprintln!("hint: {hint}");
             }
             ExitCode::FAILURE
         }
+    }
+}
+
+/// Fails if the command's output was lost, unless `plimsoll free` runs the command and will report that.
+fn check_output() -> anyhow::Result<()> {
+    match admin::terminal::output_error() {
+        Some(error) if std::env::var_os(free::CHILD_VARIABLE).is_none() => {
+            anyhow::bail!("the command has done its work, but its output was not written: {error}")
+        }
+        _ => Ok(()),
     }
 }
 

@@ -5,7 +5,7 @@ use admin::commands::Verbs;
 use admin::terminal::Output;
 use clap::Args;
 
-use super::connection;
+use super::connect;
 
 #[derive(Debug, Args)]
 pub(super) struct Noun<V: Verbs> {
@@ -19,7 +19,7 @@ pub(super) struct Noun<V: Verbs> {
 
 impl<V: Verbs> Noun<V> {
     pub(super) async fn run(self) -> anyhow::Result<()> {
-        let admin = connection::admin(&self.options).await?;
+        let admin = connect::admin(&self.options).await?;
         self.verb.run(&admin, self.output).await
     }
 }

@@ -1,16 +1,20 @@
 //! `plimsoll log-dirs --confirm-removal`
 
-use wire::client::Client;
-
+use super::broker_client::BrokerClient;
 use super::log_dirs::bytes;
-use crate::api::broker::log_dirs::Removal;
+use crate::api::broker::log_dirs::{ConfirmRemovalRequest, Removal};
 
 /// Confirms, for each partition, that its segment files were deleted on purpose. Stops at the first failure.
-pub(super) async fn confirm(client: &Client, partitions: &[String], json: bool) -> anyhow::Result<()> {
+pub(super) async fn confirm(
+    client: &BrokerClient<'_>,
+    partitions: &[String],
+    json: bool,
+) -> anyhow::Result<()> {
     let mut removals = Vec::new();
     let mut result = Ok(());
     for partition in partitions {
-        match Removal::confirm(client, partition).await {
+        let response = client.call_slow(ConfirmRemovalRequest::new(partition)).await;
+        match response.map_err(anyhow::Error::from).and_then(|response| response.read()) {
             Ok(removal) => removals.push(removal),
             Err(error) => {
                 result = Err(error);

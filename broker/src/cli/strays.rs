@@ -4,9 +4,8 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use clap::Args;
-use wire::client::{CallError, Client};
 
-use super::connection::Connection;
+use super::broker_client::BrokerClient;
 use super::log_dirs::{bytes, quote};
 use super::rebuild::{self, Options, Selection};
 use crate::api::broker::strays::{StrayCommand, StrayLog};
@@ -32,14 +31,14 @@ impl StrayOptions {
         self.adopt_stray.is_some() || !self.delete_stray.is_empty()
     }
 
-    pub(super) async fn run(self, client: &Connection) -> anyhow::Result<()> {
+    pub(super) async fn run(self, client: &BrokerClient<'_>) -> anyhow::Result<()> {
         for path in self.delete_stray {
-            for stray in (StrayCommand::Delete { path }).send(client).await? {
+            for stray in client.on_strays(&StrayCommand::Delete { path }).await? {
                 println!("deleted {} ({})", stray.path.display(), bytes(stray.size_bytes));
             }
         }
         let Some(path) = self.adopt_stray else { return Ok(()) };
-        let stray = StrayCommand::Inspect { path }.send(client).await?.pop();
+        let stray = client.on_strays(&StrayCommand::Inspect { path }).await?.pop();
         let only = stray.map(|stray| Selection::Like(Box::new(stray)));
         let options = Options {
             only,
@@ -47,15 +46,7 @@ impl StrayOptions {
             allow_missing: self.allow_missing,
             ..Options::default()
         };
-        rebuild::run(client, &options).await
-    }
-}
-
-/// Lists a broker's stray logs. The list is empty if the broker is too old to support the request.
-pub(super) async fn list(client: &Client) -> anyhow::Result<Vec<StrayLog>> {
-    match StrayCommand::List.send(client).await {
-        Err(error) if matches!(error.downcast_ref(), Some(CallError::Unsupported { .. })) => Ok(Vec::new()),
-        listed => listed,
+        rebuild::run(client.admin, &options).await
     }
 }
 

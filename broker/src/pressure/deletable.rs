@@ -1,24 +1,27 @@
-//! Decides whether deleting records can bring a saturated directory back online.
+//! Measures how much a directory lacks, and whether deleting records can bring it back online.
 
 use std::collections::HashSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 
-use storage::{DirectoryStatus, LogManager, PartitionLog};
+use storage::{DirectoryStatus, Inodes, LogManager, PartitionLog, State};
 use wire::ids::DirectoryId;
 
 use super::Pressure;
-use super::report::PressureReport;
+use super::report::{DirectoryPressure, PressureReport, Shortage};
 
 /// The timeout for measuring the logs' disk usage, so that a slow disk cannot hold up a disk pressure report.
 const MEASURE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Pressure {
-    /// Returns the [report](Self::report) with `is_full_without_logs` filled in. Computing that field may need
-    /// disk I/O.
-    pub(crate) async fn detailed_report(&self) -> PressureReport {
+    /// Returns the [report](Self::report) with `is_full_without_logs` filled in, and the shortages if they are
+    /// wanted. Both may need disk I/O.
+    pub(crate) async fn detailed_report(&self, wants_shortages: bool) -> PressureReport {
         let mut report = self.report();
+        if wants_shortages {
+            self.add_shortages(&mut report).await;
+        }
         let statuses = self.logs.directories();
         let deadline = tokio::time::Instant::now() + MEASURE_TIMEOUT;
 
@@ -33,6 +36,51 @@ impl Pressure {
         }
         report
     }
+
+    /// Fills in the shortage of each directory that is saturated or past its high watermark.
+    async fn add_shortages(&self, report: &mut PressureReport) {
+        let statuses = self.logs.directories();
+        for directory in &mut report.directories {
+            // The report is of the last sample, and the directory may have filled since.
+            directory.is_saturated |=
+                statuses.iter().any(|it| it.id == Some(directory.id) && it.state == State::Saturated);
+            let has_excess = directory.excess_bytes > 0 || directory.inodes.is_some_and(|it| it.excess > 0);
+            if directory.is_saturated || has_excess {
+                // A directory that cannot be measured has just stalled or failed, so no deletion would help it.
+                directory.shortage = Some(self.shortage(directory).await.unwrap_or_default());
+            }
+        }
+    }
+
+    async fn shortage(&self, last: &DirectoryPressure) -> Option<Shortage> {
+        let pending = self.logs.pending_deletions(last.id).await?;
+        let status = self.logs.directories().into_iter().find(|status| status.id == Some(last.id))?;
+        let inodes = self.logs.inodes(last.id);
+
+        let (needed_bytes, needed_inodes) = match (last.is_saturated, status.state == State::Saturated) {
+            (_, true) => {
+                (missing_bytes(&self.logs, last.id, &status), inodes.as_ref().map_or(0, missing_inodes))
+            }
+            (true, false) => (0, 0),
+            (false, false) => {
+                let needed = |excess: u64, free_before: u64, free_after: u64| match excess {
+                    0 => 0,
+                    _ => (excess + free_before).saturating_sub(free_after),
+                };
+                let inodes = last.inodes.zip(inodes);
+                (
+                    needed(last.excess_bytes, last.usable_bytes, status.usable_bytes + pending.bytes),
+                    inodes.map_or(0, |(last, now)| needed(last.excess, last.free, now.free + pending.inodes)),
+                )
+            }
+        };
+        Some(Shortage { needed_bytes, needed_inodes, deleted_bytes: pending.bytes })
+    }
+}
+
+/// The number of inodes that must be freed before a saturated directory can come back online.
+pub(super) const fn missing_inodes(inodes: &Inodes) -> u64 {
+    inodes.needed_to_return.saturating_sub(inodes.free.saturating_add(inodes.ballast))
 }
 
 /// The number of bytes that must be freed before a saturated directory can come back online.

@@ -9,7 +9,7 @@ use storage::{DirectoryStatus, LogManager, State, Steering};
 use wire::ids::DirectoryId;
 
 use super::Pressure;
-use super::deletable::missing_bytes;
+use super::deletable::{missing_bytes, missing_inodes};
 use super::inodes::InodeHistory;
 use super::report::DirectoryPressure;
 use super::trend::{TopicBytes, Trend, Usage};
@@ -116,7 +116,7 @@ impl History {
         let wanted_bytes = if is_saturated { exit_bytes + logs.return_bytes(id) } else { exit_bytes };
         let has_room_to_return = is_saturated
             && missing_bytes(logs, id, &status) == 0
-            && logs.inodes(id).is_none_or(|it| it.free.saturating_add(it.ballast) >= it.needed_to_return);
+            && logs.inodes(id).is_none_or(|it| missing_inodes(&it) == 0);
 
         let directory = DirectoryPressure {
             path: status.path,

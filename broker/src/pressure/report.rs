@@ -20,9 +20,28 @@ use crate::tiering::RemoteStorageReport;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct PressureRequest(Bytes);
 
+impl PressureRequest {
+    const SHORTAGES: Bytes = Bytes::from_static(br#"{"shortages":true}"#);
+
+    /// Also asks for each directory's [`Shortage`], which visits all its logs.
+    pub(crate) const fn with_shortages() -> Self {
+        Self(Self::SHORTAGES)
+    }
+
+    pub(crate) fn wants_shortages(&self) -> bool {
+        self.0 == Self::SHORTAGES
+    }
+}
+
 /// A [`PressureReport`] in JSON.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct PressureResponse(pub(crate) Bytes);
+
+impl PressureResponse {
+    pub(crate) fn read(&self) -> Result<PressureReport, serde_json::Error> {
+        crate::network::from_json(&self.0)
+    }
+}
 
 opaque_message!(PressureRequest: 1, PressureResponse: 0);
 
@@ -76,6 +95,9 @@ pub(crate) struct DirectoryPressure {
     /// disk. Computed only in response to a [`PressureRequest`].
     #[serde(default)]
     pub(crate) is_full_without_logs: bool,
+    /// Present only if the request asks for it, and the directory is saturated or past its high watermark.
+    #[serde(default)]
+    pub(crate) shortage: Option<Shortage>,
     pub(crate) forecast: Forecast,
     /// Whether the directory is forecast to run out of bytes or inodes within `log.dir.fill.warning.ms`.
     pub(crate) is_full_soon: bool,
@@ -85,13 +107,24 @@ pub(crate) struct DirectoryPressure {
     pub(crate) reserved_bytes: u64,
 }
 
+/// The space that a directory lacks, measured when it was requested.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Shortage {
+    /// The bytes that a saturated directory lacks to come back online. For any other, the bytes that it lacks to get
+    /// below its high watermark once `deleted_bytes` have returned.
+    pub(crate) needed_bytes: u64,
+    pub(crate) needed_inodes: u64,
+    /// The bytes of deleted and expired records that are still on the disk.
+    pub(crate) deleted_bytes: u64,
+}
+
 impl PressureReport {
     /// Requests a broker's report. Returns `None` if it lacks the API, as Apache Kafka and older Plimsoll releases
     /// do.
     pub(crate) async fn request(client: &Client) -> anyhow::Result<Option<Self>> {
         match client.call(PressureRequest::default()).await {
             Err(CallError::Unsupported { .. }) => Ok(None),
-            response => Ok(Some(crate::network::from_json(&response?.0)?)),
+            response => Ok(Some(response?.read()?)),
         }
     }
 }

@@ -27,6 +27,7 @@ async fn partitions_are_moved_and_an_emptied_broker_is_removed() {
 
     assert_eq!(shell.ok("plimsoll hold reassignment").await, "paused: reassignment\n");
     shell.fails("plimsoll partition move t-0 --replicas 2,1", "paused by movements.held").await;
+    shell.fails("plimsoll partition move t-0 --replicas 2,1 --dry-run", "paused by movements.held").await;
     // Fill broker 2's disk, so that the reassignment stays in progress and can be listed and cancelled.
     leave_free(disk(&cluster, 2), 0);
     shell.ok("plimsoll hold --release; plimsoll partition move t-0 --replicas 2,1").await;
@@ -95,6 +96,12 @@ async fn brokers_that_are_down_or_hang_are_passed_over_or_named() {
         .fails("plimsoll topic trim t --before end --yes --timeout 6s", "t-1: the partition has no leader")
         .await;
     assert_eq!(partition(&shell, "t").await["start_offset"], 3);
+    let plan = shell
+        .fails("plimsoll topic delete t --max-records 99 --yes --timeout 3s", "the loss is unknown")
+        .await;
+    assert!(plan.contains("removes an unknown number of records"), "{plan}");
+    shell.ok("seq 9 | plimsoll topic produce t").await;
+    shell.fails("plimsoll partition elect t-1 --dry-run", "down or not in sync").await;
     shell.fails("plimsoll partition elect t-1 --unclean", "needs --yes").await;
     shell.fails("plimsoll partition elect t-1 --unclean --yes", "ELIGIBLE_LEADERS_NOT_AVAILABLE").await;
     cluster.stop().await;

@@ -30,7 +30,15 @@ async fn a_group_is_described_reset_and_deleted_whatever_its_name() {
     shell.fails(&format!("plimsoll group reset {group} --to end"), "needs --yes").await;
     assert_eq!(reset("--to end --dry-run").await, 40);
     assert_eq!(reset("--shift -15 --yes").await, 25);
-    assert_eq!(reset("--to 1000 --yes").await, 100);
+    shell.fails(&format!("plimsoll group reset {group} --to 1896112800000 --yes"), "beyond the end").await;
+    assert!(
+        shell
+            .ok(&format!("plimsoll group reset {group} --shift 99 --dry-run"))
+            .await
+            .contains("goes to the end")
+    );
+    assert_eq!(reset("--to @0 --yes").await, 0);
+    assert_eq!(reset("--to end --yes").await, 100);
     assert_eq!(reset("--to 1h --yes").await, 0);
 
     shell.fails("plimsoll group reset new --to start --yes", "no such group").await;
@@ -40,6 +48,39 @@ async fn a_group_is_described_reset_and_deleted_whatever_its_name() {
         .await;
     shell.ok(&format!("plimsoll group delete --yes {group}")).await;
     assert_eq!(column(&shell.json("plimsoll group list").await, "group"), json!(["new"]));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn offsets_are_saved_deleted_by_topic_and_restored() {
+    let cluster = start(1).await;
+    let shell = Shell::new(cluster.address(1));
+    shell
+        .ok("plimsoll topic create t u; for topic in t u; do seq 100 | plimsoll topic produce $topic; done")
+        .await;
+    commit(&cluster, "g", "t", 40).await;
+    commit(&cluster, "g", "u", 7).await;
+    let offsets = async |group: &str| {
+        column(&shell.json(&format!("plimsoll group describe {group}")).await["partitions"], "offset")
+    };
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let saved = file.path().display();
+    shell.ok(&format!("plimsoll group describe g --json >{saved}")).await;
+
+    shell.fails("plimsoll group delete-offsets g --topic t", "needs --yes").await;
+    shell.ok("plimsoll group delete-offsets g --topic t --yes").await;
+    assert_eq!(offsets("g").await, json!([7]));
+    shell.ok(&format!("plimsoll group reset g --from-file {saved} --yes")).await;
+    assert_eq!(offsets("g").await, json!([40, 7]));
+
+    shell
+        .ok("plimsoll group reset copy --from-file <(printf 't,0,5\\r\\nu,0,6\\r\\n') --topic u --yes")
+        .await;
+    assert_eq!(offsets("copy").await, json!([6]));
+    shell
+        .fails("plimsoll group reset g --from-file <(echo t,0,1; echo u,0,101) --yes", "beyond the end")
+        .await;
+    assert_eq!(offsets("g").await, json!([40, 7]));
     cluster.stop().await;
 }
 
@@ -73,6 +114,7 @@ async fn a_group_with_members_is_not_changed_and_counts_as_a_reader_before_it_co
     assert_eq!(described["partitions"][0]["members"], json!(["member"]));
     shell.fails("plimsoll group reset live -t t --to end --dry-run", "has members").await;
     shell.fails("plimsoll group delete live --yes", "has members").await;
+    shell.fails("plimsoll group delete-offsets live -t t --yes", "has no offsets in topic t").await;
     for options in ["--consumed", "--consumed --offsets 0=5"] {
         assert_eq!(
             shell.ok(&format!("plimsoll topic trim t {options} --yes")).await,

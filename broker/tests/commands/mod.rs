@@ -2,8 +2,11 @@
 
 pub(crate) mod access;
 mod brokers;
+mod cordons;
 mod groups;
+mod hidden_topics;
 mod mistakes;
+mod plans;
 mod records;
 pub(crate) mod shell;
 mod topics;

@@ -18,12 +18,18 @@ impl Shell {
         Self { address: address.to_string() }
     }
 
-    fn command(&self, program: &str) -> Command {
+    pub(crate) fn command(&self, program: &str) -> Command {
         let programs = Path::new(PLIMSOLL).parent().unwrap().display();
         let mut command = Command::new(program);
         command.env("PATH", format!("{programs}:{}", std::env::var("PATH").unwrap()));
         command.env("PLIMSOLL_BROKER", &self.address).env("SHELL", "/bin/sh").kill_on_drop(true);
         command
+    }
+
+    /// The log start offset of a topic's first partition.
+    pub(crate) async fn start_offset(&self, topic: &str) -> i64 {
+        let described = self.json(&format!("plimsoll topic describe {topic}")).await;
+        described["partitions"][0]["start_offset"].as_i64().unwrap()
     }
 
     pub(crate) async fn run(&self, script: &str) -> Output {

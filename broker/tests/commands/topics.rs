@@ -51,7 +51,8 @@ async fn a_topic_is_trimmed_by_offset_by_time_and_up_to_its_slowest_group() {
     };
 
     shell.fails("plimsoll topic trim t --consumed --yes", "no group reads topic t").await;
-    shell.fails("plimsoll topic trim t --before 101 --yes", "ends at offset 100").await;
+    shell.fails("plimsoll topic trim t --before 101 --yes", "beyond the end, which is 100").await;
+    shell.fails("plimsoll topic trim t --offsets 0=101 --yes", "ends at offset 100").await;
     shell.fails("plimsoll topic trim t --offsets 1=5 --yes", "no partition 1").await;
     shell.fails("plimsoll topic trim t --before end", "needs --yes").await;
     shell.fails("plimsoll topic trim compacted --before end --yes", "only compacted").await;

@@ -11,7 +11,7 @@ use crate::one_node::{locate, text};
 use crate::requests::support::{Setup, request, transactional};
 
 /// Begins a transaction, and writes one record to `t`.
-async fn begin(setup: &Setup, id: &'static str) {
+pub(super) async fn begin(setup: &Setup, id: &'static str) {
     locate(&setup.client, 1, id).await;
     let producer = setup.init(id).await;
     let topic = AddPartitionsToTxnTopic::default().with_name(text("t")).with_partitions(vec![0]);

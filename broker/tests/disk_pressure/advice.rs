@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::remedies::{alter_reassignment, execute};
 use super::support::*;
 use crate::cluster::{Cluster, until};
+use crate::commands::shell::Shell;
 
 const RISKS: [&str; 9] = [
     "lossless",
@@ -67,11 +68,11 @@ async fn follow(cluster: &Cluster, disk: &QuotaDir, risk: &str, topic: &str) -> 
     option["unread"].take()
 }
 
-/// Writes five segments with two alternating keys to a compacted topic. `min.compaction.lag.ms` keeps the cleaner
-/// from compacting them yet.
-async fn write_compacted(cluster: &Cluster, topic: &str) {
+/// Writes five segments with two alternating keys to a compacted topic. `setting` keeps the cleaner from compacting
+/// them yet.
+async fn write_compacted(cluster: &Cluster, topic: &str, (key, value): (&str, &str)) {
     write(cluster, topic, &[1], 0).await;
-    cluster.configure((2, topic), "min.compaction.lag.ms", "3600000").await;
+    cluster.configure((2, topic), key, value).await;
     cluster.configure((2, topic), "cleanup.policy", "compact").await;
     for offset in 0..20 {
         cluster.produce_until_accepted(topic, &(offset % 2).to_string(), RECORD_BYTES).await;
@@ -85,7 +86,7 @@ async fn each_deletion_frees_the_predicted_bytes_of_a_saturated_directory() {
     for (topic, segments) in [("a.b", 4), ("a-b", 1), ("t", 12)] {
         write(&cluster, topic, &[1], segments).await;
     }
-    write_compacted(&cluster, "compacted").await;
+    write_compacted(&cluster, "compacted", ("min.compaction.lag.ms", "3600000")).await;
     for (group, topic, offset) in [("fast", "t", 48), (hostile, "t", 14), ("fast", "a.b", 6)] {
         commit(&cluster, group, topic, offset).await;
     }
@@ -99,12 +100,20 @@ async fn each_deletion_frees_the_predicted_bytes_of_a_saturated_directory() {
     segments(disk.path(), "t")[..2].iter().for_each(|segment| std::fs::remove_file(segment).unwrap());
     let loses = |records: u64| json!([{"group": hostile, "records": records}]);
     assert_eq!(follow(&cluster, disk, "removed_segments", "t").await, loses(6));
+    // A trim has the size of the need, so take away what has been freed.
+    leave_free(disk, MIB);
     assert_eq!(follow(&cluster, disk, "oldest_records", "t").await, loses(12));
+    leave_free(disk, MIB);
     assert_eq!(follow(&cluster, disk, "all_records", "t").await, loses(16));
     assert_eq!(follow(&cluster, disk, "whole_topic", "a.b").await, json!([{"group": "fast", "records": 10}]));
     assert!(disk.path().join("a-b-0").exists(), "a dot in a name matches no other topic");
+    leave_free(disk, MIB);
     follow(&cluster, disk, "oldest_records", "compacted").await;
-    follow(&cluster, disk, "superseded_records", "compacted").await;
+    let advice = stdout(log_dirs(cluster.address(1), &["--advise"]).await);
+    assert!(
+        advice.contains("alone for its min.compaction.lag.ms") && !advice.contains("Compact compacted"),
+        "{advice}"
+    );
     cluster.stop().await;
 }
 
@@ -138,7 +147,7 @@ async fn a_move_to_another_broker_frees_the_predicted_bytes_of_a_saturated_direc
 #[tokio::test(flavor = "multi_thread")]
 async fn compaction_and_a_move_between_directories_free_the_predicted_bytes_before_it_is_full() {
     let (mut cluster, disks) = start_with_two_disks().await;
-    write_compacted(&cluster, "t").await;
+    write_compacted(&cluster, "t", ("min.cleanable.dirty.ratio", "1")).await;
     // Restart the broker to begin a second leader epoch. Compaction will remove the first records of both epochs, and
     // the move between directories must handle that.
     cluster.stop_member(1).await;
@@ -165,6 +174,13 @@ async fn tiering_frees_the_predicted_bytes_and_loses_nothing() {
     saturate(&cluster, 1, "t").await;
     assert_eq!(follow(&cluster, disk(&cluster, 1), "lossless", "t").await, json!([]));
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..32));
+    let shell = Shell::new(cluster.address(1));
+    let remote_bytes = shell.json("plimsoll topic list").await[0]["remote_bytes"].as_u64().unwrap();
+    assert!((7_000_000..8_100_000).contains(&remote_bytes), "{remote_bytes}");
+    assert!(
+        shell.json("plimsoll topic describe t").await["partitions"][0]["remote_bytes"].as_u64()
+            >= Some(remote_bytes)
+    );
     cluster.stop().await;
 }
 

@@ -37,13 +37,20 @@ async fn a_script_frees_a_full_cluster_with_no_more_loss_than_it_takes() {
     shell
         .fails("plimsoll free --up-to consumed-records --topic other --yes", "no permitted option is left")
         .await;
-    assert_eq!(shell.json("plimsoll free --up-to whole-topic --yes --dry-run").await["applied"], json!([]));
+    shell.fails("plimsoll free --topic typo", "topic typo: no such topic").await;
+    shell.fails("plimsoll free --lossless --dry-run", "would not be enough").await;
+    let rehearsal = shell.json("plimsoll free --up-to whole-topic --yes --dry-run").await;
+    assert_eq!(
+        (&rehearsal["applied"], column(&rehearsal["planned"], "risk")),
+        (&json!([]), json!(["consumed_records"]))
+    );
 
     let report = shell.json("plimsoll free --up-to whole-topic --yes").await;
     assert_eq!(column(&report["applied"], "risk"), json!(["consumed_records"]));
     assert_eq!(column(&report["directories"], "state"), json!(["online", "online", "online"]));
     shell.ok("echo resumed | plimsoll topic produce other").await;
-    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(32..48));
+    // Each directory lacked 4 MiB, so 6 MiB go, which is seven segments.
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(28..48));
     cluster.stop().await;
 }
 
@@ -81,9 +88,76 @@ async fn an_option_is_picked_and_confirmed_on_a_terminal() {
     assert!(!is_done && shown.contains("no such option") && shown.contains("still saturated"), "{shown}");
     let (is_done, shown) = shell.on_terminal("plimsoll free", "1\ny\nq\n").await;
     assert!(
-        is_done && shown.contains("Delete 32 records of t?") && shown.contains("writes resume"),
+        is_done && shown.contains("Delete 28 records of t?") && shown.contains("writes resume"),
         "{shown}"
     );
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn part_of_a_single_segment_is_freed_although_the_output_is_on_a_full_disk() {
+    // A split needs a reserve, so the ballast has its default size.
+    let ballast = vec![("log.dir.ballast.bytes", (40 * MIB).to_string())];
+    let cluster = Cluster::start_with(1, |_| [settings(), ballast.clone()].concat()).await;
+    let shell = Shell::new(cluster.address(1));
+    shell.ok("plimsoll topic create t -c segment.bytes=1GiB").await;
+    // Samples are then rare, so the directory fills between two of them.
+    cluster.configure(ALL_BROKERS, "log.dir.fill.window.ms", "600000").await;
+    for offset in 0..300 {
+        cluster.produce_until_accepted("t", &offset.to_string(), 100_000).await;
+    }
+    saturate(&cluster, 1, "t").await;
+
+    assert!(
+        shell.json("plimsoll free --dry-run").await["directories"][0]["needed_bytes"].as_u64()
+            >= Some(9 * MIB)
+    );
+    shell.fails("plimsoll free --up-to all-records --yes >/dev/full", "its output was not written").await;
+
+    until_directory(&cluster, 1, 0, "state", "online").await;
+    let first = consume(&cluster, "t").await[0];
+    assert!((104..210).contains(&first), "10 MiB were lacking, and {first} records of 100 kB are gone");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_second_run_sees_the_files_that_wait_for_their_delay() {
+    let delays = ["log.segment.delete.delay.ms", "log.retention.check.interval.ms"];
+    let mut defaults = settings();
+    defaults.retain(|(key, _)| !delays.contains(key));
+    let cluster = Cluster::start_with(1, |_| defaults.clone()).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1], 24).await;
+    write(&cluster, "deleted", &[1], 2).await;
+    shell.ok("plimsoll topic delete deleted --yes").await;
+    leave_free(disk(&cluster, 1), HIGH);
+    until_directory(&cluster, 1, 0, "watermark_level", "high").await;
+
+    let printed = shell.ok("plimsoll free --up-to all-records --yes").await;
+    assert!(printed.contains("retention.bytes=") && printed.contains("full again"), "{printed}");
+    // It lacked 6.8 MiB, of which the deleted topic returns 2, so 7.3 MiB go, which is eight segments.
+    assert_eq!(shell.start_offset("t").await, 32);
+    assert_eq!(shell.json("plimsoll free --up-to all-records --yes").await["applied"], json!([]));
+    assert_eq!(shell.json("plimsoll topic describe t").await["configs"], json!({}));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_under_way_comes_first_and_its_throttle_is_named() {
+    let cluster = start(2).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1], 12).await;
+    shell.ok("plimsoll config set broker/1 leader.replication.throttled.rate=1000").await;
+    shell.ok("plimsoll config set topic/t 'leader.replication.throttled.replicas=*'").await;
+    saturate(&cluster, 1, "t").await;
+    shell.ok("plimsoll partition move t-0 --replicas 2").await;
+
+    let cause = "throttles it to 1000 B/s with leader.replication.throttled.rate";
+    shell.fails("plimsoll free --lossless --wait 1s", cause).await;
+    assert!(shell.ok("plimsoll partition moves 2>&1").await.contains(cause));
+    let lift = "{ grep -q Waiting; plimsoll config unset broker/1 leader.replication.throttled.rate; cat; }";
+    shell.ok(&format!("plimsoll free --up-to whole-topic --yes | {lift}")).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..48));
     cluster.stop().await;
 }
 

@@ -23,12 +23,17 @@ pub(crate) async fn execute(command: &str) {
 
 /// Reassigns a topic's only partition to `brokers`, or cancels its reassignment if that is `None`.
 pub(crate) async fn alter_reassignment(cluster: &Cluster, topic: &str, brokers: Option<&[i32]>) {
+    assert_eq!(try_reassignment(cluster, topic, brokers).await, 0);
+}
+
+/// Like [`alter_reassignment`], but returns the error code.
+pub(crate) async fn try_reassignment(cluster: &Cluster, topic: &str, brokers: Option<&[i32]>) -> i16 {
     let replicas = brokers.map(|brokers| brokers.iter().map(|id| (*id).into()).collect());
     let topic = ReassignableTopic::default()
         .with_name(StrBytes::from_string(topic.to_owned()).into())
         .with_partitions(vec![ReassignablePartition::default().with_replicas(replicas)]);
     let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
-    assert_eq!(cluster.client(1).await.call(request).await.unwrap().responses[0].partitions[0].error_code, 0);
+    cluster.client(1).await.call(request).await.unwrap().responses[0].partitions[0].error_code
 }
 
 /// Sends AlterReplicaLogDirs to move a topic's only partition to `path`, and returns the error code.

@@ -54,6 +54,12 @@ pub(crate) fn settings() -> Settings {
     settings.map(|(key, value)| (key, value.to_string())).into()
 }
 
+/// Broker settings under which an ACL for another user hides a topic, and everything else is allowed.
+pub(crate) fn authorizer() -> Settings {
+    let class = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    vec![("authorizer.class.name", class.to_owned()), ("allow.everyone.if.no.acl.found", "true".to_owned())]
+}
+
 pub(crate) async fn start(brokers: i32) -> Cluster {
     Cluster::start_with(brokers, |_| settings()).await
 }

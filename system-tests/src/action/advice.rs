@@ -92,7 +92,15 @@ impl Injector<'_> {
             Remedy::Configure { topic, settings } => {
                 self.on_topic(&TopicAction::Configure(settings.clone()), topic, &[])?;
             }
-            Remedy::DeleteRecords(offsets) => {
+            Remedy::DeleteRecords { offsets, is_compacted } => {
+                if *is_compacted {
+                    let settings = [
+                        ("cleanup.policy", "compact,delete"),
+                        ("retention.ms", "-1"),
+                        ("retention.bytes", "-1"),
+                    ];
+                    self.configure(&option.topic, &settings)?;
+                }
                 for start in offsets {
                     if option.risk == "consumed_records" {
                         self.ensure_consumed(start)?;
@@ -100,6 +108,9 @@ impl Injector<'_> {
                     self.retry(|operator| {
                         operator.delete_records(&start.topic, start.partition, start.offset)
                     })?;
+                }
+                if *is_compacted {
+                    self.configure(&option.topic, &[("cleanup.policy", "compact")])?;
                 }
             }
             Remedy::DeleteTopic(topic) => self.on_topic(&TopicAction::Delete, topic, &[])?,
@@ -115,6 +126,11 @@ impl Injector<'_> {
             self.notes.push(format!("{topic} stays deleted until a `recreate-topic`"));
         }
         Ok(())
+    }
+
+    fn configure(&mut self, topic: &str, settings: &[(&str, &str)]) -> anyhow::Result<()> {
+        let settings = settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+        self.on_topic(&TopicAction::Configure(settings.collect()), topic, &[])
     }
 
     fn directory_at(&self, id: i32, path: &Path) -> anyhow::Result<&Disk> {

@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 
 use super::Settings;
 
@@ -15,7 +15,7 @@ pub(super) enum Remedy {
     Reassign(Assignment),
     CancelMove(String),
     Configure { topic: String, settings: Settings },
-    DeleteRecords(Vec<StartOffset>),
+    DeleteRecords { offsets: Vec<StartOffset>, is_compacted: bool },
     DeleteTopic(String),
     ConfirmRemoval,
 }
@@ -57,7 +57,13 @@ impl Remedy {
                     let (partition, offset) = split(entry.split_once('='))?;
                     Ok(StartOffset { topic: (*topic).to_owned(), partition, offset })
                 };
-                Self::DeleteRecords(value("--offsets")?.split(',').map(start).collect::<anyhow::Result<_>>()?)
+                let entries = words
+                    .iter()
+                    .filter_map(|word| word.strip_prefix("--offsets="))
+                    .flat_map(|it| it.split(','));
+                let offsets = entries.map(start).collect::<anyhow::Result<Vec<_>>>()?;
+                ensure!(!offsets.is_empty(), "it lacks --offsets");
+                Self::DeleteRecords { offsets, is_compacted: words.contains(&"--allow-compacted") }
             }
             ["plimsoll", "topic", "delete", .., topic] => Self::DeleteTopic((*topic).to_owned()),
             ["plimsoll", "config", "set", arguments @ ..] => {
@@ -95,7 +101,10 @@ mod tests {
         );
 
         let start = StartOffset { topic: "-a".into(), partition: 1, offset: 7 };
-        assert_eq!(parse("topic trim --yes --offsets=1=7 -- -a"), Remedy::DeleteRecords(vec![start]));
+        assert_eq!(
+            parse("topic trim --yes --offsets=1=7 -- -a"),
+            Remedy::DeleteRecords { offsets: vec![start], is_compacted: false }
+        );
 
         let moved = Assignment {
             topic: "a-b".into(),

@@ -14,6 +14,8 @@ pub(super) struct Layout {
     pub(super) partitions: Vec<Partition>,
     pub(super) racks: HashMap<BrokerId, String>,
     pub(super) registered: BTreeSet<BrokerId>,
+    /// The brokers whose directories are all cordoned. The controller refuses every assignment that names one.
+    pub(super) cordoned: BTreeSet<BrokerId>,
     /// Whether `plimsoll hold balancing` forbids moving leaders.
     pub(super) are_leaders_held: bool,
 }
@@ -54,6 +56,13 @@ pub(super) struct Replica {
     pub(super) broker: BrokerId,
     /// The replica's log directory; `None` if the broker or the directory is down.
     pub(super) directory: Option<DirectoryIndex>,
+}
+
+impl Partition {
+    /// Whether its replicas can be rearranged while those on the `cordoned` brokers stay.
+    pub(super) fn can_be_balanced(&self, cordoned: &BTreeSet<BrokerId>) -> bool {
+        self.is_in_sync && !self.is_moving && !self.replicas.iter().any(|it| cordoned.contains(&it.broker))
+    }
 }
 
 pub(super) fn brokers(replicas: &[Replica]) -> Vec<BrokerId> {

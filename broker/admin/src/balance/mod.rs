@@ -10,6 +10,7 @@ mod leaders;
 mod plan;
 mod report;
 mod run;
+mod side_effects;
 mod survey;
 mod throttle;
 mod watch;

@@ -20,6 +20,8 @@ pub(super) struct Report {
     moves: Vec<Partition>,
     /// The replicas that cannot be drained.
     obstacles: Vec<Obstacle>,
+    /// The side effects of the plan, and what it cannot see.
+    pub(super) warnings: Vec<String>,
     copied_bytes: u64,
     /// The time that the busiest broker needs for its copies at the throttled rate.
     min_seconds: u64,
@@ -94,6 +96,7 @@ impl Report {
             directories: directories.collect(),
             moves: moves.iter().map(Partition::new).collect(),
             obstacles: obstacles.collect(),
+            warnings: Vec::new(),
             copied_bytes: incoming.values().sum(),
             min_seconds: incoming.into_values().max().unwrap_or(0).div_ceil(bytes_per_second),
             spread: Change {
@@ -117,6 +120,11 @@ impl Report {
         }
         self.moves.extend(next.moves);
         self.obstacles = next.obstacles;
+        for warning in next.warnings {
+            if !self.warnings.contains(&warning) {
+                self.warnings.push(warning);
+            }
+        }
         self.copied_bytes += next.copied_bytes;
         self.min_seconds += next.min_seconds;
         self.spread.after = next.spread.after;

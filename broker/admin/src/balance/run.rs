@@ -65,11 +65,12 @@ impl Session<'_> {
     async fn plan_and_move(&self, goal: &Goal, total: &mut Option<Report>) -> anyhow::Result<()> {
         let mut layout = self.survey().await?;
         check(goal, &layout)?;
+        if matches!(goal, Goal::Even { .. }) {
+            let hidden = self.hidden_topics(&layout.registered).await?.finish();
+            hidden.context("a rebalance needs a user with Describe on every topic")?;
+        }
+        ensure!(!self.is_held().await?, "reassignments are paused; `plimsoll hold --release` resumes them");
         if !self.pace.consent.is_dry_run() {
-            ensure!(
-                !self.is_held().await?,
-                "reassignments are paused; `plimsoll hold --release` resumes them"
-            );
             if self.finish_earlier_moves(&layout).await? {
                 layout = self.survey().await?;
             }
@@ -91,8 +92,10 @@ impl Session<'_> {
 
             let mut report = Report::new(&plan, &moves, self.pace.throttle);
             report.elections = if is_last { elections.len() } else { 0 };
+            report.warnings = self.warnings(goal, &moves).await;
             if round == 0 || !is_last {
                 self.output.text(&report);
+                report.warnings.iter().for_each(|warning| self.output.text(warning));
             }
             match total {
                 Some(total) => total.extend(report),
@@ -101,6 +104,9 @@ impl Session<'_> {
 
             let mut obstacles = Failures::default();
             plan.obstacles.iter().for_each(|(name, obstacle)| obstacles.add(name, obstacle));
+            if let Goal::Drain { brokers, .. } = goal {
+                obstacles.merge(self.hidden_topics(brokers).await?);
+            }
             if is_last {
                 obstacles.finish().context("cannot drain")?;
                 return self.conclude(goal, &plan, elections, round > 0).await;
@@ -120,6 +126,10 @@ impl Session<'_> {
             layout = self.survey_when_settled().await?;
         }
         unreachable!("the last round returns")
+    }
+
+    async fn hidden_topics(&self, brokers: &BTreeSet<BrokerId>) -> anyhow::Result<Failures> {
+        Ok(self.admin.hidden_topics(&self.admin.all_topics().await?, brokers.iter().copied()).await)
     }
 
     /// Waits for the moves that were already in flight, and returns whether there were any.
@@ -216,6 +226,9 @@ impl Session<'_> {
             bail!("cannot even out the directories: {hindrance}");
         }
         self.output.text(conclusion(goal, &plan.before));
+        if is_confirmed {
+            self.warnings(goal, &[]).await.iter().for_each(|warning| self.output.text(warning));
+        }
         Ok(())
     }
 }

@@ -8,7 +8,7 @@ use wire::ids::{BrokerId, TopicPartition};
 
 use super::layout::{Directory, Layout, Partition, Replica};
 use super::run::Session;
-use crate::client::{self, LogDir, Resource};
+use crate::client::{self, LogDir};
 use crate::terminal::Failures;
 
 /// The fraction of a filesystem that moves must leave free if the broker reports no disk watermarks, either because
@@ -25,9 +25,7 @@ impl Session<'_> {
     /// Reads which kinds of partition movement, such as reassignments, an operator has paused with `plimsoll hold`.
     /// The result is empty for an Apache Kafka cluster, which lacks this feature.
     pub(super) async fn holds(&self) -> anyhow::Result<Holds> {
-        let configs = client::only(self.admin.configs([Resource::Cluster], &[Holds::KEY]).await)?;
-        let value = configs.get(Holds::KEY).and_then(|config| config.value.as_deref());
-        Ok(Holds::parse(value.unwrap_or_default())?)
+        Ok(Holds::parse(&self.admin.held_movements().await?)?)
     }
 
     /// Fetches each broker's log directories and their available space. Fails unless all brokers respond.
@@ -66,6 +64,9 @@ impl Session<'_> {
 
         let mut stored = HashMap::<TopicPartition, Stored>::new();
         for (broker, directories) in self.measure(Vec::from_iter(cluster.running())).await? {
+            if LogDir::are_all_cordoned(directories.iter().map(|it| &it.directory)) {
+                layout.cordoned.insert(broker);
+            }
             for Measured { directory, room_bytes } in directories {
                 for replica in directory.replicas {
                     let stored = stored.entry(replica.partition).or_default();

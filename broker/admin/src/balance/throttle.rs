@@ -12,16 +12,10 @@ use kafka_protocol::ResponseError;
 use wire::ids::BrokerId;
 
 use super::batch::Move;
-use crate::client::{Admin, ConfigChange, ConfigSource, Resource, Results};
+use crate::client::{
+    Admin, ConfigChange, ConfigSource, FOLLOWER_REPLICAS, LEADER_REPLICAS, Resource, Results, THROTTLE_RATES,
+};
 use crate::terminal::{Failures, list};
-
-const LEADERS: &str = "leader.replication.throttled.replicas";
-const FOLLOWERS: &str = "follower.replication.throttled.replicas";
-const RATES: [&str; 3] = [
-    "leader.replication.throttled.rate",
-    "follower.replication.throttled.rate",
-    "replica.alter.log.dirs.io.max.bytes.per.second",
-];
 
 type Changes = BTreeMap<Resource, BTreeMap<String, ConfigChange>>;
 
@@ -45,15 +39,17 @@ impl Throttles {
             let lists = entries.entry(Resource::Topic(planned.name.topic.to_string())).or_default();
             let entry = |broker: &BrokerId| format!("{}:{broker}", planned.name.partition);
             let added = planned.after.iter().filter(|broker| !planned.before.contains(broker));
-            lists.entry(LEADERS).or_default().extend(planned.before.iter().map(entry));
-            lists.entry(FOLLOWERS).or_default().extend(added.map(entry));
+            lists.entry(LEADER_REPLICAS).or_default().extend(planned.before.iter().map(entry));
+            lists.entry(FOLLOWER_REPLICAS).or_default().extend(added.map(entry));
             brokers.extend(
                 planned.before.iter().chain(&planned.after).filter(|broker| running.contains(broker)),
             );
         }
 
         let mut throttles = Self::default();
-        for (topic, own) in own_values(admin, entries.keys().cloned(), &[LEADERS, FOLLOWERS]).await? {
+        for (topic, own) in
+            own_values(admin, entries.keys().cloned(), &[LEADER_REPLICAS, FOLLOWER_REPLICAS]).await?
+        {
             for (key, entries) in entries.remove(&topic).unwrap_or_default() {
                 let before = own.get(key).filter(|value| !value.is_empty());
                 if !entries.is_empty() && before.is_none_or(|value| value.trim() != "*") {
@@ -71,8 +67,12 @@ impl Throttles {
                 }
             }
         }
-        for (broker, own) in own_values(admin, brokers.into_iter().map(Resource::Broker), &RATES).await? {
-            throttles.brokers.insert(broker, RATES.map(|key| (key.to_owned(), restore(own.get(key)))).into());
+        for (broker, own) in
+            own_values(admin, brokers.into_iter().map(Resource::Broker), &THROTTLE_RATES).await?
+        {
+            throttles
+                .brokers
+                .insert(broker, THROTTLE_RATES.map(|key| (key.to_owned(), restore(own.get(key)))).into());
         }
         Ok(throttles)
     }
@@ -82,14 +82,14 @@ impl Throttles {
         let topics =
             admin.all_topics().await?.into_iter().map(|topic| Resource::Topic(topic.name.to_string()));
         let mut found = Self::default();
-        for (topic, own) in own_values(admin, topics, &[LEADERS, FOLLOWERS]).await? {
+        for (topic, own) in own_values(admin, topics, &[LEADER_REPLICAS, FOLLOWER_REPLICAS]).await? {
             for (key, _) in own.into_iter().filter(|(_, value)| !matches!(value.trim(), "" | "*")) {
                 found.topics.entry(topic.clone()).or_default().insert(key, ConfigChange::Unset);
             }
         }
 
         if !found.topics.is_empty() {
-            let unset = BTreeMap::from(RATES.map(|key| (key.to_owned(), ConfigChange::Unset)));
+            let unset = BTreeMap::from(THROTTLE_RATES.map(|key| (key.to_owned(), ConfigChange::Unset)));
             found.brokers =
                 admin.cluster().await?.running().map(|id| (Resource::Broker(id), unset.clone())).collect();
         }
@@ -102,7 +102,7 @@ impl Throttles {
 
     pub(super) async fn apply(&self, admin: &Admin, bytes_per_second: u64) -> anyhow::Result<()> {
         let rates = BTreeMap::from(
-            RATES.map(|key| (key.to_owned(), ConfigChange::Set(bytes_per_second.to_string()))),
+            THROTTLE_RATES.map(|key| (key.to_owned(), ConfigChange::Set(bytes_per_second.to_string()))),
         );
         let (mut running, _) = self.split_by_running(admin).await?;
         running.values_mut().for_each(|changes| changes.clone_from(&rates));
@@ -116,7 +116,7 @@ impl Throttles {
         alter(admin, &running).await.context("removing the throttles")?;
         alter(admin, &self.topics).await.context("removing the throttles")?;
         for broker in down.keys() {
-            eprintln!("These configs stay set on {broker}, which is down: {}.", list(RATES));
+            eprintln!("These configs stay set on {broker}, which is down: {}.", list(THROTTLE_RATES));
         }
         Ok(())
     }

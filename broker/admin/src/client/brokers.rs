@@ -33,6 +33,11 @@ pub struct Broker {
 }
 
 impl Cluster {
+    /// The ids of all registered brokers.
+    pub fn ids(&self) -> impl Iterator<Item = BrokerId> {
+        self.brokers.iter().map(|broker| broker.id)
+    }
+
     /// The brokers that are not fenced.
     pub fn running(&self) -> impl Iterator<Item = BrokerId> {
         self.brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.id)

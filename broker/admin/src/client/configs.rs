@@ -7,10 +7,11 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use metadata::Holds;
 use serde::Serialize;
 use wire::ids::BrokerId;
 
-use super::{Admin, Error, Peer, Results, Route, check, text};
+use super::{Admin, Error, Peer, Results, Route, check, only, text};
 use crate::terminal::printable;
 
 /// Something that has configs.
@@ -149,6 +150,15 @@ impl Admin {
     ) -> Results<Resource, BTreeMap<String, Config>> {
         let send = async |peer: &Peer, resources: &[Resource]| describe_configs(peer, resources, keys).await;
         self.call_each(resources, Resource::route, send).await
+    }
+
+    /// The value of `movements.held`, which `plimsoll hold` sets. It is empty on Apache Kafka, which lacks the key.
+    ///
+    /// # Errors
+    /// If the cluster's configs cannot be described.
+    pub async fn held_movements(&self) -> Result<String, Error> {
+        let mut configs = only(self.configs([Resource::Cluster], &[Holds::KEY]).await)?;
+        Ok(configs.remove(Holds::KEY).and_then(|config| config.value).unwrap_or_default())
     }
 
     /// Applies the config changes, atomically for each resource. With `validate_only`, the changes are only

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use kafka_protocol::messages::DescribeClusterRequest;
 use kafka_protocol::protocol::Request;
 use tokio::time::{sleep, timeout};
 use wire::client::{CallError, Client};
@@ -14,6 +15,8 @@ use super::{Admin, Error};
 
 /// How long to wait for a connection before trying the next address in parallel.
 const NEXT_ADDRESS_DELAY: Duration = Duration::from_secs(1);
+/// The longest wait for a slow request, in request timeouts.
+const SLOW_TIMEOUTS: u32 = 40;
 
 /// A connection to one broker. Its requests time out, and are not retried.
 #[derive(Clone, Debug)]
@@ -90,7 +93,10 @@ impl Admin {
     }
 
     /// Connects to the first candidate address that responds. Later calls try that address first.
-    pub(super) async fn any_peer(&self) -> Result<Peer, Error> {
+    ///
+    /// # Errors
+    /// If no address responds.
+    pub async fn any_peer(&self) -> Result<Peer, Error> {
         let candidates = self.state.lock().candidates.clone();
         let mut waiting = candidates.iter();
         let mut running = FuturesUnordered::new();
@@ -111,11 +117,25 @@ impl Admin {
         Ok(peer)
     }
 
-    async fn peer_at(&self, address: &str) -> Result<Peer, Error> {
+    /// The connection to the broker at `host:port`, which may be fenced.
+    ///
+    /// # Errors
+    /// If it does not respond. Connecting is not retried.
+    pub async fn peer_at(&self, address: &str) -> Result<Peer, Error> {
         if let Some(peer) = self.state.lock().peers.get(address).filter(|peer| !peer.client.is_closed()) {
             return Ok(peer.clone());
         }
 
+        let peer = self.new_peer(address).await?;
+        self.state.lock().peers.insert(address.to_owned(), peer.clone());
+        Ok(peer)
+    }
+
+    /// Opens a connection that no other request uses.
+    ///
+    /// # Errors
+    /// If the broker does not respond. Connecting is not retried.
+    pub async fn new_peer(&self, address: &str) -> Result<Peer, Error> {
         let address = address.to_owned();
         let limit = self.request_timeout();
         let client = match timeout(limit, self.connector.connect(&address)).await {
@@ -124,9 +144,32 @@ impl Admin {
             Err(_) => return Err(Error::Timeout { address, after: limit }),
         };
 
-        let peer = Peer { address: address.clone(), client: client.into(), timeout: limit };
-        self.state.lock().peers.insert(address, peer.clone());
-        Ok(peer)
+        Ok(Peer { address, client: client.into(), timeout: limit })
+    }
+
+    /// Sends a request that may take the broker minutes, such as one that copies files. It waits for up to
+    /// 40 request timeouts, as long as the broker answers requests on another connection.
+    ///
+    /// # Errors
+    /// If no response arrives. The request may still take effect.
+    pub async fn call_slow<R: Request>(&self, peer: &Peer, request: R) -> Result<R::Response, Error> {
+        let patient = Peer { timeout: peer.timeout * SLOW_TIMEOUTS, ..peer.clone() };
+        let silence = async {
+            loop {
+                sleep(peer.timeout / 2).await;
+                let check = async {
+                    self.new_peer(&peer.address).await?.call(DescribeClusterRequest::default()).await
+                };
+                if let Err(error) = check.await {
+                    return error;
+                }
+            }
+        };
+        let result = tokio::select! {
+            response = patient.call(request) => response,
+            error = silence => Err(error),
+        };
+        result.inspect_err(|error| self.avoid(peer, error))
     }
 
     /// Moves a failed broker to the end of the addresses to try. After a timeout, also drops its connection,

@@ -123,6 +123,13 @@ impl Error {
         }
     }
 
+    /// Whether the request may have taken effect although it failed.
+    #[must_use]
+    pub fn may_have_taken_effect(&self) -> bool {
+        matches!(self, Self::Timeout { .. } | Self::Call { .. })
+            || self.code() == Some(ResponseError::RequestTimedOut)
+    }
+
     /// Whether the way the broker closed the connection suggests a `security.protocol` mismatch.
     #[must_use]
     pub fn suggests_another_protocol(&self) -> bool {

@@ -39,18 +39,34 @@ pub struct Replica {
     pub is_future: bool,
 }
 
+impl LogDir {
+    /// Whether these directories of one broker are all cordoned, so that no assignment may name it.
+    #[must_use]
+    pub fn are_all_cordoned<'a>(directories: impl IntoIterator<Item = &'a Self>) -> bool {
+        let mut online = directories.into_iter().filter(|directory| directory.error.is_none()).peekable();
+        online.peek().is_some() && online.all(|directory| directory.is_cordoned)
+    }
+}
+
 impl Admin {
     /// The log directories of each of `brokers`.
     pub async fn log_dirs(
         &self,
         brokers: impl IntoIterator<Item = BrokerId>,
     ) -> Results<BrokerId, Vec<LogDir>> {
-        let describe = async |peer: &Peer| {
-            let response = peer.call(DescribeLogDirsRequest::default()).await?;
-            check(response.error_code, None)?;
-            Ok(response.results.into_iter().map(log_dir).collect())
-        };
-        self.on_brokers(brokers, describe).await
+        self.on_brokers(brokers, Peer::log_dirs).await
+    }
+}
+
+impl Peer {
+    /// The broker's log directories.
+    ///
+    /// # Errors
+    /// If it does not respond, or refuses.
+    pub async fn log_dirs(&self) -> Result<Vec<LogDir>, Error> {
+        let response = self.call(DescribeLogDirsRequest::default()).await?;
+        check(response.error_code, None)?;
+        Ok(response.results.into_iter().map(log_dir).collect())
     }
 }
 

@@ -4,11 +4,14 @@ mod brokers;
 mod configs;
 mod connections;
 mod copies;
+mod details;
 mod error;
 mod group_offsets;
 mod groups;
+mod hidden;
 mod log_dirs;
 mod members;
+mod move_effects;
 mod moves;
 mod offsets;
 mod options;
@@ -29,6 +32,7 @@ pub use brokers::{Broker, Cluster};
 pub use configs::{Config, ConfigChange, ConfigSource, Resource};
 pub use connections::Peer;
 pub use copies::{Moves, NewReplica};
+pub use details::{Inspect, ReplicaDetails, Selection};
 pub use error::{Error, check};
 pub use log_dirs::{LogDir, Replica};
 pub use moves::{Election, Reassignment};
@@ -41,7 +45,8 @@ pub(crate) use configs::describe_configs;
 pub(crate) use group_offsets::Committed;
 pub(crate) use groups::{Group, GroupKind};
 pub(crate) use members::Member;
-pub(crate) use offsets::{Isolation, Lookup};
+pub(crate) use move_effects::{FOLLOWER_REPLICAS, LEADER_REPLICAS, THROTTLE_RATES};
+pub(crate) use offsets::{FETCH_VERSION, Isolation, Lookup};
 pub(crate) use transactions::{OpenTransaction, Transaction};
 
 /// One result for each item (topic, partition, group, ...) of a request. No requested item is missing.
@@ -56,6 +61,7 @@ pub trait Connect: Send + Sync {
 /// A client of one cluster.
 pub struct Admin {
     connector: Box<dyn Connect>,
+    inspector: Option<Box<dyn Inspect>>,
     options: Options,
     state: Mutex<State>,
 }
@@ -78,7 +84,12 @@ impl Admin {
     /// If no address responds. Connecting is not retried, so that a wrong address or login is reported at once.
     pub async fn connect(connector: impl Connect + 'static, options: &Options) -> Result<Self, Error> {
         let state = State { candidates: options.addresses(), ..State::default() };
-        let admin = Self { connector: Box::new(connector), options: options.clone(), state: state.into() };
+        let admin = Self {
+            connector: Box::new(connector),
+            inspector: None,
+            options: options.clone(),
+            state: state.into(),
+        };
         admin.any_peer().await?;
         Ok(admin)
     }
@@ -102,7 +113,13 @@ impl Admin {
 }
 
 /// Extracts the result of a request for a single item.
-pub(crate) fn only<K, T>(results: Results<K, T>) -> Result<T, Error> {
+///
+/// # Errors
+/// The item's error.
+///
+/// # Panics
+/// If the request had several items.
+pub fn only<K, T>(results: Results<K, T>) -> Result<T, Error> {
     assert!(results.len() <= 1, "the request had one subject");
     results.into_values().next().unwrap_or(Err(Error::Omitted))
 }

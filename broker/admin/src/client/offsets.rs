@@ -3,12 +3,17 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use kafka_protocol::messages::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::{DeleteRecordsRequest, FetchRequest};
+use wire::batch::Batches;
 use wire::ids::TopicPartition;
 use wire::messages::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 use super::{Admin, Error, Peer, Results, Route, by_topic, check, topic_name};
+
+/// The last Fetch version that identifies topics by name instead of by id.
+pub(crate) const FETCH_VERSION: i16 = 12;
 
 /// The isolation level, which decides whether records of open and aborted transactions are visible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +89,34 @@ impl Admin {
             (name, start.and_then(|start| Ok(start..end?.max(start))))
         });
         bounds.collect()
+    }
+
+    /// Whether the batch that has each offset, or else the next batch, has timestamps.
+    pub(crate) async fn have_timestamps(
+        &self,
+        offsets: &BTreeMap<TopicPartition, i64>,
+    ) -> Results<TopicPartition, bool> {
+        // One partition at a time, because only a response's first partition may exceed the size limit.
+        let send = async |peer: &Peer, partitions: &[TopicPartition]| {
+            let mut results = Vec::new();
+            for (name, offset) in partitions.iter().filter_map(|name| offsets.get_key_value(name)) {
+                let partition =
+                    FetchPartition::default().with_partition(name.partition).with_fetch_offset(*offset);
+                let topic = FetchTopic::default()
+                    .with_topic(topic_name(name.topic.as_str()))
+                    .with_partitions(vec![partition.with_partition_max_bytes(1)]);
+                let request = FetchRequest::default().with_max_bytes(1).with_topics(vec![topic]);
+                let response = peer.call_up_to(request, FETCH_VERSION).await?;
+                check(response.error_code, None)?;
+                for data in response.responses.into_iter().flat_map(|topic| topic.partitions) {
+                    let first = Batches::new(data.records.unwrap_or_default()).next().and_then(Result::ok);
+                    let has_timestamps = first.is_none_or(|batch| batch.header.max_timestamp_ms >= 0);
+                    results.push((name.clone(), check(data.error_code, None).map(|()| has_timestamps)));
+                }
+            }
+            Ok(results)
+        };
+        self.call_each(offsets.keys().cloned(), |name| Route::Leader(name.clone()), send).await
     }
 
     /// Deletes the records before each offset, and returns the new start offsets.

@@ -40,7 +40,9 @@ impl Options {
         Self { broker: vec![address], command_config, timeout }
     }
 
-    pub(super) fn addresses(&self) -> Vec<String> {
+    /// The addresses of `--broker`.
+    #[must_use]
+    pub fn addresses(&self) -> Vec<String> {
         self.broker.clone()
     }
 

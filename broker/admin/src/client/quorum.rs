@@ -16,6 +16,8 @@ const SILENCE_MAX_MS: i64 = 5000;
 pub struct Quorum {
     /// The active controller.
     pub leader: BrokerId,
+    /// The leader's epoch.
+    pub epoch: i32,
     /// The name of the listener at which the controllers reach each other.
     pub listener: Option<String>,
     /// The controllers that vote.
@@ -66,6 +68,7 @@ impl Admin {
             let mut listeners = response.nodes.iter().flat_map(|node| &node.listeners);
             Ok(Quorum {
                 leader: BrokerId(log.leader_id.0),
+                epoch: log.leader_epoch,
                 listener: listeners.next().map(|listener| listener.name.to_string()),
                 voters: log.current_voters.iter().map(member).collect(),
                 observers: log.observers.iter().map(member).collect(),

@@ -15,6 +15,10 @@ pub(super) fn index(text: &str) -> anyhow::Result<i32> {
     text.trim().parse().ok().filter(|index| *index >= 0).context("a partition is a number from 0")
 }
 
+pub(super) fn offset(text: &str) -> anyhow::Result<i64> {
+    text.parse().ok().filter(|offset| *offset >= 0).context("an offset is a number from 0")
+}
+
 /// Parses `TOPIC-PARTITION`.
 pub(super) fn partition(text: &str) -> anyhow::Result<TopicPartition> {
     let split = text.rsplit_once('-').and_then(|(name, number)| Some((name, index(number).ok()?)));
@@ -43,8 +47,7 @@ pub(super) fn replicas(text: &str) -> anyhow::Result<Replicas> {
 /// Parses `PARTITION=OFFSET`.
 pub(super) fn partition_offset(text: &str) -> anyhow::Result<(i32, i64)> {
     let (partition, offset) = text.split_once('=').context("PARTITION=OFFSET is expected, such as 0=1200")?;
-    let offset = offset.parse().ok().filter(|offset| *offset >= 0).context("an offset is a number from 0")?;
-    Ok((index(partition)?, offset))
+    Ok((index(partition)?, self::offset(offset)?))
 }
 
 /// Parses a `KEY=VALUE` config, and converts a value with a unit, such as `7d`, to the plain number that brokers

@@ -5,10 +5,8 @@ mod arguments;
 mod broker;
 mod config;
 mod group;
-mod loss;
 mod partition;
 mod position;
-mod readers;
 mod sizes;
 mod topic;
 mod transaction;
@@ -16,15 +14,15 @@ mod user;
 
 pub use acl::AclCommand;
 pub use broker::BrokerCommand;
-pub use config::ConfigCommand;
+pub use config::{ConfigCommand, Undo};
 pub use group::GroupCommand;
 pub use partition::PartitionCommand;
-pub use readers::Readers;
 pub use topic::TopicCommand;
 pub use transaction::TransactionCommand;
 pub use user::UserCommand;
 
 use crate::client::Admin;
+pub use crate::loss::Readers;
 use crate::terminal::Output;
 
 /// The subcommands of one command, such as `list` and `create` of `plimsoll topic`.

@@ -29,7 +29,7 @@ impl FromStr for Position {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         Self::parse(text, now_ms()).ok_or(
             "a position is start, end, an offset, an age such as 2h, or a time such as 2030-01-31 (UTC), \
-             2030-01-31T18:00:00Z or 2030-01-31T18:00:00+09:00",
+             2030-01-31T18:00:00Z, 2030-01-31T18:00:00+09:00, @1896112800 (Unix seconds) or @1896112800000ms",
         )
     }
 }
@@ -44,6 +44,9 @@ impl Position {
         if let Ok(offset) = text.parse() {
             return (offset >= 0).then_some(Self::Offset(offset));
         }
+        if let Some(unix_time) = text.strip_prefix('@') {
+            return parse_unix_time(unix_time).map(Self::Time);
+        }
         if let Ok(age) = units::duration(text) {
             return Some(Self::Time(now_ms.saturating_sub(age.as_millis().try_into().ok()?)));
         }
@@ -53,6 +56,19 @@ impl Position {
         let time = time.or_else(|_| humantime::parse_rfc3339_weak(&format!("{text}T00:00:00Z"))).ok()?;
         let local_ms = i64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()?;
         Some(Self::Time(local_ms - zone_ms))
+    }
+
+    /// Fails if this is an offset beyond the end of every partition, which is more likely a mistake or a time than
+    /// a way to say `end`.
+    pub(super) fn check_offset(self, bounds: &Bounds) -> anyhow::Result<()> {
+        if let (Self::Offset(offset), Some(end)) = (self, bounds.values().map(|range| range.end).max()) {
+            ensure!(
+                offset <= end,
+                "offset {offset} is beyond the end, which is {end}. Write `end` for the end, and a Unix time as \
+                 @SECONDS or @MILLISECONDSms"
+            );
+        }
+        Ok(())
     }
 
     /// Resolves the position to an offset in each partition. An explicit offset may be out of bounds.
@@ -77,6 +93,16 @@ impl Position {
             }
         }
     }
+}
+
+/// Parses `SECONDS` or `MILLISECONDSms`. A number of seconds that is surely milliseconds is refused.
+fn parse_unix_time(text: &str) -> Option<i64> {
+    const SECONDS_MAX: i64 = 100_000_000_000;
+    let time_ms = match text.strip_suffix("ms") {
+        Some(milliseconds) => milliseconds.parse().ok()?,
+        None => text.parse::<i64>().ok().filter(|seconds| (0..SECONDS_MAX).contains(seconds))? * 1000,
+    };
+    (time_ms >= 0).then_some(time_ms)
 }
 
 /// Splits a time zone suffix such as +09:00 or -0500 off a timestamp, and returns the remaining text and the zone's
@@ -127,7 +153,17 @@ mod tests {
         assert_eq!(parse("1970-01-01T00:00:01.5Z"), Some(Position::Time(1500)));
         assert_eq!(parse("1970-01-01T09:00:01.500000+09:00"), Some(Position::Time(1500)));
         assert_eq!(parse("1970-01-01 00:00:00-0130"), Some(Position::Time(5_400_000)));
-        for text in ["-1", "", "yesterday", "1970-01-01T00:00:00.5+2", "1970-01-01T00:00:00.5 CET"] {
+        assert_eq!([parse("@90"), parse("@90000ms")], [Some(Position::Time(90_000)); 2]);
+        for text in [
+            "@1896112800000",
+            "@-1",
+            "@",
+            "-1",
+            "",
+            "yesterday",
+            "1970-01-01T00:00:00.5+2",
+            "1970-01-01T00:00:00.5 CET",
+        ] {
             assert_eq!(parse(text), None, "{text}");
         }
     }

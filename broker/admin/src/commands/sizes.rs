@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use wire::ids::TopicPartition;
 
-use crate::client::{Admin, Topic};
+use crate::client::{Admin, Selection, Topic};
 use crate::terminal::Failures;
 
 /// The sizes of the replicas on the brokers that responded.
@@ -51,5 +51,39 @@ impl Sizes {
             replica_bytes: a.replica_bytes + b.replica_bytes,
             total_bytes: a.total_bytes + b.total_bytes,
         })
+    }
+}
+
+/// The size of each partition's segments in remote storage. A partition whose size is unknown is absent.
+pub(super) struct RemoteSizes(HashMap<TopicPartition, u64>);
+
+impl RemoteSizes {
+    pub(super) async fn gather(admin: &Admin, topics: &[Topic]) -> Self {
+        let mut reporting = BTreeSet::new();
+        let mut tiered = HashMap::<TopicPartition, Option<u64>>::new();
+        for (broker, replicas) in admin.replica_details(topics, Selection::Tiered).await {
+            let Ok(Some(replicas)) = replicas else { continue };
+            reporting.insert(broker);
+            for replica in replicas {
+                let size = tiered.entry(replica.partition).or_default();
+                *size = replica.remote_bytes.max(*size);
+            }
+        }
+
+        let sizes = topics.iter().flat_map(|topic| &topic.partitions).filter_map(|partition| {
+            // A leader that reports its tiered replicas and omits this one has no remote segments.
+            let untiered = partition.leader.is_some_and(|leader| reporting.contains(&leader)).then_some(0);
+            Some((partition.name.clone(), tiered.get(&partition.name).copied().unwrap_or(untiered)?))
+        });
+        Self(sizes.collect())
+    }
+
+    pub(super) fn partition(&self, name: &TopicPartition) -> Option<u64> {
+        self.0.get(name).copied()
+    }
+
+    /// Sums the sizes of the topic's partitions. Returns `None` if any is unknown.
+    pub(super) fn topic(&self, topic: &Topic) -> Option<u64> {
+        topic.partitions.iter().map(|partition| self.partition(&partition.name)).sum()
     }
 }

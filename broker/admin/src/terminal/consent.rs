@@ -74,7 +74,7 @@ pub async fn ask(prompt: &str) -> anyhow::Result<Option<String>> {
     std::thread::spawn(move || sender.send(stdin().lines().next().transpose()));
     let line = receiver.await?.context("reading the reply")?;
     if line.is_none() {
-        eprintln!();
+        eprint!("\n");
     }
     Ok(line.map(|line| line.trim().to_owned()))
 }

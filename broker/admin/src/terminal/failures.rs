@@ -37,6 +37,13 @@ impl Failures {
         }
     }
 
+    /// Adds the failures of `other`.
+    pub fn merge(&mut self, other: Self) {
+        for (cause, subjects) in other.causes {
+            self.causes.entry(cause).or_default().extend(subjects);
+        }
+    }
+
     /// Returns the value if `result` is `Ok`. Otherwise records the error as a failure of `subject` and returns
     /// `None`.
     pub fn check<T>(&mut self, subject: impl Display, result: Result<T, impl Display>) -> Option<T> {

@@ -1,5 +1,8 @@
 //! Terminal output and prompts.
 
+#[macro_use]
+mod print;
+
 mod consent;
 mod failures;
 mod output;
@@ -12,6 +15,7 @@ pub use consent::{Consent, ask, is_interactive};
 pub use failures::Failures;
 pub use output::Output;
 pub(crate) use password::read_password;
+pub use print::{output_error, write_stderr, write_stdout};
 pub use progress::Progress;
 pub use table::Table;
 pub use text::{bytes, count, duration, list, or_dash, printable, quote};

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use kafka_protocol::protocol::Request;
 use serde::{Deserialize, Serialize};
 use storage::{Stray, StrayError};
-use wire::client::Client;
 use wire::ids::{LeaderEpoch, ParseUuidError, TopicPartition};
 
 use crate::api::broker::Broker;
@@ -122,9 +121,14 @@ impl StraysRequest {
 
 impl StrayCommand {
     /// Sends the command to a broker.
-    pub(crate) async fn send(&self, client: &Client) -> anyhow::Result<Vec<StrayLog>> {
-        let response = client.call(StraysRequest(serde_json::to_vec(self)?.into())).await?;
-        serde_json::from_slice::<Result<_, String>>(&response.0)?.map_err(anyhow::Error::msg)
+    pub(crate) fn request(&self) -> StraysRequest {
+        StraysRequest(super::log_dirs::to_json(self))
+    }
+}
+
+impl StraysResponse {
+    pub(crate) fn read(&self) -> anyhow::Result<Vec<StrayLog>> {
+        serde_json::from_slice::<Result<_, String>>(&self.0)?.map_err(anyhow::Error::msg)
     }
 }
 

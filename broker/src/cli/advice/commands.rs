@@ -1,9 +1,12 @@
 //! Turns each suggested way to free disk space into a description and a `plimsoll` command.
 
-use admin::terminal::{bytes, list, quote};
+use admin::terminal::{list, quote};
 use wire::ids::TopicPartition;
 
-use crate::pressure::advice::{Action, Remedy, Risk};
+use crate::pressure::advice::{Action, Remedy, Risk, Trim};
+
+/// The most partitions in one `--offsets` argument. Linux limits an argument to 128 KiB.
+const OFFSETS_MAX: usize = 1000;
 
 /// Options for formatting the suggested commands.
 pub(in crate::cli) struct Style<'a> {
@@ -21,14 +24,17 @@ pub(in crate::cli) struct Invocation {
     arguments: Vec<String>,
     /// Whether the command may prompt for confirmation before deleting data.
     pub(in crate::cli) asks: bool,
+    /// The `--max-records` argument, which goes with `--yes`: nobody then sees whether the loss has grown.
+    limit: Option<String>,
 }
 
 impl Invocation {
-    /// Returns the arguments that follow `plimsoll`. If `is_agreed` is set, adds `--yes` to a command that would
-    /// prompt.
+    /// Returns the arguments that follow `plimsoll`. If `is_agreed` is set, adds `--yes` and the limit of its
+    /// loss to a command that would prompt.
     pub(in crate::cli) fn words(&self, is_agreed: bool) -> impl Iterator<Item = &str> {
         let connection = self.connection.iter().map(String::as_str);
-        let yes = (self.asks && is_agreed).then_some("--yes");
+        let yes = (self.asks && is_agreed).then(|| ["--yes"].into_iter().chain(self.limit.as_deref()));
+        let yes = yes.into_iter().flatten();
         self.name.split(' ').chain(connection).chain(yes).chain(self.arguments.iter().map(String::as_str))
     }
 
@@ -51,6 +57,7 @@ impl Invocation {
             connection: style.connection.to_vec(),
             arguments: Vec::from_iter(arguments),
             asks: false,
+            limit: None,
         }
     }
 
@@ -61,8 +68,8 @@ impl Invocation {
         self
     }
 
-    fn asking(self) -> Self {
-        Self { asks: true, ..self }
+    fn asking(self, records_max: Option<u64>) -> Self {
+        Self { asks: true, limit: records_max.map(|records| format!("--max-records={records}")), ..self }
     }
 }
 
@@ -93,32 +100,42 @@ pub(super) fn description(remedy: &Remedy) -> String {
             format!("Delete a stray log of {topic}. It may be the only copy of its records.")
         }
         Action::Tier => format!("Move the records of {topic} to remote storage, where they stay readable."),
-        Action::Compact { .. } => format!("Compact {topic} now. The last record of each key stays."),
-        Action::DeleteRecords(_) if remedy.risk == Risk::ConsumedRecords => {
-            format!("Delete records of {topic} that all of its groups have read.")
-        }
-        Action::DeleteRecords(_) => format!("Empty the partitions of {topic} that are in this directory."),
-        Action::ConfirmRemoval { partition } => {
+        Action::Compact(_) => format!("Compact {topic} now. The last record of each key stays."),
+        Action::Trim(trim) => describe_trim(remedy.risk, topic, trim),
+        Action::ConfirmRemoval { partition, .. } => {
             format!("Release the removed segments of {topic}-{partition}, which can then not be restored.")
         }
-        Action::Retain { bytes: kept, is_only_compacted: false } => {
-            format!("Limit each partition of {topic} to about {}, on every broker.", bytes(*kept))
-        }
-        Action::Retain { bytes: kept, is_only_compacted: true } => format!(
-            "Let retention limit each partition of {topic} to about {}. Keys without a newer record disappear.",
-            bytes(*kept)
-        ),
-        Action::DeleteTopic => format!("Delete {topic}, on every broker."),
+        Action::DeleteTopic(_) => format!("Delete {topic}, on every broker."),
     }
 }
 
-pub(super) fn invocation(remedy: &Remedy, style: &Style<'_>) -> Invocation {
+fn describe_trim(risk: Risk, topic: &str, trim: &Trim) -> String {
+    let mut text = match risk {
+        Risk::ConsumedRecords => format!("Delete records of {topic} that all of its groups have read."),
+        _ if trim.is_emptying => format!("Delete what this directory has of {topic}, on every replica."),
+        _ => format!("Delete the oldest records of {topic}, on every replica."),
+    };
+    if trim.is_only_compacted {
+        text += " Keys without a newer record disappear.";
+    }
+    if trim.deletes_remote {
+        text += " All earlier records in remote storage go too.";
+    }
+    text
+}
+
+/// The topic configs that an action sets.
+pub(super) const fn settings(action: &Action) -> &'static [(&'static str, &'static str)] {
+    match action {
+        Action::Tier => &[("remote.storage.enable", "true"), ("local.retention.bytes", "0")],
+        Action::Compact(_) => &[("min.cleanable.dirty.ratio", "0")],
+        _ => &[],
+    }
+}
+
+pub(super) fn invocation(remedy: &Remedy, records_max: Option<u64>, style: &Style<'_>) -> Invocation {
     let topic = &remedy.topic;
     let log_dirs = |option: String| Invocation::new("log-dirs", style, [option]);
-    let configure = |settings: &[&str]| {
-        let settings = settings.iter().map(|setting| (*setting).to_owned());
-        Invocation::new("config set", style, [format!("topic/{topic}")].into_iter().chain(settings))
-    };
     match &remedy.action {
         Action::Move { partition, target, replicas } => {
             let directory = format!("--directory={}={}", target.broker, target.path.display());
@@ -131,41 +148,36 @@ pub(super) fn invocation(remedy: &Remedy, style: &Style<'_>) -> Invocation {
         Action::ReleaseHold => Invocation::new("hold", style, ["--release".to_owned()]),
         Action::DropDamaged { partition, .. } => log_dirs(format!("--drop-damaged={topic}-{partition}")),
         Action::DeleteStray(path) => log_dirs(format!("--delete-stray={}", path.display())),
-        Action::ConfirmRemoval { partition } => log_dirs(format!("--confirm-removal={topic}-{partition}")),
-        Action::Tier => configure(&["remote.storage.enable=true", "local.retention.bytes=0"]),
-        Action::Compact { has_lag: false } => configure(&["min.cleanable.dirty.ratio=0"]),
-        Action::Compact { has_lag: true } => {
-            configure(&["min.cleanable.dirty.ratio=0", "min.compaction.lag.ms=0"])
+        Action::ConfirmRemoval { partition, .. } => {
+            log_dirs(format!("--confirm-removal={topic}-{partition}"))
         }
-        Action::DeleteRecords(offsets) => {
-            // Sort the offsets, so that brokers which list their replicas in different orders suggest an identical
-            // command, and the duplicates can be merged.
-            let mut offsets = offsets.clone();
-            offsets.sort_unstable();
-            let offsets = list(offsets.iter().map(|(partition, offset)| format!("{partition}={offset}")));
-            // If the suggestion promises to delete only consumed records, add `--consumed`. The command may be run
-            // much later, and the flag makes it check again that no group, even one without committed offsets, has
-            // yet to read them.
-            let consumed = (remedy.risk == Risk::ConsumedRecords).then(|| "--consumed".to_owned());
-            let options = consumed.into_iter().chain([format!("--offsets={offsets}")]);
-            Invocation::new("topic trim", style, options).on(topic.clone()).asking()
+        Action::Tier | Action::Compact(_) => {
+            let settings = settings(&remedy.action).iter().map(|(key, value)| format!("{key}={value}"));
+            Invocation::new("config set", style, [format!("topic/{topic}")].into_iter().chain(settings))
         }
-        Action::Retain { bytes, is_only_compacted: false } => {
-            configure(&[&format!("retention.bytes={bytes}")]).asking()
+        Action::Trim(trim) => {
+            let mut options = Vec::new();
+            // The command may be run much later. This flag makes it check again that no group, even one without
+            // committed offsets, has yet to read the records.
+            if remedy.risk == Risk::ConsumedRecords {
+                options.push("--consumed".to_owned());
+            }
+            if trim.is_only_compacted {
+                options.push("--allow-compacted".to_owned());
+            }
+            let offsets = Vec::from_iter(
+                trim.offsets.iter().map(|(partition, offset)| format!("{partition}={offset}")),
+            );
+            options.extend(offsets.chunks(OFFSETS_MAX).map(|offsets| format!("--offsets={}", list(offsets))));
+            Invocation::new("topic trim", style, options).on(topic.clone()).asking(records_max)
         }
-        // A compacted topic needs the `delete` policy for `retention.bytes` to apply. That policy would also start
-        // deleting records by age, so turn that off with `retention.ms=-1`.
-        Action::Retain { bytes, is_only_compacted: true } => configure(&[
-            "cleanup.policy=compact,delete",
-            "retention.ms=-1",
-            &format!("retention.bytes={bytes}"),
-        ])
-        .asking(),
-        Action::DeleteTopic => Invocation::new("topic delete", style, []).on(topic.clone()).asking(),
+        Action::DeleteTopic(_) => {
+            Invocation::new("topic delete", style, []).on(topic.clone()).asking(records_max)
+        }
     }
 }
 
 pub(super) fn abort(partition: &TopicPartition, start_offset: i64, style: &Style<'_>) -> Invocation {
     let arguments = [format!("--partition={partition}"), format!("--start-offset={start_offset}")];
-    Invocation::new("transaction abort", style, arguments).asking()
+    Invocation::new("transaction abort", style, arguments).asking(None)
 }

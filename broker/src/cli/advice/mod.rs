@@ -1,28 +1,106 @@
 //! `plimsoll log-dirs --advise`: ways to free space in full or nearly full directories, with their commands.
 
 mod commands;
-mod groups;
+mod facts;
 mod holders;
+mod notes;
 mod output;
 mod snapshot;
+mod suggestion;
 
+use admin::client::Admin;
 use admin::terminal::is_interactive;
+use futures::future::join_all;
 use metadata::pressure::Level;
 
-use super::connection::Connection;
-use crate::api::broker::log_dirs::{Directory, LogDirsReportRequest};
-use crate::pressure::report::PressureReport;
+use super::broker_client::BrokerClient;
+use crate::api::broker::log_dirs::{Directory, Report};
+use crate::pressure::advice::usage::Freed;
+use crate::pressure::advice::{Advice, Need};
+use crate::pressure::report::{DirectoryPressure, PressureReport};
 pub(super) use commands::{Invocation, Style};
-use output::DirectoryAdvice;
-pub(super) use output::{BrokerAdvice, Suggestion, heading};
+pub(super) use facts::Facts;
+pub(super) use notes::{describe_work, explanations};
+pub(super) use output::heading;
+use output::{BrokerAdvice, DirectoryAdvice};
+use snapshot::Draft;
+pub(super) use suggestion::Suggestion;
 
 /// On a broker without disk watermarks, a directory counts as nearly full if less than `1 / SCARCE` of it is free.
 const SCARCE: u64 = 10;
 
+/// The log directories of one broker.
+pub(super) struct BrokerState<'a> {
+    pub(super) client: BrokerClient<'a>,
+    pub(super) report: Report,
+    pub(super) pressure: PressureReport,
+}
+
+impl<'a> BrokerState<'a> {
+    pub(super) async fn read(client: BrokerClient<'a>) -> anyhow::Result<Self> {
+        Ok(Self { report: client.report().await?, pressure: client.shortages().await?, client })
+    }
+
+    pub(super) fn pressure_of(&self, directory: &Directory) -> Option<&DirectoryPressure> {
+        self.pressure.directories.iter().find(|measured| measured.path == directory.path)
+    }
+
+    pub(super) fn need_of(&self, directory: &Directory) -> Need {
+        let missing =
+            self.pressure_of(directory).map_or(Freed::default(), |measured| match measured.shortage {
+                Some(shortage) => Freed { bytes: shortage.needed_bytes, inodes: shortage.needed_inodes },
+                // Earlier releases report only the distance to the high watermark.
+                None if measured.has_room_to_return => Freed::default(),
+                None => {
+                    Freed { bytes: measured.excess_bytes, inodes: measured.inodes.map_or(0, |it| it.excess) }
+                }
+            });
+        let shortage = self.pressure_of(directory).and_then(|measured| measured.shortage);
+        Need {
+            is_saturated: directory.state == "saturated",
+            missing,
+            deleted_bytes: shortage.map_or(0, |it| it.deleted_bytes),
+        }
+    }
+
+    /// The directories that are or will soon be nearly full.
+    fn short(&self) -> impl Iterator<Item = &Directory> {
+        self.report.directories.iter().filter(|directory| match self.pressure_of(directory) {
+            _ if directory.state != "online" => directory.state == "saturated",
+            Some(measured) => measured.level > Level::Normal || measured.is_full_soon,
+            None => directory.usable_bytes < directory.total_bytes / SCARCE,
+        })
+    }
+}
+
+/// The advice for the short directories of one broker.
+pub(super) type Advised<'a> = anyhow::Result<Vec<(&'a Directory, Advice)>>;
+
 /// Collects suggestions for freeing disk space on the broker, and formats them as text or JSON.
-pub(super) async fn advise(client: &Connection, json: bool) -> anyhow::Result<String> {
-    let advice = gather(client, is_for_script(json), &[]).await?;
-    Ok(if json { serde_json::to_string_pretty(&advice)? + "\n" } else { advice.to_string() })
+pub(super) async fn advise(client: BrokerClient<'_>, json: bool) -> anyhow::Result<String> {
+    let admin = client.admin;
+    let style = Style { connection: &client.connection(), is_for_script: is_for_script(json) };
+    let brokers = [BrokerState::read(client).await?];
+    let [broker] = &brokers;
+    let (facts, mut advised) = gather(admin, &brokers, &[]).await?;
+
+    let mut report = BrokerAdvice { broker: broker.report.broker, directories: Vec::new() };
+    for (directory, advice) in advised.pop().transpose()?.unwrap_or_default() {
+        let measured = broker.pressure_of(directory);
+        let are_inodes_short = measured.is_some_and(DirectoryPressure::is_short_of_inodes);
+        let suggest =
+            advice.remedies.iter().map(|it| Suggestion::new(it, &facts.inventory, &style, are_inodes_short));
+        let options = join_all(suggest.map(|suggestion| suggestion.with_undo(admin))).await;
+        let notes = explanations(&advice, &style);
+        report.directories.push(DirectoryAdvice::new(
+            directory,
+            measured,
+            broker.need_of(directory),
+            options,
+            notes,
+        ));
+    }
+    Ok(if json { serde_json::to_string_pretty(&report)? + "\n" } else { report.to_string() })
 }
 
 /// Whether to add `--yes` to the suggested commands. It is added for JSON output and without a terminal, because a
@@ -31,34 +109,19 @@ pub(super) fn is_for_script(json: bool) -> bool {
     json || !is_interactive()
 }
 
-/// Collects suggestions for freeing space in each of the broker's log directories that is or will soon be nearly
-/// full. The named `topics` are considered even if they are small.
-pub(super) async fn gather(
-    client: &Connection,
-    is_for_script: bool,
+/// Returns the advice for each of `brokers`, and the facts that its losses follow from. The named `topics` are
+/// considered even if they are small.
+pub(super) async fn gather<'a>(
+    admin: &Admin,
+    brokers: &'a [BrokerState<'_>],
     topics: &[String],
-) -> anyhow::Result<BrokerAdvice> {
-    let style = Style { connection: &client.options, is_for_script };
-    let report = client.call(LogDirsReportRequest::default()).await?.read()?;
-    let pressure = PressureReport::request(client).await?.unwrap_or_default();
-    let short: Vec<_> =
-        report.directories.iter().filter(|directory| is_short(directory, &pressure)).collect();
-    let mut advice = BrokerAdvice { broker: report.broker, directories: Vec::new() };
-    if !short.is_empty() {
-        let snapshot = snapshot::take(client, &report, &pressure, &short, topics).await?;
-        for directory in short {
-            let ranked = snapshot.advise(&directory.path, directory.state == "saturated");
-            let measured = pressure.directories.iter().find(|measured| measured.path == directory.path);
-            advice.directories.push(DirectoryAdvice::new(directory, measured, &ranked, &style));
-        }
+) -> anyhow::Result<(Facts, Vec<Advised<'a>>)> {
+    if brokers.iter().all(|broker| broker.short().next().is_none()) {
+        return Ok((Facts::default(), brokers.iter().map(|_| Ok(Vec::new())).collect()));
     }
-    Ok(advice)
-}
-
-fn is_short(directory: &Directory, pressure: &PressureReport) -> bool {
-    match pressure.directories.iter().find(|measured| measured.path == directory.path) {
-        _ if directory.state != "online" => directory.state == "saturated",
-        Some(measured) => measured.level > Level::Normal || measured.is_full_soon,
-        None => directory.usable_bytes < directory.total_bytes / SCARCE,
-    }
+    let mut facts = Facts::gather(admin).await?;
+    let drafts = join_all(brokers.iter().map(|broker| Draft::new(broker, &facts, topics))).await;
+    facts.measure(admin, drafts.iter().flatten().flat_map(Draft::topics)).await;
+    let advised = join_all(drafts.into_iter().map(async |draft| draft?.advise(&facts).await)).await;
+    Ok((facts, advised))
 }

@@ -3,12 +3,17 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use admin::client::{Admin, Peer};
+use admin::client::Admin;
 use admin::terminal::{Failures, printable};
+use anyhow::ensure;
+use futures::future::join_all;
 use serde::Serialize;
 
 use crate::api::broker::log_dirs::LogDirsReportRequest;
-use crate::pressure::report::{PressureReport, PressureRequest};
+use crate::cli::advice::BrokerState;
+use crate::cli::broker_client::BrokerClient;
+use crate::cli::describe;
+use crate::pressure::advice::usage::Freed;
 
 /// Identifies a log directory by broker id and path.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize)]
@@ -33,11 +38,21 @@ pub(super) struct Disk {
     /// The bytes and inodes to free for the directory to be online and below the high disk watermark.
     pub(super) excess_bytes: u64,
     pub(super) excess_inodes: u64,
+    /// The bytes and inodes that a saturated directory lacks to come back online. For any other, those that it lacks
+    /// to get below its high watermark once `deleted_bytes` have returned.
+    pub(super) needed_bytes: u64,
+    pub(super) needed_inodes: u64,
+    /// The bytes of deleted and expired records that are still on the disk. It is measured only if the directory is
+    /// saturated or past its high watermark.
+    pub(super) deleted_bytes: u64,
+    pub(super) fill_bytes_per_second: Option<i64>,
     pub(super) has_room_to_return: bool,
     /// Whether non-log files would keep the disk full even if all records were deleted.
     pub(super) is_full_without_logs: bool,
     /// Whether `plimsoll hold` keeps the directory from coming back online.
     pub(super) is_return_held: bool,
+    #[serde(skip)]
+    pub(super) remote_storage_problem: Option<String>,
 }
 
 impl Disk {
@@ -45,49 +60,68 @@ impl Disk {
         self.state == "saturated"
     }
 
+    pub(super) const fn needed(&self) -> Freed {
+        Freed { bytes: self.needed_bytes, inodes: self.needed_inodes }
+    }
+
+    pub(super) fn is_short(&self) -> bool {
+        self.needed() != Freed::default()
+    }
+
     pub(super) fn lacks_room(&self) -> bool {
-        self.is_full() && !self.has_room_to_return
+        self.is_full() && self.is_short()
+    }
+
+    pub(super) const fn reduce_need(&mut self, freed: Freed) {
+        Freed { bytes: self.needed_bytes, inodes: self.needed_inodes } = self.needed().without(freed);
+    }
+
+    pub(super) fn all_of(broker: &BrokerState<'_>) -> Vec<Self> {
+        let remote = broker.pressure.remote_storage.as_ref();
+        let disks = broker.report.directories.iter().map(|directory| {
+            let measured = broker.pressure_of(directory);
+            let need = broker.need_of(directory);
+            Self {
+                place: Place { broker: broker.report.broker, path: directory.path.clone() },
+                state: directory.state.clone(),
+                total_bytes: directory.total_bytes,
+                usable_bytes: directory.usable_bytes,
+                excess_bytes: measured.map_or(0, |it| it.excess_bytes),
+                excess_inodes: measured.and_then(|it| it.inodes).map_or(0, |inodes| inodes.excess),
+                needed_bytes: need.missing.bytes,
+                needed_inodes: need.missing.inodes,
+                deleted_bytes: need.deleted_bytes,
+                fill_bytes_per_second: measured.and_then(|it| it.forecast.fill_bytes_per_second),
+                has_room_to_return: measured.is_some_and(|it| it.has_room_to_return),
+                is_full_without_logs: measured.is_some_and(|it| it.is_full_without_logs),
+                is_return_held: broker.pressure.is_return_held,
+                remote_storage_problem: remote.and_then(|it| it.problem()).map(str::to_owned),
+            }
+        });
+        disks.collect()
     }
 }
 
-/// Fetches the state of all brokers' log directories. An unresponsive broker is added to `failures`, because its
+/// Reads the state of all brokers' log directories. An unresponsive broker is added to `failures`, because its
 /// disks may be full too.
-pub(super) async fn measure(admin: &Admin, failures: &mut Failures) -> anyhow::Result<Vec<Disk>> {
-    let request = async |peer: &Peer| {
-        Ok((peer.call(LogDirsReportRequest::default()).await?, peer.call(PressureRequest::default()).await?))
-    };
-    let brokers = admin.cluster().await?.brokers;
-    let responses = admin.on_brokers(brokers.iter().map(|broker| broker.id), request).await;
+pub(super) async fn read_brokers<'a>(
+    admin: &'a Admin,
+    failures: &mut Failures,
+) -> anyhow::Result<Vec<BrokerState<'a>>> {
+    let cluster = admin.cluster().await?;
+    let read = cluster.ids().map(async |id| {
+        let client = BrokerClient { admin, peer: admin.peer(id).await? };
+        ensure!(client.has::<LogDirsReportRequest>(), "it gives no advice, as Apache Kafka does not");
+        BrokerState::read(client).await
+    });
+    let results = cluster.ids().zip(join_all(read).await);
+    let read = results.filter_map(|(id, result)| {
+        failures.check(format_args!("broker {id}"), result.map_err(|it| describe(&it)))
+    });
+    Ok(read.collect())
+}
 
-    let mut disks = Vec::new();
-    for (broker, response) in responses {
-        if let Err(admin::client::Error::Call { cause, .. }) = &response
-            && matches!(**cause, wire::client::CallError::Unsupported { .. })
-        {
-            failures.add(format_args!("broker {broker}"), "it gives no advice, as Apache Kafka does not");
-            continue;
-        }
-        let Some((report, pressure)) = failures.check(format_args!("broker {broker}"), response) else {
-            continue;
-        };
-
-        let pressure: PressureReport = crate::network::from_json(&pressure.0)?;
-        for directory in report.read()?.directories {
-            let measured = pressure.directories.iter().find(|measured| measured.path == directory.path);
-            disks.push(Disk {
-                place: Place { broker: broker.0, path: directory.path },
-                state: directory.state,
-                total_bytes: directory.total_bytes,
-                // Prefer the free space in the disk pressure report, so that it is consistent with
-                // `has_room_to_return`, which comes from the same report.
-                usable_bytes: measured.map_or(directory.usable_bytes, |it| it.usable_bytes),
-                has_room_to_return: measured.is_some_and(|it| it.has_room_to_return),
-                is_full_without_logs: measured.is_some_and(|it| it.is_full_without_logs),
-                excess_bytes: measured.map_or(0, |it| it.excess_bytes),
-                excess_inodes: measured.and_then(|it| it.inodes).map_or(0, |inodes| inodes.excess),
-                is_return_held: pressure.is_return_held,
-            });
-        }
-    }
-    Ok(disks)
+/// The directories of the brokers that respond.
+pub(super) async fn measure(admin: &Admin) -> anyhow::Result<Vec<Disk>> {
+    Ok(read_brokers(admin, &mut Failures::default()).await?.iter().flat_map(Disk::all_of).collect())
 }

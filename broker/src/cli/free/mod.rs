@@ -1,6 +1,7 @@
 //! `plimsoll free`
 
 mod disks;
+mod outlook;
 mod policy;
 mod run;
 mod screen;
@@ -10,15 +11,19 @@ mod watch;
 use std::time::Duration;
 
 use admin::client::Options;
-use admin::terminal::{Consent, Output, is_interactive};
-use anyhow::{bail, ensure};
+use admin::terminal::{Consent, Output, is_interactive, printable};
+use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use serde::Serialize;
 
-use super::connection;
+use super::connect;
 use crate::pressure::advice::Risk;
+use outlook::Outlook;
 use run::Run;
 use survey::{Choice, Survey};
+
+/// The environment variable that tells a command that `plimsoll free` runs it.
+pub(super) const CHILD_VARIABLE: &str = "PLIMSOLL_RUN_BY_FREE";
 
 #[derive(Debug, Args)]
 pub(super) struct Free {
@@ -31,7 +36,7 @@ pub(super) struct Free {
     /// Take only options for these topics, separated by commas.
     #[arg(short, long, value_delimiter = ',')]
     topic: Vec<String>,
-    /// Go on to the next option if one frees nothing for this long.
+    /// Go on to the next option if one, or work under way, frees nothing for this long.
     #[arg(long, default_value = "1m", value_name = "TIME", value_parser = units::duration)]
     wait: Duration,
     #[command(flatten)]
@@ -46,6 +51,8 @@ pub(super) struct Free {
 #[derive(Serialize)]
 struct Report<'a> {
     applied: &'a [Choice],
+    /// The options that a dry run would take.
+    planned: &'a [Choice],
     /// The state of the disks after the chosen commands have run.
     #[serde(flatten)]
     survey: &'a Survey,
@@ -60,23 +67,36 @@ impl Free {
             "without a terminal to ask on, --up-to needs --yes"
         );
 
-        let admin = connection::admin(&self.options).await?;
-        let mut run = Run { free: &self, admin: &admin, survey: Survey::default(), applied: Vec::new() };
+        let admin = connect::admin(&self.options).await?;
+        for (name, topic) in admin.topics(self.topic.clone()).await {
+            topic.with_context(|| format!("topic {}", printable(&name)))?;
+        }
+        let mut run = Run {
+            free: &self,
+            admin: &admin,
+            survey: Survey::default(),
+            applied: Vec::new(),
+            planned: Vec::new(),
+        };
         run.look().await?;
+        let before = run.survey.directories.clone();
         let was_full = run.survey.full().next().is_some();
         let result = match risk_max {
-            _ if self.consent.is_dry_run() => {
-                run.show_plan(risk_max);
-                Ok(())
-            }
+            _ if self.consent.is_dry_run() => run.rehearse(risk_max),
             Some(risk_max) => run.automatically(risk_max).await,
             None if is_interactive() => run.interactively(was_full).await,
             None => run.show_only(),
         };
 
-        let report = Report { applied: &run.applied, survey: &run.survey };
+        let report = Report { applied: &run.applied, planned: &run.planned, survey: &run.survey };
         let is_done = result.is_ok() && !self.consent.is_dry_run() && run.survey.failures.is_empty();
-        self.output.result(&report, if is_done { run.summary(was_full) } else { String::new() })?;
+        let outlook = Outlook {
+            before: &before,
+            after: &run.survey.directories,
+            applied: &run.applied,
+            connection: self.options.arguments(),
+        };
+        self.output.result(&report, if is_done { outlook.to_string() } else { String::new() })?;
         match (result, run.survey.failures.finish()) {
             (Err(error), Err(failures)) => bail!("{}\n  {failures}", super::describe(&error)),
             (result, failures) => result.and(failures),

@@ -1,12 +1,12 @@
 //! Chooses automatically among the ways to free space: the least harmful first, and no more than are needed.
 
-use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use super::disks::{Disk, Place};
-use super::survey::{Choice, Gain, Survey};
+use super::survey::{Choice, Gain, UnderWay};
 use crate::cli::advice::Invocation;
-use crate::pressure::advice::Risk;
+use crate::pressure::advice::usage::Freed;
+use crate::pressure::advice::{Action, Risk, WorkKind};
 
 /// The minimum gain that justifies deleting unread records. A smaller deletion is allowed only if it frees all the
 /// bytes that the directory needs, or frees inodes when the directory is short of them.
@@ -14,150 +14,234 @@ const GAIN_BYTES_MIN: u64 = 1 << 20;
 
 pub(super) struct Policy {
     risk_max: Risk,
-    /// The bytes and inodes that each directory must still free to get below its high disk watermark. Each command's
-    /// estimated gain is subtracted, because an online directory can take minutes to release deleted space. If any
-    /// directory was full at the start, the map is empty: the goal is then only to bring the full directories back
-    /// online.
-    excess: HashMap<Place, (u64, u64)>,
+    /// If any directory was full at the start, the only goal is to bring the full ones back online.
+    was_any_full: bool,
+    /// The space that deletions may still be expected to free in each directory. It starts a little above the need at
+    /// the first deletion. So a directory that fills again, or whose space does not return, costs no further records.
+    allowances: HashMap<Place, Freed>,
     taken: Vec<Invocation>,
+    /// The topics that have lost the older half of their records. More of them count as all records.
+    halved: HashSet<String>,
+    awaited: HashSet<(String, WorkKind)>,
 }
 
 impl Policy {
-    pub(super) fn new(risk_max: Risk, first: &Survey) -> Self {
-        let is_any_full = first.full().next().is_some();
-        let disks = first.directories.iter().filter(|_| !is_any_full);
-        let excess =
-            disks.map(|disk| (disk.place.clone(), (disk.excess_bytes, disk.excess_inodes))).collect();
-        Self { risk_max, excess, taken: Vec::new() }
+    pub(super) fn new(risk_max: Risk, disks: &[Disk]) -> Self {
+        Self {
+            risk_max,
+            was_any_full: disks.iter().any(Disk::is_full),
+            allowances: HashMap::new(),
+            taken: Vec::new(),
+            halved: HashSet::new(),
+            awaited: HashSet::new(),
+        }
     }
 
     pub(super) fn needs_space(&self, disk: &Disk) -> bool {
-        let is_past_watermark = (disk.excess_bytes, disk.excess_inodes) != (0, 0)
-            && self.excess.get(&disk.place).is_some_and(|excess| *excess != (0, 0));
-        if disk.is_full() { disk.lacks_room() } else { is_past_watermark }
+        disk.is_short() && (disk.is_full() || !self.was_any_full)
     }
 
-    pub(super) fn pick<'a>(&self, survey: &'a Survey) -> Option<&'a Choice> {
-        let permitted = survey.options.iter().filter(|choice| {
+    /// Whether as much has been deleted for the directory as it needed.
+    pub(super) fn has_had_enough(&self, disk: &Disk) -> bool {
+        self.allowances.get(&disk.place) == Some(&Freed::default())
+    }
+
+    /// Returns the work that has to end before anything else is tried. Each is returned once.
+    pub(super) fn take_work(&mut self, work: &[UnderWay], disks: &[Disk]) -> Vec<UnderWay> {
+        let is_due = |work: &&UnderWay| {
+            // The need of an online directory already allows for its deletions.
+            let counts =
+                |disk: &Disk| self.needs_space(disk) && (disk.is_full() || work.kind != WorkKind::Deletion);
+            work.gain.disk(disks).is_some_and(counts)
+                && !self.awaited.contains(&(work.topic.clone(), work.kind))
+        };
+        let due: Vec<_> = work.iter().filter(is_due).cloned().collect();
+        self.awaited.extend(due.iter().map(|work| (work.topic.clone(), work.kind)));
+        due
+    }
+
+    /// Picks among the `options` of the lowest risk the first that is enough for a directory, or else the first.
+    pub(super) fn pick<'a>(&self, options: &'a [Choice], disks: &[Disk]) -> Option<&'a Choice> {
+        let served = |choice: &'a Choice| {
+            let gains = choice.directories.iter().filter_map(|gain| Some((gain, gain.disk(disks)?)));
+            gains.filter(|(gain, disk)| self.helps(choice.suggestion.risk, gain, disk))
+        };
+        let permitted = options.iter().filter(|choice| {
             let suggestion = &choice.suggestion;
+            let is_spent = self.taken.iter().any(|taken| taken.is_like(&suggestion.invocation))
+                || (suggestion.risk == Risk::OldestRecords && self.halved.contains(&suggestion.topic));
             // Never release a `plimsoll hold` automatically: an operator set it on purpose.
-            suggestion.risk <= self.risk_max
-                && !suggestion.releases_hold
-                && !self.taken.iter().any(|taken| taken.is_like(&suggestion.invocation))
-                && choice.directories.iter().any(|gain| self.helps(suggestion.risk, gain, survey))
+            let is_allowed = suggestion.risk <= self.risk_max && !suggestion.releases_hold();
+            is_allowed && !is_spent && served(choice).next().is_some()
         });
         let first = permitted.clone().next()?;
-        if first.suggestion.risk < Risk::OldestRecords {
+        if first.suggestion.risk == Risk::Lossless {
             return Some(first);
         }
-
-        // Only options that delete unread records are left. Among the least risky of them, pick the one that frees
-        // the most space, so that the fewest topics lose records.
-        let alike = permitted.filter(|choice| choice.suggestion.risk == first.suggestion.risk);
-        alike.min_by_key(|choice| Reverse(choice.suggestion.freed_bytes))
+        let mut alike = permitted.filter(|choice| choice.suggestion.risk == first.suggestion.risk);
+        let enough =
+            alike.find(|choice| served(choice).any(|(gain, disk)| gain.freed().covers(disk.needed())));
+        Some(enough.unwrap_or(first))
     }
 
-    fn helps(&self, risk: Risk, gain: &Gain, survey: &Survey) -> bool {
-        let is_worthwhile = |disk: &Disk| {
-            if risk < Risk::OldestRecords {
-                return true;
-            }
-            if disk.is_full_without_logs {
-                return false;
-            }
-            gain.freed_bytes >= GAIN_BYTES_MIN
-                || (1..=gain.freed_bytes).contains(&disk.excess_bytes)
-                || (disk.excess_inodes > 0 && gain.freed_inodes > 0)
+    fn helps(&self, risk: Risk, gain: &Gain, disk: &Disk) -> bool {
+        if !self.needs_space(disk) || (is_deletion(risk) && self.has_had_enough(disk)) {
+            return false;
+        }
+        if risk < Risk::OldestRecords {
+            return true;
+        }
+        let is_worthwhile = gain.freed_bytes >= GAIN_BYTES_MIN
+            || (1..=gain.freed_bytes).contains(&disk.needed_bytes)
+            || (disk.needed_inodes > 0 && gain.freed_inodes > 0);
+        is_worthwhile && !disk.is_full_without_logs
+    }
+
+    pub(super) fn note_taken(&mut self, choice: &Choice, disks: &[Disk]) {
+        let suggestion = &choice.suggestion;
+        self.taken.push(suggestion.invocation.clone());
+        if suggestion.risk == Risk::OldestRecords {
+            self.halved.insert(suggestion.topic.clone());
+        }
+        let started = match suggestion.action {
+            Action::Move { partition, .. } => Some(WorkKind::Move(partition)),
+            Action::Tier => Some(WorkKind::Upload),
+            _ => None,
         };
-        let disk = survey.directories.iter().find(|disk| disk.place == gain.place);
-        disk.is_some_and(|disk| self.needs_space(disk) && is_worthwhile(disk))
-    }
+        self.awaited.extend(started.map(|kind| (suggestion.topic.clone(), kind)));
+        if !is_deletion(suggestion.risk) {
+            return;
+        }
 
-    pub(super) fn note_taken(&mut self, choice: &Choice) {
-        self.taken.push(choice.suggestion.invocation.clone());
+        self.awaited.retain(|(_, kind)| !matches!(kind, WorkKind::Deletion | WorkKind::Trim));
         for gain in &choice.directories {
-            if let Some((bytes, inodes)) = self.excess.get_mut(&gain.place) {
-                *bytes = bytes.saturating_sub(gain.freed_bytes);
-                *inodes = inodes.saturating_sub(gain.freed_inodes);
+            if let Some(disk) = gain.disk(disks).filter(|disk| disk.is_short()) {
+                let allowance =
+                    self.allowances.entry(disk.place.clone()).or_insert(disk.needed().and_part(4));
+                *allowance = allowance.without(gain.freed());
             }
         }
     }
+
+    /// The options that would be taken if each freed what it promises, and the directories that would then still
+    /// need space. A later trim may turn out smaller, because it is planned again.
+    pub(super) fn rehearse<'a>(
+        mut self,
+        options: &'a [Choice],
+        work: &[UnderWay],
+        disks: &[Disk],
+    ) -> (Vec<&'a Choice>, Vec<Disk>) {
+        let mut disks = disks.to_vec();
+        // The options for one topic free the same files, so only the largest counts.
+        let mut counted = HashMap::<(Place, String), Freed>::new();
+        let mut count = |disks: &mut [Disk], gain: &Gain, subject: String| {
+            let earlier = counted.entry((gain.place.clone(), subject)).or_default();
+            let more = gain.freed().without(*earlier);
+            *earlier = *earlier + more;
+            disks.iter_mut().filter(|disk| disk.place == gain.place).for_each(|disk| disk.reduce_need(more));
+        };
+        for work in self.take_work(work, &disks) {
+            count(&mut disks, &work.gain, work.description);
+        }
+
+        let mut steps = Vec::new();
+        while let Some(choice) = self.pick(options, &disks) {
+            self.note_taken(choice, &disks);
+            let suggestion = &choice.suggestion;
+            let subject =
+                if is_deletion(suggestion.risk) { &suggestion.topic } else { &suggestion.description };
+            choice.directories.iter().for_each(|gain| count(&mut disks, gain, subject.clone()));
+            steps.push(choice);
+        }
+        disks.retain(|disk| self.needs_space(disk));
+        (steps, disks)
+    }
+}
+
+/// Whether options of this risk delete records at once, and so free a known amount.
+pub(super) const fn is_deletion(risk: Risk) -> bool {
+    !matches!(risk, Risk::Lossless | Risk::SupersededRecords | Risk::DamagedRecords)
 }
 
 #[cfg(test)]
 mod tests {
+    use admin::loss::Inventory;
+
     use super::*;
     use crate::cli::advice::{Style, Suggestion};
-    use crate::pressure::advice::usage::Freed;
-    use crate::pressure::advice::{Action, Remedy};
+    use crate::pressure::advice::{Remedy, Trim};
 
-    fn place(broker: i32) -> Place {
-        Place { broker, path: "/data".into() }
+    const MIB: u64 = 1 << 20;
+
+    fn disk(state: &str) -> Disk {
+        let place = Place { broker: 1, path: "/data".into() };
+        Disk { place, state: state.to_owned(), needed_bytes: 15 * MIB, ..Disk::default() }
     }
 
-    /// Builds a cluster state in which brokers 1 and 2 are each 15 MiB past their disk watermark. Every option frees
-    /// the same amount on both brokers.
-    fn survey(states: [&str; 2]) -> Survey {
-        let options = [
-            (Risk::Lossless, "", Action::ReleaseHold, 0),
-            (Risk::ConsumedRecords, "a", Action::DeleteRecords(vec![(0, 5)]), 10 << 20),
-            (Risk::AllRecords, "tiny", Action::DeleteRecords(vec![(0, 1)]), 4096),
-            (Risk::WholeTopic, "a", Action::DeleteTopic, 10 << 20),
-            (Risk::WholeTopic, "b", Action::DeleteTopic, 11 << 20),
-        ];
-        let mut survey = Survey::default();
-        for (broker, state) in (1..).zip(states) {
-            let disk = Disk {
-                place: place(broker),
-                state: state.to_owned(),
-                excess_bytes: 15 << 20,
-                ..Disk::default()
-            };
-            survey.directories.push(disk);
-            let style = Style { connection: &[broker.to_string()], is_for_script: true };
-            for (risk, topic, action, bytes) in options.clone() {
-                let remedy = Remedy::new(risk, topic, action, Freed { bytes, inodes: 0 });
-                survey.add_option(place(broker), Suggestion::new(&remedy, &style, false));
-            }
+    fn choice(risk: Risk, topic: &str, action: Action, freed_bytes: u64) -> Choice {
+        let remedy = Remedy::new(risk, topic, action, Freed::bytes(freed_bytes));
+        let suggestion = Suggestion::new(
+            &remedy,
+            &Inventory::default(),
+            &Style { connection: &[], is_for_script: true },
+            false,
+        );
+        Choice { suggestion, directories: vec![Gain { place: disk("").place, freed_bytes, freed_inodes: 0 }] }
+    }
+
+    fn trim(risk: Risk, topic: &str, offset: i64, freed_bytes: u64) -> Choice {
+        choice(
+            risk,
+            topic,
+            Action::Trim(Trim { offsets: [(0, offset)].into(), ..Trim::default() }),
+            freed_bytes,
+        )
+    }
+
+    fn options() -> Vec<Choice> {
+        vec![
+            choice(Risk::Lossless, "", Action::ReleaseHold, 0),
+            trim(Risk::ConsumedRecords, "a", 5, 10 * MIB),
+            trim(Risk::AllRecords, "tiny", 1, 4096),
+            choice(Risk::WholeTopic, "small", Action::DeleteTopic(vec![0]), 2 * MIB),
+            choice(Risk::WholeTopic, "b", Action::DeleteTopic(vec![0]), 11 * MIB),
+        ]
+    }
+
+    fn steps(risk_max: Risk, disks: &[Disk]) -> Vec<String> {
+        let options = options();
+        let (steps, _) = Policy::new(risk_max, disks).rehearse(&options, &[], disks);
+        steps.iter().map(|it| format!("{:?} {}", it.suggestion.risk, it.suggestion.topic)).collect()
+    }
+
+    #[test]
+    fn an_option_that_is_enough_goes_first_and_holds_and_tiny_topics_stay() {
+        for disks in [[disk("saturated")], [disk("online")]] {
+            assert_eq!(steps(Risk::Lossless, &disks), [""; 0]);
+            assert_eq!(steps(Risk::AllRecords, &disks), ["ConsumedRecords a"]);
+            assert_eq!(steps(Risk::WholeTopic, &disks), ["ConsumedRecords a", "WholeTopic b"]);
         }
-        survey
-    }
-
-    fn picks(risk_max: Risk, survey: &Survey) -> Vec<String> {
-        let mut policy = Policy::new(risk_max, survey);
-        let picks = std::iter::from_fn(|| {
-            let choice = policy.pick(survey)?;
-            policy.note_taken(choice);
-            Some(format!("{:?} {}", choice.suggestion.risk, choice.suggestion.topic))
-        });
-        picks.collect()
     }
 
     #[test]
-    fn options_are_taken_once_the_largest_first_and_holds_and_tiny_topics_stay() {
-        let survey = survey(["saturated"; 2]);
-        assert_eq!(survey.options[1].suggestion.freed_bytes, 20 << 20);
-        assert_eq!(picks(Risk::Lossless, &survey), [""; 0]);
-        assert_eq!(picks(Risk::AllRecords, &survey), ["ConsumedRecords a"]);
-        assert_eq!(picks(Risk::WholeTopic, &survey), ["ConsumedRecords a", "WholeTopic b", "WholeTopic a"]);
-    }
-
-    #[test]
-    fn nothing_is_deleted_for_a_directory_that_has_room_to_return() {
-        let mut survey = survey(["saturated", "online"]);
-        survey.directories[0].has_room_to_return = true;
-        assert_eq!(picks(Risk::WholeTopic, &survey), [""; 0]);
+    fn nothing_is_deleted_for_an_online_directory_while_another_is_full() {
+        let returning = Disk { place: Place::default(), needed_bytes: 0, ..disk("saturated") };
+        assert_eq!(steps(Risk::WholeTopic, &[returning, disk("online")]), [""; 0]);
     }
 
     #[test]
     fn no_unread_record_is_deleted_if_all_would_not_be_enough() {
-        let mut survey = survey(["saturated", "online"]);
-        survey.directories[0].is_full_without_logs = true;
-        assert_eq!(picks(Risk::WholeTopic, &survey), ["ConsumedRecords a"]);
+        let disks = [Disk { is_full_without_logs: true, ..disk("saturated") }];
+        assert_eq!(steps(Risk::WholeTopic, &disks), ["ConsumedRecords a"]);
     }
 
     #[test]
-    fn an_online_directory_is_served_until_enough_is_predicted() {
-        assert_eq!(picks(Risk::WholeTopic, &survey(["online"; 2])), ["ConsumedRecords a", "WholeTopic b"]);
+    fn a_directory_whose_space_does_not_return_costs_no_further_records() {
+        let disks = [disk("saturated")];
+        let mut policy = Policy::new(Risk::WholeTopic, &disks);
+
+        policy.note_taken(&trim(Risk::OldestRecords, "a", 9, 22 * MIB), &disks);
+
+        assert!(policy.pick(&options(), &disks).is_none());
     }
 }

@@ -3,21 +3,25 @@
 use std::time::{Duration, Instant};
 
 use admin::client::Admin;
-use admin::terminal::{Failures, ask, bytes};
+use admin::terminal::{Failures, ask};
 use anyhow::{Context as _, ensure};
 use tokio::process::Command;
+use wire::ids::TopicPartition;
 
 use super::disks::Disk;
-use super::policy::Policy;
+use super::policy::{Policy, is_deletion};
 use super::screen::Screen;
-use super::survey::{Choice, Survey};
-use super::{Free, watch};
+use super::survey::{Choice, Survey, UnderWay};
+use super::watch::{self, Expected};
+use super::{CHILD_VARIABLE, Free};
 use crate::cli::{advice, describe};
-use crate::pressure::advice::Risk;
+use crate::pressure::advice::{Action, Risk, WorkKind};
 
 /// A path to the running executable that works even if the binary was deleted or replaced.
 const OWN_PROGRAM: &str = "/proc/self/exe";
 const RESURVEY_INTERVAL: Duration = Duration::from_secs(1);
+/// The least wait for deleted records to leave the disk. A segment is split 30 s after it was last sent to a client.
+const DELETION_WAIT_MIN: Duration = Duration::from_secs(45);
 
 pub(super) struct Run<'a> {
     pub(super) free: &'a Free,
@@ -25,15 +29,13 @@ pub(super) struct Run<'a> {
     /// The latest view of the cluster.
     pub(super) survey: Survey,
     pub(super) applied: Vec<Choice>,
+    pub(super) planned: Vec<Choice>,
 }
 
 impl Run<'_> {
     pub(super) async fn look(&mut self) -> anyhow::Result<()> {
-        let topics = &self.free.topic;
-        self.survey =
-            Survey::take(self.admin, advice::is_for_script(self.free.output.is_json()), topics).await?;
-        let is_wanted = |choice: &Choice| topics.is_empty() || topics.contains(&choice.suggestion.topic);
-        self.survey.options.retain(|choice| choice.suggestion.releases_hold || is_wanted(choice));
+        let is_for_script = advice::is_for_script(self.free.output.is_json());
+        self.survey = Survey::take(self.admin, is_for_script, &self.free.topic).await?;
         Ok(())
     }
 
@@ -41,12 +43,39 @@ impl Run<'_> {
         self.free.output.text(Screen { survey: &self.survey, shows_commands });
     }
 
-    pub(super) fn show_plan(&mut self, risk_max: Option<Risk>) {
+    /// Lists the options. With a `risk_max`, it also lists the steps that would be taken, and fails if they are not
+    /// enough.
+    pub(super) fn rehearse(&mut self, risk_max: Option<Risk>) -> anyhow::Result<()> {
         self.survey
             .options
             .retain(|choice| risk_max.is_none_or(|risk_max| choice.suggestion.risk <= risk_max));
         self.show(true);
+        let mut failures = Failures::default();
+        if let Some(risk_max) = risk_max {
+            let Survey { options, under_way, directories, .. } = &self.survey;
+            let (steps, short) = Policy::new(risk_max, directories).rehearse(options, under_way, directories);
+            let output = self.free.output;
+            output.text(if steps.is_empty() {
+                "\nIt would take no option."
+            } else {
+                "\nIt would take these, each only if it is still needed:"
+            });
+            for Choice { suggestion, .. } in &steps {
+                output.text(format_args!(
+                    "{} It frees {}.\n$ {}",
+                    suggestion.summary(),
+                    suggestion.freed(),
+                    suggestion.command
+                ));
+            }
+            failures
+                .extend(short.iter().map(|disk| (&disk.place, "the permitted options would not be enough")));
+            let held = self.survey.full().filter(|disk| disk.is_return_held);
+            failures.extend(held.map(|disk| (&disk.place, "a hold would keep it saturated")));
+            self.planned = steps.into_iter().cloned().collect();
+        }
         eprintln!("Dry run: nothing was changed.");
+        failures.finish()
     }
 
     pub(super) fn show_only(&self) -> anyhow::Result<()> {
@@ -58,11 +87,16 @@ impl Run<'_> {
     }
 
     pub(super) async fn automatically(&mut self, risk_max: Risk) -> anyhow::Result<()> {
-        let mut policy = Policy::new(risk_max, &self.survey);
+        let mut policy = Policy::new(risk_max, &self.survey.directories);
         let mut looked_again_since = None;
         loop {
             self.wait_for_return().await?;
-            let Some(choice) = policy.pick(&self.survey).cloned() else {
+            let work = policy.take_work(&self.survey.under_way, &self.survey.directories);
+            if !work.is_empty() {
+                self.wait_for(&work).await?;
+                continue;
+            }
+            let Some(choice) = policy.pick(&self.survey.options, &self.survey.directories).cloned() else {
                 // Retry while committed offsets are unavailable: without them, deleting consumed records cannot be
                 // offered.
                 if risk_max >= Risk::ConsumedRecords && self.looks_again(&mut looked_again_since).await? {
@@ -76,7 +110,7 @@ impl Run<'_> {
                 continue;
             }
 
-            policy.note_taken(&choice);
+            policy.note_taken(&choice, &self.survey.directories);
             // Stop if the command fails. Continuing could run a destructive command only because a harmless one
             // failed.
             self.apply(choice).await?;
@@ -89,10 +123,35 @@ impl Run<'_> {
         if risk_max >= Risk::OldestRecords {
             self.ensure_none(|disk| disk.is_full_without_logs, "deleting every record would not be enough")?;
         }
+        self.ensure_none(
+            |disk| policy.needs_space(disk) && policy.has_had_enough(disk),
+            "what was deleted should have been enough, so it has filled again, or a snapshot or an open file keeps the space",
+        )?;
         self.ensure_none(|disk| policy.needs_space(disk), "no permitted option is left")?;
         let is_held = |disk: &Disk| disk.is_full() && disk.is_return_held;
         self.ensure_none(is_held, "it has space, but a hold keeps it so until `plimsoll hold --release`")?;
         self.ensure_none(Disk::is_full, "it has filled again")
+    }
+
+    /// Waits until the work under way has freed its space, or is stuck.
+    async fn wait_for(&mut self, work: &[UnderWay]) -> anyhow::Result<()> {
+        let mut expected = Expected::default();
+        let mut timeout = self.free.wait;
+        for UnderWay { gain, topic, description, kind } in work {
+            self.free.output.text(format_args!("Waiting for {}: {description}", gain.place));
+            match expected.gains.iter_mut().find(|other| other.place == gain.place) {
+                Some(other) => other.freed_bytes += gain.freed_bytes,
+                None => expected.gains.push(gain.clone()),
+            }
+            match kind {
+                WorkKind::Deletion | WorkKind::Trim => timeout = timeout.max(DELETION_WAIT_MIN),
+                WorkKind::Move(partition) => expected.moved.extend([TopicPartition::new(topic, *partition)]),
+                WorkKind::Upload => expected.is_uploading = true,
+                WorkKind::Compaction => {}
+            }
+        }
+        watch::until_freed(self.admin, &expected, &self.survey.directories, timeout).await?;
+        self.look().await
     }
 
     /// Queries the cluster again if some groups' committed offsets are unknown, as happens while coordinators move
@@ -155,24 +214,37 @@ impl Run<'_> {
         let Free { consent, output, wait, .. } = self.free;
         let suggestion = &choice.suggestion;
         let line = suggestion.invocation.line(consent.is_agreed());
-        output.text(format_args!("{} This frees {}.\n$ {line}", suggestion.description, suggestion.freed()));
+        output.text(format_args!("{} It frees {}.\n$ {line}", suggestion.summary(), suggestion.freed()));
         if suggestion.risk > Risk::Lossless && !suggestion.invocation.asks {
             suggestion.effects().iter().for_each(|effect| output.text(effect));
             ensure!(consent.confirm("Run it?").await?, "a dry run takes no option");
         }
 
         let mut command = Command::new(OWN_PROGRAM);
-        command.arg0("plimsoll").args(suggestion.invocation.words(consent.is_agreed()));
+        command
+            .arg0("plimsoll")
+            .args(suggestion.invocation.words(consent.is_agreed()))
+            .env(CHILD_VARIABLE, "1");
         if output.is_json() {
             command.stdout(std::io::stderr());
         }
         let status = command.status().await.with_context(|| format!("starting `{line}`"))?;
         ensure!(status.success(), "`{line}` did not succeed");
 
-        self.applied.push(choice.clone());
-        if !suggestion.releases_hold {
-            watch::until_freed(self.admin, &choice, &self.survey.directories, *wait).await?;
+        let disks = &self.survey.directories;
+        let mut expected = Expected {
+            gains: choice.directories.clone(),
+            is_uploading: suggestion.action == Action::Tier,
+            ..Expected::default()
+        };
+        // An online directory keeps deleted files for minutes, but its need allows for them at once.
+        let is_awaited = |disk: &Disk| disk.is_full() || (disk.is_short() && !is_deletion(suggestion.risk));
+        expected.gains.retain(|gain| !suggestion.releases_hold() && gain.disk(disks).is_some_and(is_awaited));
+        if let Action::Move { partition, .. } = suggestion.action {
+            expected.moved.insert(TopicPartition::new(&suggestion.topic, partition));
         }
+        self.applied.push(choice.clone());
+        watch::until_freed(self.admin, &expected, disks, *wait).await?;
         output.text("\n");
         Ok(())
     }
@@ -180,7 +252,7 @@ impl Run<'_> {
     /// Waits for the full directories to come back online. Returns at once if any of them still lacks space or is
     /// blocked by `plimsoll hold`.
     async fn wait_for_return(&mut self) -> anyhow::Result<()> {
-        let is_returning = |disk: &Disk| disk.has_room_to_return && !disk.is_return_held;
+        let is_returning = |disk: &Disk| !disk.lacks_room() && !disk.is_return_held;
         if self.survey.full().next().is_none() || !self.survey.full().all(is_returning) {
             return Ok(());
         }
@@ -201,20 +273,6 @@ impl Run<'_> {
             failures.add(&disk.place, format_args!("{state}; {reason}"));
         }
         failures.finish()
-    }
-
-    pub(super) fn summary(&self, was_full: bool) -> String {
-        let mut text = match (was_full, self.applied.is_empty()) {
-            (true, _) => "No directory is full any more: writes resume.\n",
-            (false, true) => "No directory is full.\n",
-            (false, false) => "Space returns after the next retention check and file.delete.delay.ms.\n",
-        }
-        .to_owned();
-        for disk in self.survey.directories.iter().filter(|disk| was_full && disk.excess_bytes > 0) {
-            let excess = bytes(disk.excess_bytes);
-            text += &format!("{} needs {excess} more to get below its high disk watermark.\n", disk.place);
-        }
-        text
     }
 }
 

@@ -25,6 +25,10 @@ impl fmt::Display for Screen<'_> {
         });
         write!(f, "{}", Table::new(["BROKER", "STATE", "FREE", "DIRECTORY"], rows))?;
 
+        for disk in directories.iter().filter(|disk| disk.needed_bytes > 0) {
+            let goal = if disk.is_full() { "come back online" } else { "get below its high disk watermark" };
+            writeln!(f, "{} needs {} to {goal}.", disk.place, bytes(disk.needed_bytes))?;
+        }
         for note in notes {
             writeln!(f, "On {}: {}", brokers(&note.brokers), note.text)?;
         }
@@ -41,7 +45,7 @@ impl fmt::Display for Screen<'_> {
             if risk.replace(suggestion.risk) != Some(suggestion.risk) {
                 writeln!(f, "\n{}:", heading(suggestion.risk))?;
             }
-            writeln!(f, "{number:>3}. {:>10}  {}", suggestion.freed(), suggestion.description)?;
+            writeln!(f, "{number:>3}. {:>10}  {}", suggestion.freed(), suggestion.summary())?;
             match choice.directories.as_slice() {
                 [gain] => writeln!(f, "{INDENT}Frees {}.", gain.place)?,
                 gains => writeln!(

@@ -1,27 +1,26 @@
-//! Collects the suggested ways to free space on every broker, and merges duplicates.
+//! Collects the suggested ways to free space on every broker, and merges those that are alike.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use admin::client::Admin;
 use admin::terminal::Failures;
-use anyhow::Context as _;
 use futures::future::join_all;
 use serde::Serialize;
 
 use super::disks::{self, Disk, Place};
-use crate::cli::advice::{self, BrokerAdvice, Suggestion};
-use crate::cli::connection::CommandConfig;
+use crate::cli::advice::{self, Style, Suggestion};
 use crate::cli::describe;
-
-/// The timeout for one broker's advice, as a multiple of the request timeout. Gathering it takes several requests
-/// in sequence, each of which may time out.
-const STEPS: u32 = 4;
+use crate::pressure::advice::usage::Freed;
+use crate::pressure::advice::{Action, Remedy, WorkKind};
+use crate::pressure::report::DirectoryPressure;
 
 #[derive(Default, Serialize)]
 pub(super) struct Survey {
     pub(super) directories: Vec<Disk>,
     /// The ways to free space, the least harmful first.
     pub(super) options: Vec<Choice>,
+    pub(super) under_way: Vec<UnderWay>,
     pub(super) notes: Vec<Note>,
     #[serde(skip)]
     pub(super) failures: Failures,
@@ -44,70 +43,108 @@ pub(super) struct Gain {
     pub(super) freed_inodes: u64,
 }
 
+/// Work that frees space in a log directory without any further command.
+#[derive(Clone, Serialize)]
+pub(super) struct UnderWay {
+    #[serde(flatten)]
+    pub(super) gain: Gain,
+    pub(super) topic: String,
+    pub(super) description: String,
+    #[serde(skip)]
+    pub(super) kind: WorkKind,
+}
+
 #[derive(Serialize)]
 pub(super) struct Note {
     pub(super) brokers: BTreeSet<i32>,
     pub(super) text: String,
 }
 
-impl Survey {
-    pub(super) async fn take(admin: &Admin, is_for_script: bool, topics: &[String]) -> anyhow::Result<Self> {
-        let mut survey = Self::default();
-        survey.directories = disks::measure(admin, &mut survey.failures).await?;
+/// A remedy for one or more directories.
+struct Merged {
+    remedy: Remedy,
+    /// The options that connect to the broker of the first directory.
+    connection: Vec<String>,
+    are_inodes_short: bool,
+    directories: Vec<Gain>,
+}
 
-        let mut brokers = admin.cluster().await?.brokers;
-        brokers.retain(|broker| survey.directories.iter().any(|disk| disk.place.broker == broker.id.0));
-        let config = CommandConfig::from(admin.options());
-        let gathered = brokers.iter().map(async |broker| {
-            let gather = async {
-                advice::gather(
-                    &config.connect(&broker.address, "plimsoll-free").await?,
-                    is_for_script,
-                    topics,
-                )
-                .await
-            };
-            tokio::time::timeout(admin.options().timeout() * STEPS, gather)
-                .await
-                .context("its advice timed out")?
-        });
-        for (broker, advice) in brokers.iter().zip(join_all(gathered).await) {
-            match advice {
-                Ok(advice) => survey.add(broker.id.0, advice),
-                Err(error) => survey.failures.add(format_args!("broker {}", broker.id), describe(&error)),
-            }
-        }
-        survey.options.sort_by_key(|choice| choice.suggestion.risk);
-        Ok(survey)
+impl Gain {
+    fn new(place: &Place, freed: Freed) -> Self {
+        Self { place: place.clone(), freed_bytes: freed.bytes, freed_inodes: freed.inodes }
     }
 
-    fn add(&mut self, broker: i32, advice: BrokerAdvice) {
-        for directory in advice.directories {
-            for suggestion in directory.options {
-                self.add_option(Place { broker, path: directory.path.clone() }, suggestion);
-            }
-            for text in directory.notes {
-                match self.notes.iter_mut().find(|note| note.text == text) {
-                    Some(note) => drop(note.brokers.insert(broker)),
-                    None => self.notes.push(Note { brokers: [broker].into(), text }),
+    pub(super) const fn freed(&self) -> Freed {
+        Freed { bytes: self.freed_bytes, inodes: self.freed_inodes }
+    }
+
+    pub(super) fn disk<'a>(&self, disks: &'a [Disk]) -> Option<&'a Disk> {
+        disks.iter().find(|disk| disk.place == self.place)
+    }
+}
+
+impl Survey {
+    /// Surveys the cluster. If there are `topics`, it lists only the options for them.
+    pub(super) async fn take(admin: &Admin, is_for_script: bool, topics: &[String]) -> anyhow::Result<Self> {
+        let mut survey = Self::default();
+        let brokers = disks::read_brokers(admin, &mut survey.failures).await?;
+        survey.directories = brokers.iter().flat_map(Disk::all_of).collect();
+        let (facts, advised) = advice::gather(admin, &brokers, topics).await?;
+
+        let mut merged = Vec::<Merged>::new();
+        for (broker, advised) in brokers.iter().zip(advised) {
+            let id = broker.report.broker;
+            let connection = broker.client.connection();
+            let advised =
+                survey.failures.check(format_args!("broker {id}"), advised.map_err(|it| describe(&it)));
+            for (directory, advice) in advised.into_iter().flatten() {
+                let place = Place { broker: id, path: directory.path.clone() };
+                for text in advice::explanations(&advice, &Style { connection: &connection, is_for_script }) {
+                    survey.add_note(id, text);
+                }
+                survey.under_way.extend(advice.work.iter().map(|work| UnderWay {
+                    gain: Gain::new(&place, Freed::bytes(work.bytes)),
+                    topic: work.topic.clone(),
+                    description: advice::describe_work(work),
+                    kind: work.kind,
+                }));
+
+                let are_inodes_short =
+                    broker.pressure_of(directory).is_some_and(DirectoryPressure::is_short_of_inodes);
+                let is_wanted = |it: &Remedy| {
+                    topics.is_empty() || topics.contains(&it.topic) || it.action == Action::ReleaseHold
+                };
+                for remedy in advice.remedies.into_iter().filter(is_wanted) {
+                    let gain = Gain::new(&place, remedy.freed);
+                    match merged.iter_mut().find_map(|it| it.remedy.absorb(&remedy).then_some(it)) {
+                        Some(alike) => alike.directories.push(gain),
+                        None => merged.push(Merged {
+                            remedy,
+                            connection: connection.clone(),
+                            are_inodes_short,
+                            directories: vec![gain],
+                        }),
+                    }
                 }
             }
         }
+
+        merged.sort_by_cached_key(|it| (it.remedy.rank(&facts.inventory), Reverse(it.remedy.freed.bytes)));
+        let options =
+            merged.into_iter().map(async |Merged { remedy, connection, are_inodes_short, directories }| {
+                let style = Style { connection: &connection, is_for_script };
+                let suggestion = Suggestion::new(&remedy, &facts.inventory, &style, are_inodes_short);
+                Choice { suggestion: suggestion.with_undo(admin).await, directories }
+            });
+        survey.options = join_all(options).await;
+        Ok(survey)
     }
 
-    pub(super) fn add_option(&mut self, place: Place, suggestion: Suggestion) {
-        let gain = Gain { place, freed_bytes: suggestion.freed_bytes, freed_inodes: suggestion.freed_inodes };
-        let is_same = |choice: &&mut Choice| {
-            choice.suggestion.risk == suggestion.risk
-                && choice.suggestion.invocation.is_like(&suggestion.invocation)
-        };
-        let Some(choice) = self.options.iter_mut().find(is_same) else {
-            return self.options.push(Choice { suggestion, directories: vec![gain] });
-        };
-        choice.suggestion.freed_bytes += gain.freed_bytes;
-        choice.suggestion.freed_inodes += gain.freed_inodes;
-        choice.suggestion.is_unread_incomplete |= suggestion.is_unread_incomplete;
-        choice.directories.push(gain);
+    fn add_note(&mut self, broker: i32, text: String) {
+        match self.notes.iter_mut().find(|note| note.text == text) {
+            Some(note) => drop(note.brokers.insert(broker)),
+            None => self.notes.push(Note { brokers: [broker].into(), text }),
+        }
     }
 
     pub(super) fn full(&self) -> impl Iterator<Item = &Disk> {

@@ -1,12 +1,14 @@
 //! Waits for a chosen way of freeing space to take effect, so that no more is deleted than necessary.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use admin::client::Admin;
-use admin::terminal::{Failures, Progress, bytes, count, duration};
+use admin::terminal::{Progress, bytes, count, duration, printable};
+use wire::ids::TopicPartition;
 
-use super::disks::{self, Disk, Place};
-use super::survey::{Choice, Gain};
+use super::disks::{self, Disk};
+use super::survey::Gain;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Free space must be stable for this long before it is trusted. Brokers measure it about once a second.
@@ -16,47 +18,72 @@ const NOISE_BYTES: u64 = 64 << 10;
 /// The longest time that a broker waits before bringing a repeatedly full directory back online.
 const RETURN_DELAY_MAX: Duration = Duration::from_secs(60);
 
-/// Waits until the full directories have gained the space that the choice was estimated to free, or there has been
-/// no progress for `timeout`.
+/// The space that a command or work under way is to free.
+#[derive(Default)]
+pub(super) struct Expected {
+    /// At most one for each directory.
+    pub(super) gains: Vec<Gain>,
+    pub(super) moved: BTreeSet<TopicPartition>,
+    pub(super) is_uploading: bool,
+}
+
+/// Waits until the directories have enough space or have gained what is expected. After `timeout` without progress,
+/// it says so, with the cause if one is known.
 pub(super) async fn until_freed(
     admin: &Admin,
-    choice: &Choice,
+    expected: &Expected,
     before: &[Disk],
     timeout: Duration,
 ) -> anyhow::Result<()> {
-    let was_full = |gain: &&Gain| find(before, &gain.place).is_some_and(Disk::is_full);
-    let gains: Vec<_> = choice.directories.iter().filter(was_full).collect();
-    let promised_bytes = gains.iter().map(|gain| gain.freed_bytes).sum();
+    let gains: Vec<_> = expected.gains.iter().filter_map(|gain| Some((gain, gain.disk(before)?))).collect();
+    let promised_bytes = gains.iter().map(|(gain, _)| gain.freed_bytes).sum();
     let mut progress = Progress::default();
     let mut activity = Activity::new();
     loop {
-        let now = disks::measure(admin, &mut Failures::default()).await?;
-        let lacks_room = |gain: &&&Gain| find(&now, &gain.place).is_none_or(Disk::lacks_room);
-        if !gains.iter().any(|gain| lacks_room(&gain)) {
+        let now = disks::measure(admin).await?;
+        // A directory that has come back online has enough, even if it is still past its watermark.
+        let is_waiting = |(gain, before): &&(&Gain, &Disk)| {
+            gain.disk(&now).is_none_or(|disk| disk.is_short() && (disk.is_full() || !before.is_full()))
+        };
+        let waiting: Vec<_> = gains.iter().filter(is_waiting).collect();
+        if waiting.is_empty() {
             return Ok(());
         }
 
-        let usable = |disks, gain: &Gain| find(disks, &gain.place).map_or(0, |disk| disk.usable_bytes);
-        let freed = |gain: &Gain| usable(&now, gain).saturating_sub(usable(before, gain));
-        let freed_bytes = gains.iter().map(|gain| freed(gain)).sum();
-        let copied_bytes = copied_bytes(admin, choice).await?;
-        activity.observe(freed_bytes + copied_bytes.unwrap_or_default());
+        let freed = |gain: &Gain, before: &Disk| {
+            gain.disk(&now).map_or(0, |disk| {
+                let gained = disk.usable_bytes.saturating_sub(before.usable_bytes);
+                gained.max(before.needed_bytes.saturating_sub(disk.needed_bytes))
+            })
+        };
+        let freed_bytes = gains.iter().map(|(gain, before)| freed(gain, before)).sum();
+        let (copied_bytes, mut obstacles) = moves(admin, &expected.moved).await?;
+        if expected.is_uploading {
+            let problems =
+                waiting.iter().filter_map(|(gain, _)| gain.disk(&now)?.remote_storage_problem.as_ref());
+            obstacles.extend(
+                problems.take(1).map(|problem| format!("remote storage fails: {}", printable(problem))),
+            );
+        }
+        let cause = String::from_iter(obstacles.iter().map(|obstacle| format!("; {obstacle}")));
+        activity.observe(freed_bytes + copied_bytes.unwrap_or(0));
         progress.show(&match copied_bytes {
-            Some(copied_bytes) => format!("Copied {} of {}", bytes(copied_bytes), bytes(promised_bytes)),
-            None => format!("Freed {} of {}", bytes(freed_bytes), bytes(promised_bytes)),
+            Some(copied_bytes) => {
+                format!("Copied {} of {}{cause}", bytes(copied_bytes), bytes(promised_bytes))
+            }
+            None => format!("Freed {} of {}{cause}", bytes(freed_bytes), bytes(promised_bytes)),
         });
 
-        let has_arrived = gains
+        let has_arrived = waiting
             .iter()
-            .filter(lacks_room)
-            .all(|gain| freed(gain) + NOISE_BYTES >= gain.freed_bytes / 10 * 9);
+            .all(|(gain, before)| freed(gain, before) + NOISE_BYTES >= gain.freed_bytes / 10 * 9);
         if has_arrived && copied_bytes.is_none() && activity.changed_at.elapsed() >= STEADY {
             return Ok(());
         }
         if activity.grown_at.elapsed() >= timeout {
             drop(progress);
             eprintln!(
-                "It has freed {} of {}, and no more for {}.",
+                "It has freed {} of {}, and no more for {}{cause}.",
                 bytes(freed_bytes),
                 bytes(promised_bytes),
                 duration(timeout)
@@ -68,18 +95,18 @@ pub(super) async fn until_freed(
 }
 
 /// Waits for all full directories to come back online. Returns true once they have, or once some directory has again
-/// been short of space for `timeout`. Returns false if neither happens within `RETURN_DELAY_MAX` plus `timeout`.
+/// been short of space for a while. Returns false if neither happens within `RETURN_DELAY_MAX` plus `timeout`.
 pub(super) async fn until_returned(admin: &Admin, timeout: Duration) -> anyhow::Result<bool> {
     let started = Instant::now();
     let mut progress = Progress::default();
     let mut lacking_since = None;
     while started.elapsed() < RETURN_DELAY_MAX.saturating_add(timeout) {
-        let now = disks::measure(admin, &mut Failures::default()).await?;
+        let now = disks::measure(admin).await?;
         let full = now.iter().filter(|disk| disk.is_full()).count();
         // Tolerate a brief lack of space. A directory appears full again while it recreates its ballast, the file
         // that reserves space for recovering from a full disk.
         lacking_since = now.iter().any(Disk::lacks_room).then(|| lacking_since.unwrap_or_else(Instant::now));
-        if full == 0 || lacking_since.is_some_and(|since| since.elapsed() >= timeout) {
+        if full == 0 || lacking_since.is_some_and(|since| since.elapsed() >= STEADY) {
             return Ok(true);
         }
         progress.show(&format!("Waiting for {} with space to come back online", count(full, "disk")));
@@ -88,16 +115,19 @@ pub(super) async fn until_returned(admin: &Admin, timeout: Duration) -> anyhow::
     Ok(false)
 }
 
-fn find<'a>(disks: &'a [Disk], place: &Place) -> Option<&'a Disk> {
-    disks.iter().find(|disk| disk.place == *place)
-}
-
-/// The bytes copied so far by the chosen replica move; `None` if no move is in progress.
-async fn copied_bytes(admin: &Admin, choice: &Choice) -> anyhow::Result<Option<u64>> {
-    let Some(partition) = &choice.suggestion.moved else { return Ok(None) };
+/// The bytes that the moves of `partitions` have copied, if any is in progress, and what holds them up.
+async fn moves(
+    admin: &Admin,
+    partitions: &BTreeSet<TopicPartition>,
+) -> anyhow::Result<(Option<u64>, Vec<String>)> {
+    if partitions.is_empty() {
+        return Ok((None, Vec::new()));
+    }
     let moves = admin.moves().await?;
-    let copies = moves.copies.iter().filter(|copy| copy.partition == *partition);
-    Ok(moves.includes(partition).then(|| copies.map(|copy| copy.copied_bytes).sum()))
+    let copies = moves.copies.iter().filter(|copy| partitions.contains(&copy.partition));
+    let is_moving = partitions.iter().any(|partition| moves.includes(partition));
+    let copied_bytes = is_moving.then(|| copies.map(|copy| copy.copied_bytes).sum());
+    Ok((copied_bytes, admin.move_obstacles(&moves, |name| partitions.contains(name)).await))
 }
 
 /// Tracks when a byte count last changed and when it last reached a new maximum.

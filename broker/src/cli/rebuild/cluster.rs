@@ -3,29 +3,25 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use admin::client::Admin;
 use anyhow::{Context as _, ensure};
-use kafka_protocol::messages::DescribeClusterRequest;
-use wire::client::Client;
 use wire::ids::TopicId;
 
-use crate::api::broker::log_dirs::LogDirsReportRequest;
 use crate::api::broker::strays::{StrayCommand, StrayLog};
-use crate::cli::connection::Connection;
+use crate::cli::broker_client::BrokerClient;
 
 /// The time that brokers get to recover the logs of one topic.
 const ADOPTION_TIMEOUT: Duration = Duration::from_secs(120);
 
-pub(super) struct Brokers(BTreeMap<i32, Client>);
+pub(super) struct Brokers<'a>(BTreeMap<i32, BrokerClient<'a>>);
 
-impl Brokers {
+impl<'a> Brokers<'a> {
     /// Connects to every registered broker, because any of them could have the most complete log.
-    pub(super) async fn connect(bootstrap: &Connection, allow_missing: bool) -> anyhow::Result<Self> {
-        let cluster =
-            bootstrap.call(DescribeClusterRequest::default().with_include_fenced_brokers(true)).await?;
+    pub(super) async fn connect(admin: &'a Admin, allow_missing: bool) -> anyhow::Result<Self> {
         let mut clients = BTreeMap::new();
-        for broker in cluster.brokers {
-            let id = broker.broker_id.0;
-            match connect(bootstrap, &broker.host, broker.port, allow_missing).await {
+        for broker in admin.cluster().await?.brokers {
+            let id = broker.id.0;
+            match connect(admin, &broker.address, allow_missing).await {
                 Ok(client) => drop(clients.insert(id, client)),
                 Err(error) if allow_missing => eprintln!("skipping broker {id}: {error:#}"),
                 Err(error) => {
@@ -132,18 +128,17 @@ impl Brokers {
 
     async fn send(&self, broker: i32, command: StrayCommand) -> anyhow::Result<Vec<StrayLog>> {
         let client = self.0.get(&broker).with_context(|| format!("broker {broker} is not registered"))?;
-        command.send(client).await.with_context(|| format!("broker {broker}"))
+        client.on_strays(&command).await.with_context(|| format!("broker {broker}"))
     }
 }
 
-async fn connect(
-    bootstrap: &Connection,
-    host: &str,
-    port: i32,
+async fn connect<'a>(
+    admin: &'a Admin,
+    address: &str,
     allow_missing: bool,
-) -> anyhow::Result<Client> {
-    let client = bootstrap.connect_to(host, port).await?;
-    for directory in client.call(LogDirsReportRequest::default()).await?.read()?.directories {
+) -> anyhow::Result<BrokerClient<'a>> {
+    let client = BrokerClient::at(admin, address).await?;
+    for directory in client.report().await?.directories {
         let is_readable = matches!(directory.state.as_str(), "online" | "saturated");
         ensure!(is_readable || allow_missing, "{} is {}", directory.path.display(), directory.state);
     }

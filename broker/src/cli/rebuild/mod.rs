@@ -5,7 +5,7 @@ mod plan;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use admin::client::{ADDRESS_VARIABLE, DEFAULT_ADDRESS};
+use admin::client::{self, Admin, Route};
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
@@ -13,11 +13,10 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, MetadataRequest, TopicName};
 use metadata::controller::Adoption;
-use wire::client::Client;
 use wire::ids::{LeaderEpoch, TopicId};
 
 use self::cluster::Brokers;
-use super::connection::{CommandConfig, Connection};
+use super::connect;
 use crate::api::broker::strays::{Stored, StrayLog};
 use crate::api::broker::topic_creation::property;
 use crate::coordinators::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
@@ -28,11 +27,6 @@ const REPLICAS: u16 = 3;
 /// Registers topics again from the stray logs on all brokers and from remote storage. Start every broker first.
 #[derive(Debug, Args)]
 pub(super) struct RebuildTopics {
-    /// Brokers of the cluster, separated by commas. The first that responds is used.
-    #[arg(short, long, env = ADDRESS_VARIABLE, default_value = DEFAULT_ADDRESS, value_name = "HOST:PORT")]
-    broker: String,
-    #[command(flatten)]
-    config: CommandConfig,
     /// Print the plan and register nothing.
     #[arg(long)]
     dry_run: bool,
@@ -49,6 +43,8 @@ pub(super) struct RebuildTopics {
     /// Give that topic another name.
     #[arg(long = "as", value_name = "TOPIC", requires = "topic_id")]
     new_name: Option<String>,
+    #[command(flatten)]
+    connection: client::Options,
 }
 
 pub(super) struct Options {
@@ -104,15 +100,15 @@ struct Found {
 
 impl RebuildTopics {
     pub(super) async fn run(self) -> anyhow::Result<()> {
-        let Self { broker, config, dry_run, allow_missing, replication_factor, topic_id, new_name } = self;
-        let client = config.connect(&broker, "plimsoll-rebuild-topics").await?;
+        let Self { connection, dry_run, allow_missing, replication_factor, topic_id, new_name } = self;
+        let admin = connect::admin(&connection).await?;
         let only = topic_id.map(|id| Selection::Id(id.to_string()));
-        run(&client, &Options { only, new_name, allow_missing, dry_run, replication_factor }).await
+        run(&admin, &Options { only, new_name, allow_missing, dry_run, replication_factor }).await
     }
 }
 
-pub(super) async fn run(client: &Connection, options: &Options) -> anyhow::Result<()> {
-    let brokers = Brokers::connect(client, options.allow_missing).await?;
+pub(super) async fn run(admin: &Admin, options: &Options) -> anyhow::Result<()> {
+    let brokers = Brokers::connect(admin, options.allow_missing).await?;
     let topics = find(&brokers, options).await?;
     let total = topics.len();
     let mut failed = 0;
@@ -122,7 +118,7 @@ pub(super) async fn run(client: &Connection, options: &Options) -> anyhow::Resul
         if internal && has_strays_left {
             eprintln!("{name}: skipped until the topics above are adopted");
             failed += 1;
-        } else if let Err(error) = adopt(client, &brokers, &name, found, options).await {
+        } else if let Err(error) = adopt(admin, &brokers, &name, found, options).await {
             eprintln!("{name}: {error:#}");
             failed += 1;
             has_strays_left |= has_strays;
@@ -143,7 +139,10 @@ pub(super) async fn run(client: &Connection, options: &Options) -> anyhow::Resul
 /// Finds the topics to recover, in the order in which to register them. Internal topics come last, because a group
 /// coordinator drops the offsets of unknown topics. Among topics with the same name, one with local logs comes
 /// first.
-async fn find(brokers: &Brokers, options: &Options) -> anyhow::Result<BTreeMap<(bool, String, bool), Found>> {
+async fn find(
+    brokers: &Brokers<'_>,
+    options: &Options,
+) -> anyhow::Result<BTreeMap<(bool, String, bool), Found>> {
     let only = options.only.as_ref();
     let mut topics = BTreeMap::<_, Found>::new();
     for stray in brokers.strays().await? {
@@ -183,8 +182,8 @@ async fn find(brokers: &Brokers, options: &Options) -> anyhow::Result<BTreeMap<(
 }
 
 async fn adopt(
-    client: &Client,
-    brokers: &Brokers,
+    admin: &Admin,
+    brokers: &Brokers<'_>,
     name: &str,
     found: Found,
     options: &Options,
@@ -192,12 +191,12 @@ async fn adopt(
     let Found { strays, mut stored } = found;
     let mut strays = brokers.inspect(strays).await?;
     let name = options.new_name.as_deref().unwrap_or(name);
-    let existing = describe(client, name).await?;
+    let existing = describe(admin, name).await?;
 
     // When recovering logs under a new name, check whether an existing topic already has their topic id. If one does,
     // recover only the local records: remote storage is keyed by topic id, so the remote segments belong to that
     // topic.
-    let owner = if options.new_name.is_some() { topic_with_id_of(client, &strays).await? } else { None };
+    let owner = if options.new_name.is_some() { topic_with_id_of(admin, &strays).await? } else { None };
     if let Some(owner) = &owner {
         println!("{name} gets the local records of these logs; their remote records stay with {owner}");
         stored.clear();
@@ -233,7 +232,7 @@ async fn adopt(
     let latest = epochs.flatten().max().unwrap_or(-1);
     let adoption = Adoption { topic_id, leader_epoch: LeaderEpoch(latest.saturating_add(1)) };
     let topic = adoption.attach(definition(name, assignments, is_tiered));
-    create(client, &topic, topic_id, true).await?;
+    create(admin, &topic, topic_id, true).await?;
     if options.dry_run {
         return Ok(());
     }
@@ -242,7 +241,7 @@ async fn adopt(
         brokers.forget_remote_records(&strays).await?;
     }
     brokers.set_topic_id(&strays, topic_id).await?;
-    create(client, &topic, topic_id, false).await?;
+    create(admin, &topic, topic_id, false).await?;
     brokers.wait_for_adoption(&strays).await
 }
 
@@ -290,27 +289,27 @@ fn check_existing(
 }
 
 async fn topic_metadata(
-    client: &Client,
+    admin: &Admin,
     topic: MetadataRequestTopic,
 ) -> anyhow::Result<Option<MetadataResponseTopic>> {
     let request =
         MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false);
-    Ok(client.call(request).await?.topics.pop())
+    Ok(admin.call(Route::Any, request, Ok).await?.topics.pop())
 }
 
-async fn describe(client: &Client, name: &str) -> anyhow::Result<Option<MetadataResponseTopic>> {
+async fn describe(admin: &Admin, name: &str) -> anyhow::Result<Option<MetadataResponseTopic>> {
     let topic = MetadataRequestTopic::default().with_name(Some(TopicName(name.to_owned().into())));
-    Ok(topic_metadata(client, topic).await?.filter(|topic| !topic.topic_id.is_nil()))
+    Ok(topic_metadata(admin, topic).await?.filter(|topic| !topic.topic_id.is_nil()))
 }
 
 /// The name of the existing topic that shares its topic id with the tiered logs among `strays`.
-async fn topic_with_id_of(client: &Client, strays: &[StrayLog]) -> anyhow::Result<Option<String>> {
+async fn topic_with_id_of(admin: &Admin, strays: &[StrayLog]) -> anyhow::Result<Option<String>> {
     if !strays.iter().any(|stray| stray.has_remote_records) {
         return Ok(None);
     }
     let Some(topic_id) = stored_id(strays)? else { return Ok(None) };
     let topic = MetadataRequestTopic::default().with_topic_id(topic_id.0).with_name(None);
-    let found = topic_metadata(client, topic).await?.filter(|topic| topic.error_code == 0);
+    let found = topic_metadata(admin, topic).await?.filter(|topic| topic.error_code == 0);
     Ok(found.and_then(|topic| Some(topic.name?.0.to_string())))
 }
 
@@ -338,7 +337,7 @@ fn definition(name: &str, assignments: BTreeMap<i32, Vec<i32>>, is_tiered: bool)
 }
 
 async fn create(
-    client: &Client,
+    admin: &Admin,
     topic: &CreatableTopic,
     topic_id: TopicId,
     validate_only: bool,
@@ -348,7 +347,13 @@ async fn create(
     }
     let request =
         CreateTopicsRequest::default().with_topics(vec![topic.clone()]).with_validate_only(validate_only);
-    let result = client.call(request).await?.topics.pop().context("the response names no topic")?;
+    // Send it once: after a lost response, a second attempt would find that the topic exists.
+    let result = admin
+        .call_slow(&admin.any_peer().await?, request)
+        .await?
+        .topics
+        .pop()
+        .context("the response names no topic")?;
     ensure!(result.error_code == 0, "{}", result.error_message.unwrap_or_default());
     ensure!(
         result.topic_id == topic_id.0,

@@ -63,6 +63,8 @@ pub(super) struct Broker {
 pub(super) struct Directory {
     pub(super) path: PathBuf,
     pub(super) state: String,
+    /// Whether it takes no new replicas.
+    pub(super) cordoned: bool,
     pub(super) total_bytes: u64,
     pub(super) usable_bytes: u64,
     pub(super) watermark_level: Level,
@@ -80,6 +82,8 @@ pub(super) struct Partitions {
     pub(super) total: usize,
     /// The partitions at risk, most severe first.
     pub(super) at_risk: Vec<Partition>,
+    /// The reasons why ACLs may have left partitions out.
+    pub(super) hidden: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -192,6 +196,9 @@ impl Report {
             }));
         }
         problems.extend(self.partitions.counts().map(|(count, risk)| format!("partitions {risk}: {count}")));
+        problems.extend(
+            self.partitions.hidden.iter().map(|cause| format!("partitions are not all known: {cause}")),
+        );
         Self { healthy: problems.is_empty(), problems, ..self }
     }
 }

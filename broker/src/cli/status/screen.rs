@@ -67,6 +67,7 @@ fn summary(report: &Report) -> Vec<String> {
     let partitions = &report.partitions;
     let risks = Vec::from_iter(partitions.counts().map(|(count, risk)| format!("{count} {risk}")));
     let risks = if risks.is_empty() { "none at risk".to_owned() } else { risks.join(", ") };
+    let hidden = if partitions.hidden.is_empty() { "" } else { "; ACLs may hide others" };
     let pauses = match &report.pauses {
         None => "unknown".to_owned(),
         Some(pauses) if pauses.is_empty() => "nothing".to_owned(),
@@ -75,7 +76,11 @@ fn summary(report: &Report) -> Vec<String> {
     let mut lines = vec![
         format!("cluster     {} at {}: {verdict}", report.cluster_id, report.time),
         format!("quorum      {}", quorum(&report.quorum)),
-        format!("partitions  {} in {}; {risks}", partitions.total, counted(partitions.topics, "topic")),
+        format!(
+            "partitions  {} in {}; {risks}{hidden}",
+            partitions.total,
+            counted(partitions.topics, "topic")
+        ),
         format!("paused      {pauses}"),
     ];
     lines.extend(remote_storage(&report.brokers).map(|text| format!("remote      {text}")));
@@ -137,7 +142,8 @@ fn directories(brokers: &[Broker]) -> Table {
         let used = percent.map_or_else(|| "-".to_owned(), |percent| format!("{percent}%"));
         let left = directory.seconds_to_full.filter(|_| directory.state == "online");
         let left = left.map_or_else(|| "-".to_owned(), time);
-        let path = directory.path.to_string_lossy();
+        let path =
+            format!("{}{}", directory.path.display(), if directory.cordoned { " (cordoned)" } else { "" });
         let short = directory.inodes.filter(|inodes| inodes.is_short);
         let free = short.map_or_else(|| bytes(usable_bytes), |inodes| format!("{} inodes", inodes.free));
         line([&id.to_string(), directory.problem().unwrap_or("online"), &used, &free, &left, &path])
@@ -189,7 +195,12 @@ mod tests {
             isr: Vec::new(),
             min_isr: Some(1),
         };
-        let partitions = Partitions { topics: 1, total: 500, at_risk: (0..500).map(partition).collect() };
+        let partitions = Partitions {
+            topics: 1,
+            total: 500,
+            at_risk: (0..500).map(partition).collect(),
+            hidden: Vec::new(),
+        };
         let report =
             Report { brokers: (1..=50).map(broker).collect(), partitions, ..Report::default() }.assessed();
         let screen = render(&report, false);

@@ -1,12 +1,12 @@
 //! Explains disk usage that is not due to user topics' records, and other reasons why a directory stays saturated.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use wire::ids::{BrokerId, TopicPartition};
 
 use super::usage::Freed;
-use super::{Action, Advice, Note, Remedy, Risk};
+use super::{Action, Advice, Note, Remedy, Risk, Work, WorkKind};
 use crate::coordinators::internal_topics::is_internal;
 
 /// The advice mentions internal topics and other programs' files if they use over `1 / NOTABLE_PART` of the disk.
@@ -66,15 +66,29 @@ pub(crate) struct Filesystem {
 }
 
 impl Holders {
-    pub(super) fn is_moving(&self, topic: &str, partition: i32) -> bool {
-        self.reassignments.contains_key(&TopicPartition::new(topic, partition))
+    pub(super) fn is_moving(&self, partition: &TopicPartition) -> bool {
+        self.reassignments.contains_key(partition) || self.futures().any(|future| future == partition)
+    }
+
+    /// The partitions that move between the broker's directories.
+    fn futures(&self) -> impl Iterator<Item = &TopicPartition> {
+        self.logs.iter().filter(|log| log.kind == LogKind::Future).map(|log| &log.partition)
     }
 
     pub(super) fn advise(&self, broker: i32, directory: &Path, is_saturated: bool, advice: &mut Advice) {
         if is_saturated && self.is_return_held {
             advice.remedies.push(Remedy::new(Risk::Lossless, "", Action::ReleaseHold, Freed::default()));
         }
+        let futures: HashSet<_> = self.futures().collect();
         for log in self.logs.iter().filter(|log| log.directory == directory) {
+            let is_reassigned = self
+                .reassignments
+                .get(&log.partition)
+                .is_some_and(|it| !it.target.contains(&BrokerId(broker)));
+            if log.kind == LogKind::Current && (is_reassigned || futures.contains(&log.partition)) {
+                let kind = WorkKind::Move(log.partition.partition);
+                advice.work.push(Work::new(kind, log.partition.topic.as_str(), log.size_bytes));
+            }
             self.advise_on_log(BrokerId(broker), log, advice);
         }
         if let Some(filesystem) = self.filesystems.iter().find(|it| it.directory == directory) {
@@ -90,9 +104,6 @@ impl Holders {
             (_, Some(moving)) if !moving.is_reversible && moving.target.contains(&broker) => return,
             (LogKind::Future, _) => cancel,
             (LogKind::Current, Some(moving)) if moving.adding.contains(&broker) => cancel,
-            (LogKind::Current, Some(moving)) if !moving.target.contains(&broker) => {
-                return advice.notes.push(Note::Leaving(log.partition.clone()));
-            }
             (LogKind::Current, _) => return,
         };
         advice.remedies.push(Remedy::new(

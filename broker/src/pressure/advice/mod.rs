@@ -1,109 +1,91 @@
 //! Ranks the ways to free space in one log directory, from harmless to destructive.
 
-pub(crate) mod groups;
 pub(crate) mod holders;
+mod remedy;
 pub(crate) mod superseded;
 #[cfg(test)]
 mod tests;
 mod topic;
+mod trim;
 pub(crate) mod usage;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
-use serde::Serialize;
+use admin::loss::Inventory;
 use wire::ids::{BrokerId, TopicPartition};
 
 use super::moves::plan::Candidate;
 pub(crate) use super::moves::plan::{Target, Targets};
 use crate::coordinators::internal_topics::is_internal;
-use groups::{GroupOffsets, Unread};
 use holders::Holders;
+pub(crate) use remedy::{Action, Remedy, Retention, Risk, Trim};
 use topic::TopicAdvisor;
-use usage::{Freed, OpenTransaction, ReplicaUsage};
+pub(crate) use topic::middle;
+use usage::{Freed, OpenTransaction, ReplicaUsage, SplitQuery};
 
 /// The advice considers this many of a directory's top topics, ranked by size and by segment count.
 pub(crate) const TOPICS_MAX: usize = 5;
 /// The maximum number of replica moves that the advice suggests.
 const MOVES_MAX: usize = 5;
 
-/// The facts about the cluster that the advice is based on.
+/// The facts about one broker that the advice is based on.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Snapshot {
-    /// The replicas of the topics under consideration, on all brokers that responded.
+    /// The broker's replicas of the topics under consideration.
     pub(crate) replicas: Vec<ReplicaUsage>,
-    pub(crate) assignments: HashMap<TopicPartition, Vec<BrokerId>>,
-    /// The log directories that could receive replicas from the broker that is short of space.
+    /// The brokers of every partition of those topics.
+    pub(crate) assignments: BTreeMap<TopicPartition, Vec<BrokerId>>,
+    /// The log directories that could receive replicas from the broker.
     pub(crate) targets: Targets,
-    pub(crate) groups: GroupOffsets,
+    /// The brokers that no assignment may name, because their directories are all cordoned.
+    pub(crate) cordoned: BTreeSet<BrokerId>,
     pub(crate) holders: Holders,
 }
 
-/// The kind of data that is lost by an action that frees space. The variants are ordered from least to most harmful.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, clap::ValueEnum)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Risk {
-    Lossless,
-    SupersededRecords,
-    ConsumedRecords,
-    DamagedRecords,
-    RemovedSegments,
-    OldestRecords,
-    AllRecords,
-    StrayLog,
-    WholeTopic,
+/// What a directory needs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Need {
+    pub(crate) is_saturated: bool,
+    /// What it lacks to come back online, or else to get below its high watermark.
+    pub(crate) missing: Freed,
+    /// The bytes of deleted and expired records that are still on the disk.
+    pub(crate) deleted_bytes: u64,
 }
 
-/// An operation that frees space.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Action {
-    /// Moves a replica. `replicas` is the partition's assignment after the move.
-    Move {
-        partition: i32,
-        target: Target,
-        replicas: Vec<BrokerId>,
-    },
-    /// Cancels the move of a replica into the directory.
-    CancelMove {
-        partition: i32,
-    },
-    /// Resumes the operations that an operator paused with `plimsoll hold`.
-    ReleaseHold,
-    /// Drops corrupt records. `offsets` has the first and the last offset of each damaged range.
-    DropDamaged {
-        partition: i32,
-        offsets: Vec<(i64, i64)>,
-    },
-    DeleteStray(PathBuf),
-    /// Enables tiered storage.
-    Tier,
-    Compact {
-        has_lag: bool,
-    },
-    /// Sends DeleteRecords. Holds each partition's index and new log start offset.
-    DeleteRecords(Vec<(i32, i64)>),
-    ConfirmRemoval {
-        partition: i32,
-    },
-    Retain {
-        bytes: u64,
-        is_only_compacted: bool,
-    },
-    DeleteTopic,
+impl Need {
+    /// What a trim is to free: what is missing, and half as much again as headroom.
+    pub(crate) const fn goal(self) -> Freed {
+        self.missing.and_part(2)
+    }
 }
 
-/// One way to free space. Its estimates assume that no other remedy is applied.
+/// Work that frees space without any further command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Remedy {
-    pub(crate) risk: Risk,
+pub(crate) struct Work {
+    pub(crate) kind: WorkKind,
+    /// Empty for deletions, which are counted for the whole directory.
     pub(crate) topic: String,
-    pub(crate) action: Action,
-    pub(crate) freed: Freed,
-    pub(crate) is_lower_bound: bool,
-    pub(crate) unread: Vec<Unread>,
-    /// Whether the list of groups that would lose unread records, or their counts, may be incomplete.
-    pub(crate) is_unread_incomplete: bool,
+    pub(crate) bytes: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum WorkKind {
+    /// Deleted and expired records leave the disk.
+    Deletion,
+    /// The replicas here follow a trim at their leaders.
+    Trim,
+    /// The replica of this partition moves to another broker or directory.
+    Move(i32),
+    Upload,
+    Compaction,
+}
+
+impl Work {
+    fn new(kind: WorkKind, topic: &str, bytes: u64) -> Self {
+        Self { kind, topic: topic.to_owned(), bytes }
+    }
 }
 
 /// A remark in the advice: what else uses disk space, or why a usual way to free space is not suggested.
@@ -114,8 +96,8 @@ pub(crate) enum Note {
     OnlyCompacted(String),
     /// The topic has the given number of bytes in active segments, which compaction does not clean.
     NotRolled(String, u64),
-    /// Lowering retention would not help: it deletes whole segments, and the topic's oldest are too large.
-    LargeSegments(String),
+    /// Compaction leaves the topic's records alone for `min.compaction.lag.ms`.
+    CompactionLag(String),
     /// The topic cannot be compacted, because `log.cleaner.enable` is off.
     CleanerOff(String),
     Damaged(TopicPartition),
@@ -125,8 +107,8 @@ pub(crate) enum Note {
         transaction: OpenTransaction,
         held_bytes: u64,
     },
-    /// The replica leaves the directory when its reassignment completes.
-    Leaving(TopicPartition),
+    /// The number of bytes in replicas of topics that the user cannot list.
+    Unlisted(u64),
     /// An internal topic uses a large part of the directory. Holds the topic's name and its size in bytes.
     Internal(String, u64),
     /// The number of bytes on the filesystem that are used by files other than the broker's logs.
@@ -139,11 +121,14 @@ pub(crate) enum Note {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Advice {
     pub(crate) remedies: Vec<Remedy>,
+    pub(crate) work: Vec<Work>,
     pub(crate) notes: Vec<Note>,
+    /// The split points that would make trims smaller.
+    pub(crate) wanted_splits: Vec<SplitQuery>,
 }
 
 impl Snapshot {
-    pub(crate) fn advise(&self, directory: &Path, is_saturated: bool) -> Advice {
+    pub(crate) fn advise(&self, inventory: &Inventory, directory: &Path, need: Need) -> Advice {
         let is_here = |replica: &&ReplicaUsage| {
             replica.broker == self.targets.source.0 && replica.directory == directory
         };
@@ -151,32 +136,47 @@ impl Snapshot {
         // state.
         let (internal, here): (Vec<_>, Vec<_>) =
             self.replicas.iter().filter(is_here).partition(|it| is_internal(&it.topic));
-        let mut advice = Advice { remedies: self.moves(directory, here.clone()), notes: Vec::new() };
-        if advice.remedies.is_empty() {
+        let mut advice = Advice { remedies: self.moves(directory, here.clone()), ..Advice::default() };
+        advice.work.push(Work::new(WorkKind::Deletion, "", need.deleted_bytes));
+        if advice.remedies.is_empty() && !here.iter().all(|it| self.holders.is_moving(&it.name())) {
             advice.notes.push(Note::NoRoomElsewhere);
         }
         for replica in internal.into_iter().filter(|replica| !replica.damage.is_empty()) {
-            advice.notes.push(Note::Damaged(TopicPartition::new(&replica.topic, replica.partition)));
+            advice.notes.push(Note::Damaged(replica.name()));
             advice.remedies.extend(topic::drop_damaged(replica));
         }
-        self.holders.advise(self.targets.source.0, directory, is_saturated, &mut advice);
+        self.holders.advise(self.targets.source.0, directory, need.is_saturated, &mut advice);
+        // A replica that is no longer assigned to this broker is about to be deleted.
+        let is_assigned = |it: &&ReplicaUsage| {
+            self.assignments.get(&it.name()).is_none_or(|ids| ids.contains(&self.targets.source))
+        };
+        let (here, unassigned): (Vec<_>, Vec<_>) = here.into_iter().partition(is_assigned);
+        advice.work.extend(
+            unassigned.iter().map(|it| Work::new(WorkKind::Move(it.partition), &it.topic, it.size_bytes())),
+        );
 
         let mut topics = BTreeMap::<&str, Vec<_>>::new();
         for replica in here {
             topics.entry(&replica.topic).or_default().push(replica);
         }
         for (topic, here) in topics {
-            TopicAdvisor { snapshot: self, topic, here, is_saturated }.advise(&mut advice);
+            TopicAdvisor { snapshot: self, inventory, topic, here, need }.advise(&mut advice);
         }
         let counts_inodes = self.holders.short_of_inodes.iter().any(|short| short == directory);
         let gain = |remedy: &Remedy| if counts_inodes { remedy.freed.inodes } else { remedy.freed.bytes };
         let is_useful = |it: &Remedy| it.freed != Freed::default() || it.action == Action::ReleaseHold;
         advice.remedies.retain(is_useful);
-        // Rank cancelling an incoming move or ending a `plimsoll hold` ahead of moving other replicas away.
-        let is_undoing = |it: &Remedy| matches!(it.action, Action::CancelMove { .. } | Action::ReleaseHold);
-        advice
-            .remedies
-            .sort_by_key(|it| (it.risk, !is_undoing(it), !it.unread.is_empty(), Reverse(gain(it))));
+        advice.remedies.sort_by_cached_key(|it| (it.rank(inventory), Reverse(gain(it))));
+        // Of two trims with the same offsets, keep the one with the lower risk.
+        let mut trims = Vec::new();
+        advice.remedies.retain(|remedy| {
+            let Action::Trim(trim) = &remedy.action else { return true };
+            let key = (remedy.topic.clone(), trim.offsets.clone());
+            let is_new = !trims.contains(&key);
+            trims.push(key);
+            is_new
+        });
+        advice.work.retain(|work| work.bytes > 0);
         advice
     }
 
@@ -188,28 +188,25 @@ impl Snapshot {
             !replica.is_detached()
                 && (replica.segments.is_empty() || replica.size_bytes() > 0)
                 && replica.damage.is_empty()
-                && !self.holders.is_moving(&replica.topic, replica.partition)
+                && !self.holders.is_moving(&replica.name())
         });
         here.sort_by_key(|replica| Reverse(replica.space().bytes));
         let plan = |replica: &ReplicaUsage| {
-            let partition = TopicPartition::new(&replica.topic, replica.partition);
-            let replicas = self.assignments.get(&partition)?.clone();
+            let partition = replica.name();
+            let replicas = self.assignments.get(&partition).filter(|ids| ids.contains(&source))?.clone();
             let candidate =
                 Candidate { partition, bytes: replica.space().bytes.max(replica.size_bytes()), replicas };
             let target = targets.reserve(&candidate)?;
+            if target.broker != source
+                && candidate.replicas.iter().any(|id| *id != source && self.cordoned.contains(id))
+            {
+                return None;
+            }
             let replicas =
                 candidate.replicas.iter().map(|id| if *id == source { target.broker } else { *id }).collect();
             let action = Action::Move { partition: replica.partition, target, replicas };
             Some(Remedy::new(Risk::Lossless, &replica.topic, action, replica.space()))
         };
         here.into_iter().filter_map(plan).take(MOVES_MAX).collect()
-    }
-}
-
-impl Remedy {
-    pub(crate) fn new(risk: Risk, topic: &str, action: Action, freed: Freed) -> Self {
-        let topic = topic.to_owned();
-        let unread = Vec::new();
-        Self { risk, topic, action, freed, is_lower_bound: false, unread, is_unread_incomplete: false }
     }
 }

@@ -1,12 +1,12 @@
-//! Tests how the ways to free disk space are ranked, given snapshots of a cluster's state.
+//! Tests how the ways to free disk space are sized and ranked, given snapshots of a cluster's state.
 
 use super::usage::{CompactionGain, SegmentUsage};
 use super::*;
 
 const MIB: u64 = 1 << 20;
 
-/// A replica in `/d` whose segments have 100 records and 10 MiB each.
-fn replica(broker: i32, topic: &str, partition: i32, segments: i64) -> ReplicaUsage {
+/// A replica of broker 0 in `/d` whose segments have 100 records and 10 MiB each.
+fn replica(topic: &str, partition: i32, segments: i64) -> ReplicaUsage {
     let segment = |index| SegmentUsage {
         next_offset: index * 100,
         size_bytes: 10 * MIB,
@@ -15,7 +15,6 @@ fn replica(broker: i32, topic: &str, partition: i32, segments: i64) -> ReplicaUs
         is_removed: false,
     };
     ReplicaUsage {
-        broker,
         directory: "/d".into(),
         topic: topic.to_owned(),
         partition,
@@ -26,76 +25,136 @@ fn replica(broker: i32, topic: &str, partition: i32, segments: i64) -> ReplicaUs
     }
 }
 
-/// Builds a cluster snapshot with `replicas`, for computing the advice for broker 0.
-fn snapshot(replicas: Vec<ReplicaUsage>) -> Snapshot {
-    let assignment =
-        |it: &ReplicaUsage| (TopicPartition::new(&it.topic, it.partition), vec![BrokerId(it.broker)]);
-    Snapshot { assignments: replicas.iter().map(assignment).collect(), replicas, ..Snapshot::default() }
+/// A cluster whose leaders have the same records as `replicas`.
+fn cluster(replicas: Vec<ReplicaUsage>) -> (Snapshot, Inventory) {
+    let mut inventory = Inventory::default();
+    replicas.iter().for_each(|it| inventory.insert(it.name(), it.start_offset..it.high_watermark, &[]));
+    let assignments = replicas.iter().map(|it| (it.name(), vec![BrokerId(0)])).collect();
+    (Snapshot { assignments, replicas, ..Snapshot::default() }, inventory)
 }
 
-fn summary(snapshot: &Snapshot, is_saturated: bool) -> Vec<(Risk, u64, Vec<u64>)> {
-    let remedies = snapshot.advise(Path::new("/d"), is_saturated).remedies.into_iter();
-    remedies
-        .map(|it| (it.risk, it.freed.bytes / MIB, it.unread.iter().map(|it| it.records).collect()))
-        .collect()
+fn advise((snapshot, inventory): &(Snapshot, Inventory), is_saturated: bool, missing_mib: u64) -> Advice {
+    let need = Need { is_saturated, missing: Freed::bytes(missing_mib * MIB), deleted_bytes: 0 };
+    snapshot.advise(inventory, Path::new("/d"), need)
+}
+
+/// The risk, the freed MiB and the deleted records of each remedy.
+fn summary(cluster: &(Snapshot, Inventory), is_saturated: bool, missing_mib: u64) -> Vec<(Risk, u64, u64)> {
+    let remedies = advise(cluster, is_saturated, missing_mib).remedies.into_iter();
+    remedies.map(|it| (it.risk, it.freed.bytes / MIB, it.loss(&cluster.1).records_max().unwrap())).collect()
+}
+
+fn t(partition: i32) -> TopicPartition {
+    TopicPartition::new("t", partition)
 }
 
 #[test]
-fn options_are_ranked_with_their_bytes_and_the_losses_on_all_brokers() {
-    let mut snapshot = snapshot(vec![replica(0, "t", 0, 4), replica(1, "t", 1, 6)]);
-    snapshot.targets.directories.push(Target {
+fn trims_have_the_size_of_the_need_and_losses_count_all_brokers() {
+    let mut cluster = cluster(vec![replica("t", 0, 8)]);
+    cluster.0.assignments.insert(t(1), vec![BrokerId(1)]);
+    cluster.0.targets.directories.push(Target {
         broker: BrokerId(1),
-        room_bytes: 40 * MIB,
+        room_bytes: 80 * MIB,
         ..Target::default()
     });
-    for (group, partition, offset) in [("fast", 0, 400), ("fast", 1, 600), ("slow", 0, 150)] {
-        snapshot.groups.insert(group, "t", partition, offset);
-    }
-    assert_eq!(
-        summary(&snapshot, true),
-        [
-            (Risk::Lossless, 40, vec![]),
-            (Risk::ConsumedRecords, 10, vec![]),
-            (Risk::OldestRecords, 20, vec![50 + 400]),
-            (Risk::AllRecords, 40, vec![250]),
-            (Risk::WholeTopic, 40, vec![250 + 600]),
-        ]
-    );
+    cluster.1.insert(t(0), 0..800, &[("fast", 800), ("slow", 150)]);
+    cluster.1.insert(t(1), 0..600, &[("fast", 600)]);
+
+    let expected = [
+        (Risk::Lossless, 80, 0),
+        (Risk::ConsumedRecords, 10, 100),
+        (Risk::OldestRecords, 20, 200),
+        (Risk::AllRecords, 80, 800),
+        (Risk::WholeTopic, 80, 1400),
+    ];
+    assert_eq!(summary(&cluster, true, 12), expected);
+    let deletion = advise(&cluster, true, 12).remedies.pop().unwrap().loss(&cluster.1);
+    assert_eq!(Vec::from_iter(deletion.unread()), [("slow", 650 + 600)]);
+}
+
+#[test]
+fn within_one_risk_the_smallest_loss_goes_first() {
+    let mut dense = replica("dense", 0, 4);
+    dense.segments.iter_mut().for_each(|segment| segment.next_offset *= 50);
+    dense.high_watermark *= 50;
+    let remedies = advise(&cluster(vec![dense, replica("sparse", 0, 2)]), true, 4).remedies;
+    assert_eq!(Vec::from_iter(remedies.iter().map(|it| it.topic.as_str())), ["sparse", "dense"].repeat(3));
+}
+
+#[test]
+fn a_replica_that_fell_behind_costs_only_its_own_oldest_records() {
+    let mut cluster = cluster(vec![replica("t", 0, 2)]);
+    cluster.1.insert(t(0), 0..5000, &[]);
+
+    let expected =
+        [(Risk::OldestRecords, 10, 100), (Risk::AllRecords, 20, 200), (Risk::WholeTopic, 20, 5000)];
+    assert_eq!(summary(&cluster, true, 6), expected);
+    assert!(matches!(
+        &advise(&cluster, true, 6).remedies[0].action,
+        Action::Trim(Trim { lasting: None, .. })
+    ));
+}
+
+#[test]
+fn a_trim_through_remote_storage_or_beyond_half_of_a_log_risks_all_records() {
+    let mut tiered = ReplicaUsage { is_tiered: true, local_start_offset: Some(5000), ..replica("t", 0, 4) };
+    tiered.segments.iter_mut().for_each(|segment| segment.next_offset += 5000);
+    tiered.high_watermark += 5000;
+    let mut tiered = cluster(vec![tiered]);
+    tiered.1.insert(t(0), 0..5400, &[("group", 5400)]);
+    assert_eq!(summary(&tiered, false, 6)[0], (Risk::AllRecords, 10, 5100));
+
+    let plain = summary(&cluster(vec![replica("t", 0, 4)]), false, 20);
+    assert_eq!(plain[..2], [(Risk::OldestRecords, 20, 200), (Risk::AllRecords, 30, 300)]);
 }
 
 #[test]
 fn records_count_as_consumed_only_if_every_coordinator_responded() {
-    let mut snapshot = snapshot(vec![replica(0, "t", 0, 4)]);
-    snapshot.groups.insert("group", "t", 0, 400);
-    snapshot.groups.is_incomplete = true;
-    let remedies = snapshot.advise(Path::new("/d"), true).remedies;
+    let mut cluster = cluster(vec![replica("t", 0, 4)]);
+    cluster.1.insert(t(0), 0..400, &[("group", 400)]);
+    cluster.1.add_unknown_groups("broker 2", "it is down");
+    let remedies = advise(&cluster, true, 4).remedies;
+    assert_eq!(remedies.len(), 3);
     assert!(
-        remedies.len() == 3
-            && remedies.iter().all(|it| it.risk > Risk::ConsumedRecords && it.is_unread_incomplete)
+        remedies
+            .iter()
+            .all(|it| it.risk > Risk::ConsumedRecords && it.loss(&cluster.1).is_unread_incomplete())
     );
 }
 
 #[test]
 fn part_of_a_segment_is_freed_only_in_a_saturated_directory() {
-    let mut snapshot =
-        snapshot(vec![ReplicaUsage { positions: vec![(30, 3 * MIB)], ..replica(0, "t", 0, 1) }]);
-    snapshot.groups.insert("group", "t", 0, 30);
-    assert_eq!(summary(&snapshot, true).first(), Some(&(Risk::ConsumedRecords, 3, vec![])));
-    assert_eq!(summary(&snapshot, false).first(), Some(&(Risk::AllRecords, 10, vec![70])));
-    assert!(snapshot.advise(Path::new("/d"), true).notes.contains(&Note::LargeSegments("t".to_owned())));
+    let mut cluster = cluster(vec![ReplicaUsage { positions: vec![(50, 9 * MIB)], ..replica("t", 0, 1) }]);
+    assert_eq!(summary(&cluster, false, 2)[0], (Risk::AllRecords, 10, 100));
+    assert_eq!(summary(&cluster, true, 2)[0], (Risk::OldestRecords, 9, 50));
+    let wanted = SplitQuery { partition: "t-0".into(), offsets: 0..50, position_min: 3 * MIB };
+    assert_eq!(advise(&cluster, true, 2).wanted_splits, [wanted]);
+
+    cluster.0.replicas[0].positions.push((7, 3 * MIB));
+    assert_eq!(summary(&cluster, true, 2)[0], (Risk::OldestRecords, 3, 7));
+}
+
+#[test]
+fn a_replica_that_lags_behind_a_trim_is_work_under_way() {
+    let mut cluster = cluster(vec![replica("t", 0, 8)]);
+    cluster.1.insert(t(0), 200..800, &[]);
+    assert_eq!(advise(&cluster, true, 6).work, [Work::new(WorkKind::Trim, "t", 20 * MIB)]);
+    assert_eq!(summary(&cluster, true, 6)[0], (Risk::OldestRecords, 10, 100));
 }
 
 #[test]
 fn a_compacted_topic_gets_compaction_and_an_internal_one_gets_nothing() {
     let compaction = Some(CompactionGain { bytes: 25 * MIB, is_lower_bound: false });
-    let compacted = ReplicaUsage { deletes: false, compacts: true, compaction, ..replica(0, "t", 0, 4) };
-    let snapshot = snapshot(vec![compacted, replica(0, "__consumer_offsets", 0, 9)]);
-    let advice = snapshot.advise(Path::new("/d"), false);
-    let actions: Vec<_> = advice.remedies.iter().map(|it| (it.topic.as_str(), it.action.clone())).collect();
-    let retain = Action::Retain { bytes: 20 * MIB, is_only_compacted: true };
+    let compacted = ReplicaUsage { deletes: false, compacts: true, compaction, ..replica("t", 0, 4) };
+    let mut cluster = cluster(vec![compacted, replica("__consumer_offsets", 0, 9)]);
+    cluster.1.insert(t(0), 0..400, &[("group", 400)]);
+
+    let expected =
+        [(Risk::SupersededRecords, 25, 400), (Risk::OldestRecords, 10, 100), (Risk::WholeTopic, 40, 400)];
+    assert_eq!(summary(&cluster, false, 6), expected);
     assert_eq!(
-        actions,
-        [("t", Action::Compact { has_lag: false }), ("t", retain), ("t", Action::DeleteTopic)]
+        advise(&cluster, false, 6).notes,
+        [Note::NoRoomElsewhere, Note::OnlyCompacted("t".to_owned())]
     );
-    assert_eq!(advice.notes, [Note::NoRoomElsewhere, Note::OnlyCompacted("t".to_owned())]);
+    assert_eq!(advise(&cluster, true, 6).work, [Work::new(WorkKind::Compaction, "t", 25 * MIB)]);
 }

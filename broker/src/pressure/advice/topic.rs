@@ -1,29 +1,44 @@
 //! The ways to free the space of one topic in one directory.
 
-use std::collections::HashSet;
+use std::ops::Range;
 
-use wire::ids::TopicPartition;
+use admin::loss::Inventory;
 
-use super::usage::{Cut, Freed, ReplicaUsage, SegmentUsage};
-use super::{Action, Advice, Note, Remedy, Risk, Snapshot};
+use super::usage::{Freed, ReplicaUsage, SegmentUsage};
+use super::{Action, Advice, Need, Note, Remedy, Retention, Risk, Snapshot, Trim, Work, WorkKind, trim};
 
+const MIB: u64 = 1 << 20;
 /// A replica without records counts as empty only if it uses less disk space than this. One with preallocated space
 /// or large producer snapshots can use more, and is then still worth deleting.
-const EMPTY_BYTES_MAX: u64 = 1 << 20;
+const EMPTY_BYTES_MAX: u64 = MIB;
+/// A saturated directory surely compacts a log that has this much to gain.
+const COMPACTION_BYTES_MIN: u64 = MIB;
+/// The lowest `segment.bytes`.
+const SEGMENT_BYTES_MIN: u64 = MIB;
 
 pub(super) struct TopicAdvisor<'a> {
     pub(super) snapshot: &'a Snapshot,
+    pub(super) inventory: &'a Inventory,
     pub(super) topic: &'a str,
     /// The topic's replicas in the directory.
     pub(super) here: Vec<&'a ReplicaUsage>,
-    pub(super) is_saturated: bool,
+    pub(super) need: Need,
 }
 
-impl<'a> TopicAdvisor<'a> {
+impl TopicAdvisor<'_> {
     pub(super) fn advise(&self, advice: &mut Advice) {
         let Some(first) = self.here.first() else { return };
-        if first.can_tier {
-            advice.remedies.push(self.tier());
+        if self.snapshot.holders.remote_storage_problem.is_none() {
+            if first.can_tier {
+                advice.remedies.push(Remedy::new(
+                    Risk::Lossless,
+                    self.topic,
+                    Action::Tier,
+                    self.offloadable(),
+                ));
+            } else if first.is_uploading {
+                advice.work.push(Work::new(WorkKind::Upload, self.topic, self.offloadable().bytes));
+            }
         }
         if first.compacts && first.is_cleaner_off {
             advice.notes.push(Note::CleanerOff(self.topic.to_owned()));
@@ -34,23 +49,17 @@ impl<'a> TopicAdvisor<'a> {
         if first.compacts && !first.deletes {
             advice.notes.push(Note::OnlyCompacted(self.topic.to_owned()));
         }
-        if first.deletes {
-            let consumed =
-                |replica: &ReplicaUsage| self.snapshot.groups.consumed(self.topic, replica.partition);
-            advice.remedies.push(self.delete_records(Risk::ConsumedRecords, consumed));
-            advice
-                .remedies
-                .push(self.delete_records(Risk::AllRecords, |replica| Some(replica.high_watermark)));
-        }
+        advice.work.push(Work::new(WorkKind::Trim, self.topic, self.trimmed_at_leaders()));
         if first.deletes || first.compacts {
-            let retain = self.retain(!first.deletes);
-            if retain.freed.bytes == 0 && first.deletes && self.here.iter().any(|it| it.size_bytes() > 0) {
-                advice.notes.push(Note::LargeSegments(self.topic.to_owned()));
-            }
-            advice.remedies.push(retain);
+            self.trims(advice, !first.deletes);
         }
-        advice.remedies.extend(self.here.iter().map(|replica| self.confirm_removal(replica)));
+        advice.remedies.extend(self.here.iter().filter_map(|replica| self.confirm_removal(replica)));
         advice.remedies.extend(self.delete_topic());
+    }
+
+    fn partitions(&self) -> Vec<i32> {
+        let names = self.snapshot.assignments.keys().filter(|name| name.topic.as_str() == self.topic);
+        names.map(|name| name.partition).collect()
     }
 
     /// Suggests deleting the topic. If it is empty in this directory, that frees almost no bytes, so it is
@@ -65,120 +74,154 @@ impl<'a> TopicAdvisor<'a> {
         if !self.here.iter().any(is_worthwhile) {
             return None;
         }
-
         let freed = self.here.iter().map(|replica| replica.space()).sum();
-        let deletion = Remedy::new(Risk::WholeTopic, self.topic, Action::DeleteTopic, freed);
-        Some(self.on_every_broker(deletion, |replica| Some(replica.high_watermark)))
+        Some(Remedy::new(Risk::WholeTopic, self.topic, Action::DeleteTopic(self.partitions()), freed))
     }
 
     /// Adds a note to `advice` for each thing that keeps compaction or tiering from freeing the replica's space.
     fn name_obstacles(&self, replica: &ReplicaUsage, advice: &mut Advice) {
-        let partition = TopicPartition::new(self.topic, replica.partition);
-        if let Some(transaction) = replica.open_transaction.filter(|_| replica.compacts || replica.is_tiered)
+        if let Some(transaction) = replica.open_transaction
+            && (replica.compacts || replica.is_tiered)
         {
             let held_bytes = replica.bytes_behind(transaction.first_offset);
-            advice.notes.push(Note::OpenTransaction {
-                partition: partition.clone(),
-                transaction,
-                held_bytes,
-            });
+            advice.notes.push(Note::OpenTransaction { partition: replica.name(), transaction, held_bytes });
         }
-        if replica.damage.is_empty() {
-            return;
+        if !replica.damage.is_empty() {
+            advice.notes.push(Note::Damaged(replica.name()));
+            advice.remedies.extend(drop_damaged(replica));
         }
-        advice.notes.push(Note::Damaged(partition));
-        advice.remedies.extend(drop_damaged(replica));
     }
 
-    /// Suggests enabling tiered storage for the topic, and estimates the local space that this frees. Active segments
-    /// count only in a saturated (full) directory, the only case in which they are offloaded too.
-    fn tier(&self) -> Remedy {
+    /// The local space that tiered storage frees. Active segments count only in a saturated directory, the only case
+    /// in which they are offloaded too.
+    fn offloadable(&self) -> Freed {
         let offloaded = |replica: &&ReplicaUsage| {
-            let active = replica.segments.last()?;
             let stable_offset = replica.open_transaction.map_or(i64::MAX, |open| open.first_offset);
-            replica.cut_while(|segment| {
-                (self.is_saturated || segment != active) && segment.next_offset <= stable_offset
-            })
+            let closed = replica.segments.len().saturating_sub(usize::from(!self.need.is_saturated));
+            let segments = replica.segments.iter().take(closed).filter(|segment| segment.size_bytes > 0);
+            let end_offset = stable_offset.min(replica.high_watermark);
+            segments.take_while(|it| it.next_offset <= end_offset).map(SegmentUsage::space).sum::<Freed>()
         };
-        let attached = self.here.iter().filter(|replica| !replica.is_detached());
-        let freed = attached.filter_map(offloaded).map(|cut| cut.freed).sum();
-        Remedy::new(Risk::Lossless, self.topic, Action::Tier, freed)
+        self.here.iter().filter(|replica| !replica.is_detached()).map(offloaded).sum()
     }
 
     fn compact(&self, advice: &mut Advice, has_lag: bool) {
-        let gains = || {
-            self.here
-                .iter()
-                .filter(|replica| replica.damage.is_empty())
-                .filter_map(|replica| replica.compaction)
-        };
-        let freed_bytes = gains().map(|gain| gain.bytes).sum();
-        let remedy = Remedy::new(
-            Risk::SupersededRecords,
-            self.topic,
-            Action::Compact { has_lag },
-            Freed::bytes(freed_bytes),
-        );
-        advice.remedies.push(Remedy { is_lower_bound: gains().any(|gain| gain.is_lower_bound), ..remedy });
+        let intact = self.here.iter().filter(|replica| replica.damage.is_empty());
+        let gains: Vec<_> = intact.filter_map(|replica| replica.compaction).collect();
+        if has_lag {
+            advice.notes.push(Note::CompactionLag(self.topic.to_owned()));
+        }
+        if self.need.is_saturated {
+            let gains = gains.iter().map(|gain| gain.bytes).filter(|bytes| *bytes >= COMPACTION_BYTES_MIN);
+            return advice.work.push(Work::new(WorkKind::Compaction, self.topic, gains.sum()));
+        }
+
+        let freed = Freed::bytes(gains.iter().map(|gain| gain.bytes).sum());
+        let remedy =
+            Remedy::new(Risk::SupersededRecords, self.topic, Action::Compact(self.partitions()), freed);
+        advice
+            .remedies
+            .push(Remedy { is_lower_bound: gains.iter().any(|gain| gain.is_lower_bound), ..remedy });
         let active = self.here.iter().filter_map(|replica| replica.segments.last());
         let active_bytes = active.map(|segment| segment.size_bytes).sum();
-        if !self.is_saturated && active_bytes > freed_bytes {
+        if active_bytes > freed.bytes {
             advice.notes.push(Note::NotRolled(self.topic.to_owned(), active_bytes));
         }
     }
 
-    /// Suggests DeleteRecords for the topic's partitions in this directory. `limit` gives each one's highest
-    /// allowed new start offset.
-    fn delete_records(&self, risk: Risk, limit: impl Fn(&ReplicaUsage) -> Option<i64>) -> Remedy {
-        let attached = self.here.iter().filter(|replica| !replica.is_detached());
-        let cut = |replica: &&'a ReplicaUsage| {
-            Some((*replica, replica.cut_before(limit(replica)?, self.is_saturated)?))
+    /// The size of the records that the leaders have deleted, but the replicas here not yet.
+    fn trimmed_at_leaders(&self) -> u64 {
+        let trimmed = |replica: &&ReplicaUsage| {
+            let start = self.inventory.offsets(&replica.name())?.start;
+            (start > replica.start_offset).then(|| replica.bytes_before(start).max(1))
         };
-        let cuts: Vec<(&ReplicaUsage, Cut)> = attached.filter_map(cut).collect();
-        let offsets = cuts.iter().map(|(replica, cut)| (replica.partition, cut.start_offset)).collect();
-        let freed = cuts.iter().map(|(_, cut)| cut.freed).sum();
-        let remedy = Remedy::new(risk, self.topic, Action::DeleteRecords(offsets), freed);
-        self.with_losses(remedy, cuts.iter().map(|(replica, cut)| (*replica, cut.start_offset)))
+        self.here.iter().filter_map(trimmed).sum()
     }
 
-    /// Suggests setting `retention.bytes` to half the size of the largest replica. Unlike `retention.ms`, it frees
-    /// a predictable amount.
-    fn retain(&self, is_only_compacted: bool) -> Remedy {
-        let bytes = self.here.iter().map(|replica| replica.size_bytes()).max().unwrap_or_default() / 2;
-        let freed = self.here.iter().filter_map(|it| it.cut_to_size(bytes)).map(|cut| cut.freed).sum();
-        let remedy =
-            Remedy::new(Risk::OldestRecords, self.topic, Action::Retain { bytes, is_only_compacted }, freed);
-        self.on_every_broker(remedy, |replica| Some(replica.cut_to_size(bytes)?.start_offset))
+    /// Suggests trims of the size that the directory needs, each at the lowest risk that describes it.
+    fn trims(&self, advice: &mut Advice, is_only_compacted: bool) {
+        // Below its high watermark a directory needs nothing yet, so only a trim without a size is offered.
+        let goal = Some(self.need.goal()).filter(|goal| *goal != Freed::default());
+        let mut add = |risk,
+                       goal: Option<Freed>,
+                       limit: &dyn Fn(&ReplicaUsage, &Range<i64>) -> Option<i64>| {
+            let allowed = self.here.iter().filter(|replica| !replica.is_detached()).filter_map(|replica| {
+                let log = self.inventory.offsets(&replica.name())?;
+                Some((*replica, log.start..limit(replica, &log)?.min(log.end)))
+            });
+            let planned = trim::plan(&Vec::from_iter(allowed), goal, self.need.is_saturated);
+            let is_emptying = risk == Risk::AllRecords && goal.is_none();
+            let trim = Trim { is_emptying, is_only_compacted, ..self.describe(&planned) };
+            advice.remedies.push(Remedy::new(risk, self.topic, Action::Trim(trim), planned.freed));
+            advice.wanted_splits.extend(planned.wanted);
+            planned.freed
+        };
+
+        // A trim frees local space only after it has deleted all of a partition's records in remote storage, and a
+        // compacted topic's records count even after every group has read them.
+        if !is_only_compacted {
+            add(Risk::ConsumedRecords, goal, &|replica, _| {
+                if replica.has_remote_only() { None } else { self.inventory.consumed(&replica.name()) }
+            });
+        }
+        if let Some(goal) = goal {
+            let older_half =
+                |replica: &ReplicaUsage, log: &Range<i64>| (!replica.has_remote_only()).then(|| middle(log));
+            if !add(Risk::OldestRecords, Some(goal), &older_half).covers(goal) {
+                add(Risk::AllRecords, Some(goal), &|_, log| Some(log.end));
+            }
+        }
+        if !is_only_compacted {
+            add(Risk::AllRecords, None, &|_, log| Some(log.end));
+        }
     }
 
-    fn confirm_removal(&self, replica: &ReplicaUsage) -> Remedy {
+    fn describe(&self, planned: &trim::Trim) -> Trim {
+        let mut trimmed = self.here.iter().filter(|replica| planned.offsets.contains_key(&replica.partition));
+        Trim {
+            offsets: planned.offsets.clone(),
+            deletes_remote: trimmed.any(|replica| replica.has_remote_only()),
+            lasting: self.lasting_retention(planned.freed.bytes),
+            ..Trim::default()
+        }
+    }
+
+    /// The limits that keep the topic's replicas at their mean size after `freed_bytes` are deleted. There are none
+    /// if a replica here is not the whole log, because they would apply to the other replicas and remote storage too.
+    fn lasting_retention(&self, freed_bytes: u64) -> Option<Retention> {
+        let is_whole = |replica: &&ReplicaUsage| {
+            let log = self.inventory.offsets(&replica.name());
+            replica.deletes && !replica.is_tiered && log.is_some_and(|log| log.end <= replica.high_watermark)
+        };
+        let size_bytes: u64 = self.here.iter().map(|replica| replica.size_bytes()).sum();
+        let kept_bytes = size_bytes.saturating_sub(freed_bytes).checked_div(self.here.len() as u64)?;
+        if !self.here.iter().all(is_whole) || kept_bytes < 2 * SEGMENT_BYTES_MIN {
+            return None;
+        }
+
+        // A log exceeds `retention.bytes` by up to a segment.
+        let segment_bytes = (kept_bytes / 4 / MIB * MIB).max(SEGMENT_BYTES_MIN);
+        let is_too_large =
+            self.here.iter().any(|it| it.segment_bytes.is_none_or(|bytes| bytes > segment_bytes));
+        Some(Retention {
+            size_bytes: (kept_bytes - segment_bytes) / MIB * MIB,
+            segment_bytes: is_too_large.then_some(segment_bytes),
+        })
+    }
+
+    fn confirm_removal(&self, replica: &ReplicaUsage) -> Option<Remedy> {
         let removed = || replica.segments.iter().filter(|segment| segment.is_removed);
-        let freed = removed().map(SegmentUsage::space).sum();
-        let action = Action::ConfirmRemoval { partition: replica.partition };
-        let last = removed().next_back().map(|segment| (replica, segment.next_offset));
-        self.with_losses(Remedy::new(Risk::RemovedSegments, self.topic, action, freed), last)
+        let action = Action::ConfirmRemoval {
+            partition: replica.partition,
+            offsets: replica.start_offset..removed().next_back()?.next_offset,
+        };
+        Some(Remedy::new(Risk::RemovedSegments, self.topic, action, removed().map(SegmentUsage::space).sum()))
     }
+}
 
-    /// Adds to a topic-wide `remedy` the unread records that groups would lose, counting replicas on all brokers.
-    fn on_every_broker(&self, remedy: Remedy, start_offset: impl Fn(&ReplicaUsage) -> Option<i64>) -> Remedy {
-        let everywhere =
-            || self.snapshot.replicas.iter().filter(|it| it.topic == self.topic && !it.segments.is_empty());
-        let reported: HashSet<i32> = everywhere().map(|replica| replica.partition).collect();
-        let mut partitions =
-            self.snapshot.assignments.keys().filter(|name| name.topic.as_str() == self.topic);
-        let is_unreported = partitions.any(|name| !reported.contains(&name.partition));
-        let remedy = self.with_losses(remedy, everywhere().filter_map(|it| Some((it, start_offset(it)?))));
-        Remedy { is_unread_incomplete: remedy.is_unread_incomplete || is_unreported, ..remedy }
-    }
-
-    fn with_losses<'b>(
-        &self,
-        remedy: Remedy,
-        cuts: impl IntoIterator<Item = (&'b ReplicaUsage, i64)>,
-    ) -> Remedy {
-        let groups = &self.snapshot.groups;
-        Remedy { unread: groups.unread(cuts), is_unread_incomplete: groups.is_incomplete, ..remedy }
-    }
+/// The offset that leaves the newer half of a log's records.
+pub(crate) const fn middle(log: &Range<i64>) -> i64 {
+    log.start + (log.end - log.start) / 2
 }
 
 /// Suggests dropping damaged records that no replica can repair. A damaged log cannot be compacted, so the estimated

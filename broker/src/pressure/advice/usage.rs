@@ -1,15 +1,10 @@
 //! The disk usage of replicas, which brokers report as input to the advice on freeing space.
 
+use std::ops::{Add, Range};
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-
-/// When DeleteRecords moves the log start offset into the middle of a segment, a saturated (full) directory rewrites
-/// the segment without the deleted records. It does so only if that frees at least this many bytes.
-const TRIM_BYTES_MIN: u64 = 1 << 20;
-/// A segment is rewritten without its deleted records only if that copies at most this many bytes for each byte
-/// freed.
-const TRIM_COPY_RATIO_MAX: u64 = 16;
+use wire::ids::TopicPartition;
 
 /// The disk usage of one replica.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -51,6 +46,28 @@ pub(crate) struct ReplicaUsage {
     pub(crate) damage: Vec<DamagedRange>,
     #[serde(default)]
     pub(crate) open_transaction: Option<OpenTransaction>,
+    /// Whether the topic's closed segments are copied to remote storage.
+    #[serde(default)]
+    pub(crate) is_uploading: bool,
+    /// The first offset on the replica's disk. `None` from older brokers.
+    #[serde(default)]
+    pub(crate) local_start_offset: Option<i64>,
+    /// The size of the partition's remote segments, if it uses tiered storage and the replica has listed them.
+    #[serde(default)]
+    pub(crate) remote_bytes: Option<u64>,
+    /// `segment.bytes`.
+    #[serde(default)]
+    pub(crate) segment_bytes: Option<u64>,
+}
+
+/// Asks for the first batch that starts at or after a byte position of its segment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SplitQuery {
+    /// The partition's name, such as `orders-0`.
+    pub(crate) partition: String,
+    /// The offsets to search, which are in one segment.
+    pub(crate) offsets: Range<i64>,
+    pub(crate) position_min: u64,
 }
 
 /// A range of corrupt records. It prevents compacting the log and splitting its segments.
@@ -100,25 +117,39 @@ pub(crate) struct Freed {
 }
 
 impl Freed {
-    pub(super) const fn bytes(bytes: u64) -> Self {
+    pub(crate) const fn bytes(bytes: u64) -> Self {
         Self { bytes, inodes: 0 }
+    }
+
+    pub(crate) const fn covers(self, goal: Self) -> bool {
+        self.bytes >= goal.bytes && self.inodes >= goal.inodes
+    }
+
+    pub(crate) const fn without(self, other: Self) -> Self {
+        Self {
+            bytes: self.bytes.saturating_sub(other.bytes),
+            inodes: self.inodes.saturating_sub(other.inodes),
+        }
+    }
+
+    /// This much, and `1 / divisor` of it more.
+    pub(crate) const fn and_part(self, divisor: u64) -> Self {
+        Self { bytes: self.bytes + self.bytes / divisor, inodes: self.inodes + self.inodes / divisor }
+    }
+}
+
+impl Add for Freed {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self { bytes: self.bytes + other.bytes, inodes: self.inodes + other.inodes }
     }
 }
 
 impl std::iter::Sum for Freed {
     fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
-        all.fold(Self::default(), |sum, it| Self {
-            bytes: sum.bytes + it.bytes,
-            inodes: sum.inodes + it.inodes,
-        })
+        all.fold(Self::default(), Add::add)
     }
-}
-
-/// The effect of deleting a replica's oldest records: the new log start offset and the space freed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Cut {
-    pub(super) start_offset: i64,
-    pub(super) freed: Freed,
 }
 
 impl SegmentUsage {
@@ -128,6 +159,10 @@ impl SegmentUsage {
 }
 
 impl ReplicaUsage {
+    pub(crate) fn name(&self) -> TopicPartition {
+        TopicPartition::new(&self.topic, self.partition)
+    }
+
     pub(crate) fn size_bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.size_bytes).sum()
     }
@@ -151,38 +186,14 @@ impl ReplicaUsage {
         self.segments.iter().any(|segment| segment.is_removed)
     }
 
-    /// Computes the effect of deleting the oldest segments below the high watermark while `is_deleted` returns
-    /// true.
-    pub(super) fn cut_while(&self, mut is_deleted: impl FnMut(&SegmentUsage) -> bool) -> Option<Cut> {
-        let segments = self.segments.iter().filter(|segment| segment.size_bytes > 0);
-        let deleted =
-            segments.take_while(|segment| segment.next_offset <= self.high_watermark && is_deleted(segment));
-        deleted.fold(None, |cut: Option<Cut>, segment| {
-            let freed = cut.map(|cut| cut.freed).into_iter().chain([segment.space()]).sum();
-            Some(Cut { start_offset: segment.next_offset, freed })
-        })
+    /// Whether the log has records that are in remote storage but not on this replica's disk.
+    pub(super) fn has_remote_only(&self) -> bool {
+        self.local_start_offset.map_or(self.is_tiered, |local_start| self.start_offset < local_start)
     }
 
-    /// Computes what would be deleted if `retention.bytes` were `kept_bytes`.
-    pub(super) fn cut_to_size(&self, kept_bytes: u64) -> Option<Cut> {
-        let mut excess_bytes = self.size_bytes().saturating_sub(kept_bytes);
-        self.cut_while(|segment| {
-            excess_bytes.checked_sub(segment.size_bytes).map(|left| excess_bytes = left).is_some()
-        })
-    }
-
-    /// Computes a `DeleteRecords` operation that keeps every record from `offset` on. It chooses the lowest new start
-    /// offset that frees the same space, usually a segment boundary, so that no record is deleted for nothing.
-    pub(super) fn cut_before(&self, offset: i64, is_saturated: bool) -> Option<Cut> {
-        let offset = offset.min(self.high_watermark);
-        self.cut_while(|segment| segment.next_offset <= offset).or_else(|| {
-            let (_, freed_bytes) = *self.positions.iter().find(|(known, _)| *known == offset)?;
-            let kept_bytes = self.segments.first()?.size_bytes.saturating_sub(freed_bytes);
-            let is_trimmed = freed_bytes >= TRIM_BYTES_MIN.max(kept_bytes / TRIM_COPY_RATIO_MAX)
-                && self.split_bytes_max.is_none_or(|bytes_max| kept_bytes <= bytes_max)
-                && self.damage.iter().all(|damage| damage.end_offset <= offset);
-            (is_saturated && is_trimmed)
-                .then_some(Cut { start_offset: offset, freed: Freed::bytes(freed_bytes) })
-        })
+    /// The size of the records before `offset`. Part of a segment counts only if the offset's position is known.
+    pub(super) fn bytes_before(&self, offset: i64) -> u64 {
+        let position = self.positions.iter().find(|(known, _)| *known == offset).map_or(0, |it| it.1);
+        (self.size_bytes() - self.bytes_behind(offset) + position).min(self.size_bytes())
     }
 }

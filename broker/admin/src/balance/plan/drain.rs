@@ -42,7 +42,13 @@ impl Draft<'_> {
         let targets = self.open_directories();
         let mut obstacles = Vec::new();
         for slot in leaving {
+            let stays_cordoned =
+                |it: &Replica| self.layout.cordoned.contains(&it.broker) && !brokers.contains(&it.broker);
+            let is_blocked = self.layout.partitions[slot.0].replicas.iter().any(stays_cordoned);
             let target = match self.best_target(slot, &targets, true) {
+                Ok(target) if is_blocked && directories[target].broker != self.replica(slot).broker => {
+                    Err(Obstacle::Cordoned)
+                }
                 Err(Obstacle::Racks | Obstacle::NoRoom) if !keeps_racks => {
                     self.best_target(slot, &targets, false)
                 }

@@ -72,8 +72,7 @@ impl Draft<'_> {
         for slot in self.slots() {
             let partition = &self.layout.partitions[slot.0];
             if let Some(directory) = self.replica(slot).directory
-                && partition.is_in_sync
-                && !partition.is_moving
+                && partition.can_be_balanced(&self.layout.cordoned)
                 && is_candidate(partition.bytes)
             {
                 candidates[directory].insert((partition.bytes, slot));

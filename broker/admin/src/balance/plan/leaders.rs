@@ -21,7 +21,8 @@ impl Draft<'_> {
         // The loop terminates because each change lowers the sum of the squared leader counts.
         let mut has_changed = true;
         while std::mem::take(&mut has_changed) {
-            for partition in self.layout.partitions.iter_mut().filter(|it| it.is_in_sync && !it.is_moving) {
+            let cordoned = &self.layout.cordoned;
+            for partition in self.layout.partitions.iter_mut().filter(|it| it.can_be_balanced(cordoned)) {
                 let count = |position: usize| counts.get(&partition.replicas.get(position)?.broker).copied();
                 let followers =
                     (1..partition.replicas.len()).filter_map(|position| Some((count(position)?, position)));

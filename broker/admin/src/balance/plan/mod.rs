@@ -33,6 +33,8 @@ pub(super) enum Obstacle {
     NoLeader,
     #[error("it is being moved already")]
     Moving,
+    #[error("another of its brokers is cordoned; drain both in one command")]
+    Cordoned,
     #[error("every other broker that is running and not cordoned has a replica already; add a broker")]
     NoBroker,
     #[error("it would be in fewer racks; add a broker to the rack, or pass --allow-fewer-racks")]

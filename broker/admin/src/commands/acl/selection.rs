@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use anyhow::ensure;
 use clap::Args;
 use security::acl::{Operation, PatternType, Permission, Resource, ResourceType, parse_principal};
+use wire::records::metadata::AccessControlEntryRecord;
 
 use super::binding::{self, Binding};
 
@@ -97,6 +98,18 @@ impl Selection {
                 }));
             }
         }
+        for acl in &acls {
+            security::acl::validate(&AccessControlEntryRecord {
+                resource_type: acl.resource_type,
+                resource_name: acl.name.clone(),
+                pattern_type: acl.pattern_type,
+                principal: acl.principal.clone(),
+                host: acl.host.clone(),
+                operation: acl.operation,
+                permission_type: acl.permission,
+                ..AccessControlEntryRecord::default()
+            })?;
+        }
         Ok(acls)
     }
 
@@ -127,7 +140,9 @@ impl Selection {
             || operations.into_iter().flatten().any(|operation| operation.code() == acl.operation)
             || (is_applying && acl.operation == Operation::All.code());
         let is_denial = acl.permission == Permission::Deny.code();
-        let has_permission = if is_denial { !self.allow } else { !self.deny };
+        // A role is a set of permissions, so removing it must not lift a denial.
+        let is_role = (self.producer || self.consumer) && !is_applying;
+        let has_permission = if is_denial { self.deny || !(self.allow || is_role) } else { !self.deny };
 
         has_resource && has_principal && has_host && has_operation && has_permission
     }
@@ -173,6 +188,16 @@ mod tests {
 
     fn topic(name: &str) -> Selection {
         Selection { topic: vec![name.to_owned()], ..Selection::default() }
+    }
+
+    #[test]
+    fn a_role_matches_a_denial_only_with_deny() {
+        let role =
+            |deny| Selection { principal: vec!["User:a".to_owned()], consumer: true, deny, ..topic("t") };
+        for denial in role(true).bindings().unwrap() {
+            assert!(!role(false).matches(&denial, false));
+            assert!(role(true).matches(&denial, false) && topic("t").matches(&denial, false));
+        }
     }
 
     #[test]

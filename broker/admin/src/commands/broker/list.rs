@@ -6,7 +6,7 @@ use serde::Serialize;
 use wire::ids::BrokerId;
 
 use crate::client::{Admin, LogDir, Quorum};
-use crate::terminal::{Failures, Output, Table, bytes, or_dash};
+use crate::terminal::{Output, Table, bytes, or_dash};
 
 #[derive(Default, Serialize)]
 struct Node {
@@ -46,7 +46,8 @@ pub(super) async fn run(admin: &Admin, output: Output) -> anyhow::Result<()> {
         nodes.insert(broker.id, node);
     }
 
-    for partition in admin.all_topics().await?.iter().flat_map(|topic| &topic.partitions) {
+    let topics = admin.all_topics().await?;
+    for partition in topics.iter().flat_map(|topic| &topic.partitions) {
         for broker in &partition.replicas {
             let node = node(&mut nodes, *broker);
             node.replicas += 1;
@@ -54,7 +55,7 @@ pub(super) async fn run(admin: &Admin, output: Output) -> anyhow::Result<()> {
         }
     }
 
-    let mut failures = Failures::default();
+    let mut failures = admin.hidden_topics(&topics, cluster.ids()).await;
     for (broker, directories) in failures.keep("broker", admin.log_dirs(cluster.running()).await) {
         node(&mut nodes, broker).add_directories(directories);
     }
@@ -97,9 +98,14 @@ impl Node {
     fn row(&self) -> [String; 9] {
         // Show the minimum free space instead of the sum, because directories may share a filesystem.
         let least_free = self.directories.iter().filter_map(|directory| directory.usable_bytes).min();
+        let cordon = match self.directories.iter().filter(|directory| directory.is_cordoned).count() {
+            0 => "",
+            cordoned if cordoned == self.directories.len() => ", cordoned",
+            _ => ", partly cordoned",
+        };
         [
             self.id.to_string(),
-            or_dash(self.state),
+            or_dash(self.state) + cordon,
             or_dash(self.address.as_ref()),
             or_dash(self.rack.as_ref()),
             or_dash(self.quorum),

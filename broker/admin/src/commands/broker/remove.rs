@@ -69,6 +69,7 @@ impl Remove {
         let cluster = admin.cluster().await?;
         let broker = cluster.broker(id).with_context(|| format!("broker {id} is not registered"))?;
         ensure!(broker.is_fenced, "broker {id} is running: stop it first, or it would register again");
-        Ok(())
+        let hidden = admin.hidden_topics(&topics, [id]).await.finish();
+        hidden.context("it may have the only copy of a topic; this needs a user with Describe on every topic")
     }
 }

@@ -2,24 +2,29 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use serde::Serialize;
 
 use super::preview::Preview;
 use super::retention::{POLICY, changed_list, topic_key};
-use super::{RESOURCE_HELP, resource};
-use crate::client::{Admin, Config, ConfigChange, ConfigSource, Peer, Resource, describe_configs, only};
+use super::{RESOURCE_HELP, Undo, resource};
+use crate::client::{
+    Admin, Config, ConfigChange, ConfigSource, Peer, Resource, THROTTLE_RATES, describe_configs, only,
+};
 use crate::commands::arguments;
-use crate::terminal::{Consent, Output, printable};
+use crate::terminal::{Consent, Output, printable, read_password};
 
 #[derive(Debug, Args)]
 pub struct Set {
     #[arg(help = RESOURCE_HELP, value_parser = resource)]
     resource: Resource,
     /// Such as retention.ms=7d or retention.bytes=10GiB. KEY+=ITEM adds to a list, and KEY-=ITEM removes from it.
-    #[arg(required = true, value_name = "KEY=VALUE", value_parser = change)]
+    #[arg(required_unless_present = "password", value_name = "KEY=VALUE", value_parser = change)]
     changes: Vec<(String, ConfigChange)>,
+    /// Also set this key, to a value that is typed or read from standard input, and so stays out of `ps`.
+    #[arg(long, value_name = "KEY")]
+    password: Option<String>,
     #[command(flatten)]
     consent: Consent,
 }
@@ -35,17 +40,22 @@ pub struct Unset {
     consent: Consent,
 }
 
-/// The command's output. It omits config values, which may be secrets.
+/// The command's output. It omits the new values, which may be secrets.
 #[derive(Serialize)]
 struct Report {
     dry_run: bool,
     keys: Vec<String>,
     /// A preview of the records that would be deleted; `None` if the change does not reduce retention.
     deletion: Option<Preview>,
+    /// The shell command that puts the old values back.
+    undo: Option<String>,
 }
 
 impl Set {
-    pub(super) async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
+    pub(super) async fn run(mut self, admin: &Admin, output: Output) -> anyhow::Result<()> {
+        if let Some(key) = self.password {
+            self.changes.push((key, ConfigChange::Set(read_password()?)));
+        }
         alter(admin, output, self.consent, self.resource, self.changes).await
     }
 }
@@ -76,26 +86,53 @@ async fn alter(
     let mut changes: BTreeMap<_, _> = listed.iter().cloned().collect();
     ensure!(changes.len() == listed.len(), "a key is named twice");
     resolve(admin, &resource, &mut changes).await.with_context(|| resource.to_string())?;
-    let request = BTreeMap::from([(resource.clone(), changes.clone())]);
-    only(admin.alter_configs(&request, true).await).with_context(|| resource.to_string())?;
+    validate(admin, &resource, &changes).await?;
 
     let deletion = Preview::of(admin, &resource, &changes).await;
+    deletion.iter().for_each(|preview| output.text(preview));
+    let keys: Vec<_> = changes.keys().map(String::as_str).collect();
+    // A user may be allowed to change configs but not to describe them.
+    let undo = Undo::read(admin, &resource, &keys).await.ok();
+    undo.iter().for_each(|undo| output.text(undo));
     let is_agreed = match &deletion {
-        Some(preview) => {
-            output.text(preview);
-            consent.confirm(&format!("Change {resource}?")).await?
-        }
+        Some(_) => consent.confirm(&format!("Change {resource}?")).await?,
         None => consent.proceed(),
     };
 
-    let keys: Vec<_> = changes.keys().cloned().collect();
     let mut text = String::new();
     if is_agreed {
-        only(admin.alter_configs(&request, false).await).with_context(|| resource.to_string())?;
+        submit(admin, &resource, &changes).await?;
         until_applied(admin, &resource, &changes).await;
         text = format!("Changed {} of {resource}.", printable(&keys.join(", ")));
     }
-    output.result(&Report { dry_run: consent.is_dry_run(), keys, deletion }, text)
+    let undo = undo.and_then(|undo| undo.command());
+    let keys = changes.into_keys().collect();
+    output.result(&Report { dry_run: consent.is_dry_run(), keys, deletion, undo }, text)
+}
+
+/// Asks the cluster whether it would accept the changes.
+pub(in crate::commands) async fn validate(
+    admin: &Admin,
+    resource: &Resource,
+    changes: &BTreeMap<String, ConfigChange>,
+) -> anyhow::Result<()> {
+    let request = BTreeMap::from([(resource.clone(), changes.clone())]);
+    only(admin.alter_configs(&request, true).await).with_context(|| resource.to_string())
+}
+
+/// Makes the changes at the controller.
+pub(in crate::commands) async fn submit(
+    admin: &Admin,
+    resource: &Resource,
+    changes: &BTreeMap<String, ConfigChange>,
+) -> anyhow::Result<()> {
+    let request = BTreeMap::from([(resource.clone(), changes.clone())]);
+    match only(admin.alter_configs(&request, false).await) {
+        Err(error) if error.may_have_taken_effect() => {
+            bail!("{resource}: {error}; the change may still take effect")
+        }
+        result => result.with_context(|| resource.to_string()),
+    }
 }
 
 /// Validates the changes against the current configs. An append or subtract on the cleanup policy becomes a `Set`,
@@ -112,6 +149,11 @@ async fn resolve(
             ConfigChange::Unset if matches!(resource, Resource::Topic(_)) => {
                 ensure!(describe(key).await?.is_some(), "a topic has no key {}", printable(key));
             }
+            ConfigChange::Unset if matches!(resource, Resource::Broker(_) | Resource::Group(_)) => {
+                // The key may be set but unknown to this release, and a broker that is down describes nothing.
+                let is_absent = describe(key).await.is_ok_and(|config| config.is_none());
+                ensure!(!is_absent || is_hidden_while_unset(key), "{resource} has no key {}", printable(key));
+            }
             ConfigChange::Append(_) | ConfigChange::Subtract(_)
                 if topic_key(resource, key) == Some(POLICY) =>
             {
@@ -126,7 +168,17 @@ async fn resolve(
     Ok(())
 }
 
-async fn until_applied(admin: &Admin, resource: &Resource, changes: &BTreeMap<String, ConfigChange>) {
+/// Whether brokers describe a key only while it is set.
+fn is_hidden_while_unset(key: &str) -> bool {
+    key.starts_with("listener.name.") || THROTTLE_RATES.contains(&key)
+}
+
+/// Gives every broker a moment to apply the changes.
+pub(in crate::commands) async fn until_applied(
+    admin: &Admin,
+    resource: &Resource,
+    changes: &BTreeMap<String, ConfigChange>,
+) {
     let keys: Vec<_> = changes.keys().map(String::as_str).collect();
     let has_applied = async |peer: &Peer| {
         // This closure polls every running broker. If `resource` is one broker's config, all other brokers reject the

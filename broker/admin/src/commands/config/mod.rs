@@ -4,6 +4,8 @@ mod alter;
 mod get;
 mod preview;
 mod retention;
+mod size_limit;
+mod undo;
 
 use anyhow::bail;
 use clap::Subcommand;
@@ -11,6 +13,9 @@ use clap::Subcommand;
 use super::{Verbs, arguments};
 use crate::client::{Admin, Resource};
 use crate::terminal::Output;
+pub(super) use alter::{submit, until_applied, validate};
+pub(super) use retention::{POLICY, PRESSURE_TIME, SIZE, TIME};
+pub use undo::Undo;
 
 const RESOURCE_HELP: &str = "cluster, topic/NAME, broker/ID, group/NAME, loggers/ID or client-metrics/NAME";
 
@@ -47,4 +52,16 @@ fn resource(text: &str) -> anyhow::Result<Resource> {
         Some(("client-metrics", name)) if !name.is_empty() => Resource::ClientMetrics(name.to_owned()),
         _ => bail!("a resource is {RESOURCE_HELP}"),
     })
+}
+
+/// The inverse of [`resource`].
+fn resource_argument(resource: &Resource) -> String {
+    match resource {
+        Resource::Cluster => "cluster".to_owned(),
+        Resource::Topic(name) => format!("topic/{name}"),
+        Resource::Broker(id) => format!("broker/{id}"),
+        Resource::Loggers(id) => format!("loggers/{id}"),
+        Resource::Group(name) => format!("group/{name}"),
+        Resource::ClientMetrics(name) => format!("client-metrics/{name}"),
+    }
 }

@@ -2,18 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::ops::Range;
 
 use serde::Serialize;
 use wire::ids::TopicPartition;
 
 use super::retention::{Retention, TOPIC_KEYS, Tightening, topic_key};
-use crate::client::{Admin, ConfigChange, Error, Isolation, Lookup, Resource, Topic, only};
-use crate::commands::loss::Loss;
+use super::size_limit::LogSizes;
+use crate::client::{Admin, ConfigChange, Error, Lookup, Resource, Topic, only};
 use crate::commands::now_ms;
 use crate::commands::position::{Bounds, Position};
-use crate::commands::readers::Readers;
-use crate::commands::sizes::Sizes;
+use crate::loss::{Inventory, Loss};
 use crate::terminal::{Failures, count};
 
 #[derive(Serialize)]
@@ -21,7 +19,7 @@ pub(super) struct Preview {
     /// The topics whose retention the change reduces.
     topics: Vec<String>,
     warnings: BTreeSet<&'static str>,
-    /// An estimate of the records that already exceed the new retention limits.
+    /// An upper bound of the present records that the new values let brokers delete.
     loss: Loss,
 }
 
@@ -43,15 +41,15 @@ impl Preview {
             return None;
         }
 
-        let mut readers = Readers::gather(admin, &mut unknown).await;
-        let partitions = affected.iter().flat_map(|(topic, _)| topic.partition_names());
-        let bounds = unknown.keep("", admin.bounds(partitions, Isolation::ReadUncommitted).await);
-        readers.discard_past(&bounds);
-        let expired = expired(admin, &affected, &bounds, &mut unknown).await;
+        let inventory =
+            Inventory::of(admin, affected.iter().flat_map(|(topic, _)| topic.partition_names())).await;
+        let bounds = unknown.keep("", inventory.bounds());
+        let limits = deletion_limits(admin, &affected, &bounds).await;
+        let loss = inventory.loss(limits.into_iter().map(|(name, limit)| (name, 0..limit)));
         Some(Self {
             topics: affected.iter().map(|(topic, _)| topic.name.to_string()).collect(),
             warnings: affected.iter().flat_map(|(_, tightening)| tightening.warnings.clone()).collect(),
-            loss: Loss::new(&expired, &readers, &unknown),
+            loss: loss.at_most().unless(&unknown),
         })
     }
 }
@@ -66,6 +64,11 @@ async fn affected(
         Resource::Topic(name) => vec![admin.topic(name).await?],
         _ => admin.all_topics().await?,
     };
+    match resource {
+        Resource::Topic(_) => {}
+        Resource::Broker(broker) => unknown.merge(admin.hidden_topics(&topics, [*broker]).await),
+        _ => unknown.merge(admin.hidden_topics(&topics, admin.cluster().await?.ids()).await),
+    }
     if let Resource::Broker(broker) = resource {
         for topic in &mut topics {
             topic.partitions.retain(|partition| partition.replicas.contains(broker));
@@ -103,49 +106,47 @@ async fn affected(
     Ok(tightened.collect())
 }
 
-/// Estimates the offset range that the new retention limits would delete from each partition.
-async fn expired(
+/// Returns for each partition an offset from which the change deletes no record. Where a lookup fails, that is the
+/// end of the log.
+async fn deletion_limits(
     admin: &Admin,
     affected: &[(Topic, Tightening)],
     bounds: &Bounds,
-    unknown: &mut Failures,
-) -> Bounds {
-    let topics: Vec<_> = affected.iter().map(|(topic, _)| topic.clone()).collect();
-    let local_starts = unknown.keep("", admin.list_offsets(bounds.keys().cloned(), Lookup::LocalStart).await);
-    let sizes = Sizes::gather(admin, &topics, unknown).await;
+) -> BTreeMap<TopicPartition, i64> {
+    let local_starts = admin.list_offsets(bounds.keys().cloned(), Lookup::LocalStart).await;
+    let sized = affected.iter().filter(|(_, tightening)| tightening.size_bytes.is_some());
+    let sizes = LogSizes::gather(admin, &Vec::from_iter(sized.map(|(topic, _)| topic.clone()))).await;
 
-    let mut expired = Bounds::new();
+    let mut limits = BTreeMap::new();
     let mut by_time = BTreeMap::<i64, Bounds>::new();
     for (topic, tightening) in affected {
-        for (name, range) in topic.partitions.iter().filter_map(|it| bounds.get_key_value(&it.name)) {
-            let size_bytes = sizes.partition(name).map_or(0, |size| size.replica_bytes);
-            let local_start = local_starts.get(name).copied().unwrap_or(range.start);
-            let first_kept = |limit| first_kept(range, local_start, size_bytes, limit);
-            let end = tightening.size_bytes.map_or(range.start, first_kept);
-            expired.insert(name.clone(), range.start..end);
+        for partition in &topic.partitions {
+            let Some(range) = bounds.get(&partition.name) else { continue };
+            let local_start =
+                local_starts.get(&partition.name).and_then(|start| start.as_ref().ok().copied());
+            let mut limit = if tightening.may_delete_any { range.end } else { range.start };
+            if tightening.may_delete_remote {
+                limit = limit.max(local_start.unwrap_or(range.end));
+            }
+            if let Some(size_bytes) = tightening.size_bytes {
+                let first_kept =
+                    local_start.and_then(|it| sizes.first_kept(partition, range.start, it, size_bytes));
+                limit = limit.max(first_kept.unwrap_or(range.end));
+            }
+            limits.insert(partition.name.clone(), limit);
             if let Some(time_ms) = tightening.time_ms {
-                by_time.entry(time_ms).or_default().insert(name.clone(), range.clone());
+                by_time.entry(time_ms).or_default().insert(partition.name.clone(), range.clone());
             }
         }
     }
 
     for (time_ms, bounds) in by_time {
         let oldest_kept = Position::Time(now_ms().saturating_sub(time_ms));
-        let offsets: BTreeMap<TopicPartition, i64> =
-            unknown.keep("", oldest_kept.offsets(admin, &bounds).await);
-        for (name, offset) in offsets {
-            expired.entry(name).and_modify(|range| range.end = range.end.max(offset));
+        for (name, offset) in oldest_kept.offsets(admin, &bounds).await {
+            limits.entry(name).and_modify(|limit| *limit = offset.unwrap_or(i64::MAX).max(*limit));
         }
     }
-    expired
-}
-
-/// Estimates the first offset that a size limit of `limit_bytes` retains. All records are assumed to have the average
-/// size of the records on local disk. If there are no local records, the estimate is that nothing is retained.
-fn first_kept(range: &Range<i64>, local_start: i64, local_bytes: u64, limit_bytes: i64) -> i64 {
-    let local_records = (range.end - local_start).max(0);
-    let kept_records = local_records as f64 * limit_bytes as f64 / local_bytes.max(1) as f64;
-    range.end.saturating_sub(kept_records as i64).max(range.start)
+    limits
 }
 
 impl fmt::Display for Preview {
@@ -157,25 +158,10 @@ impl fmt::Display for Preview {
         };
         writeln!(f, "This lets records of {topics} be deleted sooner.")?;
         self.warnings.iter().try_for_each(|warning| writeln!(f, "{warning}"))?;
-        if !self.loss.is_empty() {
-            writeln!(
-                f,
-                "About {} are past the new limit now, and go segment by segment.",
-                self.loss.records()
-            )?;
+        match self.loss.records_max() {
+            Some(0) => writeln!(f, "None of the present records is affected yet.")?,
+            _ => writeln!(f, "Of the present records, that deletes {}.", self.loss.amount())?,
         }
         write!(f, "{}", self.loss)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::first_kept;
-
-    #[test]
-    fn a_size_limit_also_covers_the_records_in_remote_storage() {
-        assert_eq!(first_kept(&(0..50), 0, 4000, 6000), 0);
-        assert_eq!(first_kept(&(0..50), 42, 4000, 6000), 38);
-        assert_eq!(first_kept(&(0..50), 50, 0, 6000), 50);
     }
 }

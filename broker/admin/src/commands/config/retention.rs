@@ -4,24 +4,29 @@ use std::collections::{BTreeMap, HashSet};
 
 use crate::client::{Config, ConfigChange, ConfigSource, Resource};
 
-const TIME: &str = "retention.ms";
-const SIZE: &str = "retention.bytes";
-pub(super) const POLICY: &str = "cleanup.policy";
-const PRESSURE_TIME: &str = "disk.pressure.retention.ms";
+pub(in crate::commands) const TIME: &str = "retention.ms";
+pub(in crate::commands) const SIZE: &str = "retention.bytes";
+pub(in crate::commands) const POLICY: &str = "cleanup.policy";
+pub(in crate::commands) const PRESSURE_TIME: &str = "disk.pressure.retention.ms";
 const UNCLEAN: &str = "unclean.leader.election.enable";
-const REMOTE: &str = "remote.storage.enable";
+pub(super) const REMOTE: &str = "remote.storage.enable";
 const REMOTE_DELETE: &str = "remote.log.delete.on.disable";
+const COMPACTION_LAG: &str = "min.compaction.lag.ms";
+const TOMBSTONE_TIME: &str = "delete.retention.ms";
 const MINUTES: &str = "log.retention.minutes";
 const HOURS: &str = "log.retention.hours";
 
 /// The topic configs that affect which records are retained.
-pub(super) const TOPIC_KEYS: [&str; 7] = [TIME, SIZE, POLICY, PRESSURE_TIME, UNCLEAN, REMOTE, REMOTE_DELETE];
+pub(super) const TOPIC_KEYS: [&str; 9] =
+    [TIME, SIZE, POLICY, COMPACTION_LAG, TOMBSTONE_TIME, PRESSURE_TIME, UNCLEAN, REMOTE, REMOTE_DELETE];
 
 /// The topic key that a change of `key` on `resource` affects, if it is one of [`TOPIC_KEYS`].
 pub(super) fn topic_key(resource: &Resource, key: &str) -> Option<&'static str> {
     let key = match resource {
         Resource::Topic(_) => key,
-        Resource::Broker(_) | Resource::Cluster => key.strip_prefix("log.").unwrap_or(key),
+        Resource::Broker(_) | Resource::Cluster => {
+            key.strip_prefix("log.cleaner.").or(key.strip_prefix("log.")).unwrap_or(key)
+        }
         _ => return None,
     };
     TOPIC_KEYS.into_iter().find(|known| *known == key)
@@ -38,6 +43,10 @@ pub(super) struct Tightening {
     pub(super) time_ms: Option<i64>,
     /// The new `retention.bytes`, if it is smaller.
     pub(super) size_bytes: Option<i64>,
+    /// Whether the change may delete any record, so that only the whole log bounds the loss.
+    pub(super) may_delete_any: bool,
+    /// Whether the change may delete the records that are only in remote storage.
+    pub(super) may_delete_remote: bool,
     /// Warnings about possible data loss that cannot be expressed as a record count.
     pub(super) warnings: Vec<&'static str>,
 }
@@ -47,6 +56,8 @@ impl Tightening {
     pub(super) fn merge(mut self, other: Self) -> Self {
         self.time_ms = self.time_ms.into_iter().chain(other.time_ms).min();
         self.size_bytes = self.size_bytes.into_iter().chain(other.size_bytes).min();
+        self.may_delete_any |= other.may_delete_any;
+        self.may_delete_remote |= other.may_delete_remote;
         self.warnings.extend(other.warnings);
         self
     }
@@ -69,7 +80,7 @@ impl Retention {
             if configs.get(*key).is_some_and(|config| config.source == ConfigSource::Own) {
                 continue;
             }
-            let mut names = vec![format!("log.{key}"), (*key).to_owned()];
+            let mut names = vec![format!("log.{key}"), format!("log.cleaner.{key}"), (*key).to_owned()];
             if *key == TIME {
                 names.extend([MINUTES, HOURS].map(str::to_owned));
             }
@@ -111,23 +122,39 @@ impl Retention {
         let lowered =
             |key| self.limit(key).filter(|limit| before.limit(key).is_none_or(|before| *limit < before));
         let gains = |key, word| self.has(key, word) && !before.has(key, word);
-        let warnings = [
+        let number = |retention: &Self, key| retention.0.get(key)?.trim().parse::<i64>().ok();
+        let compacts_sooner = |key| {
+            self.has(POLICY, "compact")
+                && number(self, key).zip(number(before, key)).is_some_and(|(new, old)| new < old)
+        };
+        let of_any_record = [
             (self.0.len() < TOPIC_KEYS.len(), "The inherited value is unknown, and may delete records."),
-            (gains(POLICY, "compact"), "Compaction deletes every record that has a newer one with its key."),
+            (
+                gains(POLICY, "compact"),
+                "Compaction deletes every record that has a newer one with its key, and every record without a key.",
+            ),
+            (compacts_sooner(COMPACTION_LAG), "Compaction deletes superseded records sooner, read or not."),
+            (
+                compacts_sooner(TOMBSTONE_TIME),
+                "Tombstones are deleted sooner, so a slow consumer may miss a deletion.",
+            ),
             (
                 lowered(PRESSURE_TIME).is_some(),
                 "A disk that is nearly full deletes older records, read or not.",
             ),
             (gains(UNCLEAN, "true"), "A replica that lacks records may be elected, which loses them."),
-            (
-                gains(REMOTE_DELETE, "true") || (before.has(REMOTE, "true") && !self.has(REMOTE, "true")),
-                "Turning tiered storage off deletes the records in remote storage.",
-            ),
         ];
+        let may_delete_remote =
+            gains(REMOTE_DELETE, "true") || (before.has(REMOTE, "true") && !self.has(REMOTE, "true"));
+        let of_remote_records =
+            (may_delete_remote, "Turning tiered storage off deletes the records in remote storage.");
+        let warnings = of_any_record.into_iter().chain([of_remote_records]);
         let tightening = Tightening {
             time_ms: lowered(TIME),
             size_bytes: lowered(SIZE),
-            warnings: warnings.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect(),
+            may_delete_any: of_any_record.iter().any(|(applies, _)| *applies),
+            may_delete_remote,
+            warnings: warnings.filter_map(|(applies, text)| applies.then_some(text)).collect(),
         };
         (tightening != Tightening::default()).then_some(tightening)
     }
@@ -233,6 +260,22 @@ mod tests {
             effect("compact", &topic, POLICY, &ConfigChange::Unset).unwrap().warnings[0].contains("unknown")
         );
         assert_eq!(effect("compact,delete", &topic, POLICY, &set("compact")), None);
+    }
+
+    #[test]
+    fn a_shorter_compaction_lag_or_life_of_tombstones_deletes_more_of_a_compacted_topic() {
+        for (policy, key) in
+            [("compact", COMPACTION_LAG), ("compact", TOMBSTONE_TIME), ("delete", COMPACTION_LAG)]
+        {
+            let configs = [(POLICY, policy), (key, "1000")];
+            let configs =
+                configs.map(|(key, value)| (key.to_owned(), config(value, ConfigSource::Own))).into();
+            let before = Retention::new(&configs);
+            let mut after = before.clone();
+            after.apply(key, &set("0"), (&Resource::Topic("t".into()), configs.get(key)), configs.get(key));
+            assert_eq!(after.compared_to(&before).is_some_and(|it| it.may_delete_any), policy == "compact");
+        }
+        assert_eq!(topic_key(&Resource::Cluster, "log.cleaner.min.compaction.lag.ms"), Some(COMPACTION_LAG));
     }
 
     #[test]

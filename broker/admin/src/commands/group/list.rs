@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use crate::client::{Admin, Group, Isolation, Lookup};
-use crate::commands::readers::existing;
+use crate::loss::existing;
 use crate::terminal::{Failures, Output, Table, list, or_dash};
 
 #[derive(Serialize)]

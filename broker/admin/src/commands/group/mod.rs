@@ -1,9 +1,11 @@
 //! `plimsoll group`
 
 mod delete;
+mod delete_offsets;
 mod describe;
 mod list;
 mod reset;
+mod saved;
 
 use anyhow::ensure;
 use clap::Subcommand;
@@ -25,6 +27,8 @@ pub enum GroupCommand {
     Reset(reset::Reset),
     /// Delete groups that have no members, with their offsets.
     Delete(delete::Delete),
+    /// Delete a group's offsets in topics that it no longer reads.
+    DeleteOffsets(delete_offsets::DeleteOffsets),
 }
 
 impl Verbs for GroupCommand {
@@ -34,6 +38,7 @@ impl Verbs for GroupCommand {
             Self::Describe(describe) => describe.run(admin, output).await,
             Self::Reset(reset) => reset.run(admin, output).await,
             Self::Delete(delete) => delete.run(admin, output).await,
+            Self::DeleteOffsets(delete) => delete.run(admin, output).await,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use clap::{ArgGroup, Args};
 use serde_json::json;
-use wire::ids::TopicPartition;
+use wire::ids::{BrokerId, TopicPartition};
 
 use crate::client::{Admin, Election, Partition, Peer};
 use crate::commands::{arguments, topic};
@@ -29,17 +29,22 @@ pub struct Elect {
 
 impl Elect {
     pub(super) async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
+        let mut failures = Failures::default();
         let mut partitions = match &self.topic {
             Some(name) => topic::find(admin, name).await?.partitions,
             None if self.all => {
-                admin.all_topics().await?.into_iter().flat_map(|topic| topic.partitions).collect()
+                let topics = admin.all_topics().await?;
+                failures.merge(admin.hidden_topics(&topics, admin.cluster().await?.ids()).await);
+                topics.into_iter().flat_map(|topic| topic.partitions).collect()
             }
             None => super::find(admin, &self.partitions).await?,
         };
         partitions.retain(|partition| self.is_needed(partition));
         let names: Vec<_> = partitions.iter().map(|partition| partition.name.clone()).collect();
 
-        let mut failures = Failures::default();
+        if self.consent.is_dry_run() {
+            failures.extend(partitions.iter().filter_map(|it| Some((&it.name, self.obstacle(it)?))));
+        }
         let mut elected = Vec::new();
         let mut text =
             if names.is_empty() { "No partition needs an election.".to_owned() } else { String::new() };
@@ -65,6 +70,17 @@ impl Elect {
         } else {
             partition.leader != partition.replicas.first().copied()
         }
+    }
+
+    /// The reason for which the controller would refuse the election.
+    fn obstacle(&self, partition: &Partition) -> Option<&'static str> {
+        let is_online = |broker: &BrokerId| !partition.offline.contains(broker);
+        if self.unclean {
+            return (!partition.replicas.iter().any(is_online)).then_some("none of its replicas is online");
+        }
+        let is_ready =
+            partition.replicas.first().is_some_and(|it| partition.isr.contains(it) && is_online(it));
+        (!is_ready).then_some("its preferred leader is down or not in sync")
     }
 
     async fn confirm(&self, partitions: &[Partition], output: Output) -> anyhow::Result<bool> {

@@ -40,6 +40,9 @@ pub(super) async fn run(admin: &Admin, output: Output) -> anyhow::Result<()> {
         Table::new(["PARTITION", "NEW REPLICAS", "LEAVES", "TO BROKER", "DIRECTORY", "COPIED"], cells),
     )?;
 
+    for obstacle in admin.move_obstacles(&moves, |_| true).await {
+        eprintln!("A move is held up: {obstacle}.");
+    }
     if !moves.down.is_empty() {
         eprintln!("Broker {} is down, so its moves between directories are unknown.", list(&moves.down));
     }

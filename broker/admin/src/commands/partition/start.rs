@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, ensure};
 use clap::{ArgGroup, Args};
+use metadata::{Holds, Movement};
 use serde::Serialize;
 use wire::ids::{BrokerId, TopicPartition};
 
-use crate::client::{Admin, only};
+use crate::client::{Admin, LogDir, only};
 use crate::commands::arguments::{self, Replicas};
 use crate::commands::ids;
 use crate::terminal::{Consent, Failures, Output, Progress, Table, bytes, count, duration, list, printable};
@@ -57,12 +58,16 @@ struct Row {
 impl Move {
     pub(super) async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
         let steps = self.plan(admin).await?;
+        check_accepted(admin, &steps).await?;
         let directories = self.directories(admin).await?;
         let places = list(self.directory.iter().map(|(broker, path)| format!("{broker}={path}")));
         let cells = steps
             .iter()
             .map(|step| [step.name.to_string(), list(&step.from), list(&step.to), places.clone()]);
         output.text(Table::new(["PARTITION", "REPLICAS", "NEW REPLICAS", "DIRECTORIES"], cells));
+
+        let targets = steps.iter().map(|step| (step.name.clone(), step.to.clone())).collect();
+        admin.writes_stopped_by(&targets).await.iter().for_each(|warning| output.text(warning));
 
         let shrinking = steps.iter().filter(|step| step.to.len() < step.from.len()).count();
         let is_agreed = match shrinking {
@@ -139,6 +144,12 @@ impl Move {
             let found = found
                 .with_context(|| format!("broker {broker} has no log directory {path}; it has {paths}"))?;
             ensure!(found.error.is_none(), "{path} of broker {broker} is offline");
+            let is_there =
+                |name: &TopicPartition| found.replicas.iter().any(|replica| replica.partition == *name);
+            ensure!(
+                !found.is_cordoned || self.partitions.iter().all(is_there),
+                "{path} of broker {broker} is cordoned"
+            );
             if present.len() > 1 {
                 ensure!(
                     directories.insert(*broker, found.path.clone()).is_none(),
@@ -148,6 +159,30 @@ impl Move {
         }
         Ok(directories)
     }
+}
+
+/// Fails where the controller would refuse the reassignments, so that a dry run fails too. What the user may not
+/// describe is left to the controller.
+async fn check_accepted(admin: &Admin, steps: &[Step]) -> anyhow::Result<()> {
+    if steps.iter().any(|step| step.from != step.to)
+        && let Ok(held) = admin.held_movements().await
+    {
+        let is_held = Holds::parse(&held)?.has(Movement::Reassignment, SystemTime::now());
+        ensure!(
+            !is_held,
+            "reassignments are paused by {}; `plimsoll hold --release` resumes them",
+            Holds::KEY
+        );
+    }
+
+    let named = steps.iter().filter(|step| step.from != step.to).flat_map(|step| step.to.iter().copied());
+    for (broker, directories) in admin.log_dirs(BTreeSet::from_iter(named)).await {
+        ensure!(
+            !directories.is_ok_and(|directories| LogDir::are_all_cordoned(&directories)),
+            "no assignment may name broker {broker}, because all its log directories are cordoned"
+        );
+    }
+    Ok(())
 }
 
 fn directory(text: &str) -> anyhow::Result<(BrokerId, String)> {
@@ -223,8 +258,7 @@ async fn wait(
     failures: &mut Failures,
 ) -> anyhow::Result<usize> {
     let names: BTreeSet<_> = steps.iter().map(|step| step.name.clone()).collect();
-    let targets = steps.iter().flat_map(|step| step.to.iter().copied()).collect();
-    until_ended(admin, &names, &targets, stall_timeout).await?;
+    until_ended(admin, &names, stall_timeout).await?;
 
     // Retry the placement check briefly, because brokers see a completed move later than the controller does.
     let names = Vec::from_iter(names);
@@ -239,11 +273,10 @@ async fn wait(
     }
 }
 
-/// Shows the progress until none of the partitions is moving. `targets` are the brokers that they go to.
+/// Shows the progress until none of the partitions is moving.
 async fn until_ended(
     admin: &Admin,
     names: &BTreeSet<TopicPartition>,
-    targets: &BTreeSet<BrokerId>,
     stall_timeout: Duration,
 ) -> anyhow::Result<()> {
     let mut progress = Progress::default();
@@ -259,12 +292,8 @@ async fn until_ended(
         let copies = || moves.copies.iter().filter(|copy| names.contains(&copy.partition));
         let copied_bytes = copies().map(|copy| copy.copied_bytes).sum();
         let total = bytes(copies().map(|copy| copy.total_bytes).sum());
-        let down = list(moves.down.iter().filter(|broker| targets.contains(broker)));
-        let cause = if moves.down.iter().any(|broker| targets.contains(broker)) {
-            format!("; broker {down} is down")
-        } else {
-            String::new()
-        };
+        let obstacles = admin.move_obstacles(&moves, |name| names.contains(name)).await;
+        let cause = String::from_iter(obstacles.iter().map(|obstacle| format!("; {obstacle}")));
         if last.replace((moving, copied_bytes)) != Some((moving, copied_bytes)) {
             progressed_at = Instant::now();
         }

@@ -16,14 +16,12 @@ use wire::ids::TopicPartition;
 use super::fetched::visit_records;
 use super::record_text::JsonRecord;
 use crate::client::{
-    Admin, Error, Isolation, Lookup, Peer, Results, Route, by_topic, check, only, topic_name,
+    Admin, Error, FETCH_VERSION, Isolation, Lookup, Peer, Results, Route, by_topic, check, only, topic_name,
 };
 use crate::commands::arguments;
 use crate::commands::position::{self, Bounds, Position};
 use crate::terminal::{Failures, Output, printable};
 
-/// The last Fetch version that identifies topics by name instead of by id.
-const FETCH_VERSION: i16 = 12;
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
 const RESPONSE_BYTES_MAX: i32 = 16 << 20;
 /// The `max_wait_ms` of a Fetch request when the previous fetch returned no records.
@@ -34,8 +32,8 @@ pub struct Consume {
     /// The topic.
     #[arg(value_parser = arguments::topic)]
     topic: String,
-    /// Begin at start, end, an offset, an age such as 2h, or a time such as 2030-01-31T18:00:00. A time is in
-    /// UTC unless it ends in a time zone offset such as +09:00.
+    /// Begin at start, end, an offset, an age such as 2h, or a time such as 2030-01-31T18:00:00, @1896112800 or
+    /// @1896112800000ms. A time is in UTC unless it ends in a time zone offset such as +09:00.
     #[arg(long, default_value = "start", value_name = "POSITION")]
     from: Position,
     /// Begin this many offsets before the end of each partition.
@@ -107,6 +105,7 @@ impl Consume {
     async fn wanted(&self, admin: &Admin, failures: &mut Failures) -> anyhow::Result<Bounds> {
         let partitions = position::select(&super::find(admin, &self.topic).await?, &self.partition)?;
         let bounds = failures.keep("", admin.bounds(partitions, self.isolation()).await);
+        self.from.check_offset(&bounds)?;
         let starts = failures.keep("", self.from.offsets(admin, &bounds).await);
 
         let wanted = starts.into_iter().filter_map(|(name, start)| {

@@ -11,11 +11,10 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use serde::Serialize;
 use wire::ids::TopicId;
 
-use crate::client::{Admin, Isolation, Peer, Results, Route, Topic, check};
+use crate::client::{Admin, Peer, Results, Route, Topic, check};
 use crate::commands::arguments;
-use crate::commands::loss::Loss;
-use crate::commands::readers::Readers;
-use crate::commands::sizes::Sizes;
+use crate::commands::sizes::{RemoteSizes, Sizes};
+use crate::loss::{Inventory, Loss};
 use crate::terminal::{Consent, Failures, Output, bytes, count};
 
 #[derive(Debug, Args)]
@@ -26,6 +25,9 @@ pub struct Delete {
     /// Succeed if a topic does not exist.
     #[arg(long)]
     if_exists: bool,
+    /// Delete nothing unless the topics are known to have at most this many records.
+    #[arg(long, value_name = "N")]
+    max_records: Option<u64>,
     #[command(flatten)]
     consent: Consent,
 }
@@ -33,8 +35,10 @@ pub struct Delete {
 #[derive(Default, Serialize)]
 struct Report {
     dry_run: bool,
-    /// The size of all replicas.
+    /// The size of the replicas on the brokers that responded.
     disk_bytes: u64,
+    /// The size of the segments in remote storage; `None` if it is unknown.
+    remote_bytes: Option<u64>,
     loss: Loss,
     deleted: Vec<String>,
 }
@@ -47,28 +51,42 @@ impl Delete {
             return output.result(&report, "Nothing to delete.");
         }
 
-        let mut unknown = Failures::default();
-        let sizes = Sizes::gather(admin, &topics, &mut unknown).await;
-        let mut readers = Readers::gather(admin, &mut unknown).await;
-        let partitions = topics.iter().flat_map(Topic::partition_names);
-        let bounds = unknown.keep("", admin.bounds(partitions, Isolation::ReadUncommitted).await);
-        readers.discard_past(&bounds);
-        report.loss = Loss::new(&bounds, &readers, &unknown);
+        let mut unmeasured = Failures::default();
+        let sizes = Sizes::gather(admin, &topics, &mut unmeasured).await;
+        let remote = RemoteSizes::gather(admin, &topics).await;
+        let partitions = || topics.iter().flat_map(Topic::partition_names);
+        report.loss = Inventory::of(admin, partitions()).await.loss_of_all(partitions());
+        report.remote_bytes = topics.iter().map(|topic| remote.topic(topic)).sum();
         report.disk_bytes =
             topics.iter().filter_map(|topic| sizes.topic(topic)).map(|size| size.total_bytes).sum();
 
         let names: Vec<_> = topics.iter().map(|topic| topic.name.as_str()).collect();
-        let size = bytes(report.disk_bytes);
+        let at_least = if unmeasured.is_empty() { "" } else { "at least " };
+        let mut size = format!("{at_least}{}", bytes(report.disk_bytes));
+        if let Some(remote_bytes @ 1..) = report.remote_bytes {
+            size += &format!(" on the brokers and {} in remote storage", bytes(remote_bytes));
+        }
         output.text(format_args!(
             "Deleting {} removes {}, and frees {size}.",
             names.join(", "),
-            report.loss.records()
+            report.loss.amount()
         ));
         output.text(&report.loss);
+        report.loss.ensure_within(self.max_records)?;
 
         let mut failures = Failures::default();
         if self.consent.confirm(&format!("Delete {}?", count(topics.len(), "topic"))).await? {
-            report.deleted = failures.keep("topic", delete(admin, &topics).await).into_keys().collect();
+            for (name, result) in delete(admin, &topics).await {
+                match result {
+                    Ok(()) => report.deleted.push(name),
+                    Err(error) if !error.may_have_taken_effect() => {
+                        failures.add(format_args!("topic {name}"), error)
+                    }
+                    Err(_) if is_gone(admin, &name).await => report.deleted.push(name),
+                    Err(error) => failures
+                        .add(format_args!("topic {name}"), format_args!("{error}; it may still be deleted")),
+                }
+            }
         }
         if !report.deleted.is_empty() {
             let are_gone = async |peer: &Peer| {
@@ -96,6 +114,10 @@ impl Delete {
     }
 }
 
+async fn is_gone(admin: &Admin, topic: &str) -> bool {
+    admin.topic(topic).await.is_err_and(|error| error.code() == Some(ResponseError::UnknownTopicOrPartition))
+}
+
 /// Deletes the topics by id, so that a topic recreated under the same name after the preview is not deleted.
 async fn delete(admin: &Admin, topics: &[Topic]) -> Results<String, ()> {
     let names: BTreeMap<_, _> = topics.iter().map(|topic| (topic.id, topic.name.to_string())).collect();
@@ -108,9 +130,9 @@ async fn delete(admin: &Admin, topics: &[Topic]) -> Results<String, ()> {
             .with_timeout_ms(admin.broker_timeout_ms());
         let results = peer.call(request).await?.responses.into_iter().map(|result| {
             // Treat UNKNOWN_TOPIC_ID on a retry as success: an earlier attempt may have deleted the topic.
-            let is_gone = is_retry && result.error_code == ResponseError::UnknownTopicId.code();
+            let was_deleted = is_retry && result.error_code == ResponseError::UnknownTopicId.code();
             let checked =
-                if is_gone { Ok(()) } else { check(result.error_code, result.error_message.as_deref()) };
+                if was_deleted { Ok(()) } else { check(result.error_code, result.error_message.as_deref()) };
             (TopicId(result.topic_id), checked)
         });
         Ok(results.collect())

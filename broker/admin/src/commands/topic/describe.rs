@@ -7,7 +7,7 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::client::{Admin, ConfigSource, Isolation, Resource, only};
-use crate::commands::sizes::Sizes;
+use crate::commands::sizes::{RemoteSizes, Sizes};
 use crate::commands::{arguments, ids};
 use crate::terminal::{Failures, Output, Table, bytes, count, list, or_dash, printable};
 
@@ -38,6 +38,8 @@ struct Row {
     start_offset: Option<i64>,
     end_offset: Option<i64>,
     size_bytes: Option<u64>,
+    /// The size of its segments in remote storage.
+    remote_bytes: Option<u64>,
 }
 
 impl Describe {
@@ -47,6 +49,7 @@ impl Describe {
         let configs = only(admin.configs([Resource::Topic(self.topic.clone())], &[]).await);
         let configs = failures.check("configs", configs).unwrap_or_default();
         let sizes = Sizes::gather(admin, std::slice::from_ref(&topic), &mut failures).await;
+        let remote = RemoteSizes::gather(admin, std::slice::from_ref(&topic)).await;
         let bounds =
             failures.keep("", admin.bounds(topic.partition_names(), Isolation::ReadUncommitted).await);
 
@@ -60,6 +63,7 @@ impl Describe {
             start_offset: bounds.get(&partition.name).map(|range| range.start),
             end_offset: bounds.get(&partition.name).map(|range| range.end),
             size_bytes: sizes.partition(&partition.name).map(|size| size.replica_bytes),
+            remote_bytes: remote.partition(&partition.name),
         });
         let report = Report {
             topic: self.topic,
@@ -95,12 +99,16 @@ impl fmt::Display for Report {
                 or_dash(row.start_offset),
                 or_dash(row.end_offset),
                 or_dash(row.size_bytes.map(bytes)),
+                or_dash(row.remote_bytes.map(bytes)),
             ]
         });
         write!(
             f,
             "\n{}",
-            Table::new(["PARTITION", "LEADER", "REPLICAS", "IN SYNC", "START", "END", "SIZE"], rows)
+            Table::new(
+                ["PARTITION", "LEADER", "REPLICAS", "IN SYNC", "START", "END", "SIZE", "REMOTE"],
+                rows
+            )
         )
     }
 }

@@ -6,7 +6,7 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::client::Admin;
-use crate::commands::sizes::Sizes;
+use crate::commands::sizes::{RemoteSizes, Sizes};
 use crate::terminal::{Failures, Output, Table, bytes, or_dash};
 
 #[derive(Debug, Args)]
@@ -29,6 +29,8 @@ struct Row {
     size_bytes: Option<u64>,
     /// The topic's size, counting all replicas.
     disk_bytes: Option<u64>,
+    /// The size of its segments in remote storage.
+    remote_bytes: Option<u64>,
 }
 
 impl List {
@@ -37,6 +39,7 @@ impl List {
         topics.retain(|topic| self.internal || !topic.is_internal);
         let mut failures = Failures::default();
         let sizes = Sizes::gather(admin, &topics, &mut failures).await;
+        let remote = RemoteSizes::gather(admin, &topics).await;
 
         let rows = topics.iter().map(|topic| Row {
             topic: topic.name.to_string(),
@@ -46,6 +49,7 @@ impl List {
             replication_factor: topic.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or_default(),
             size_bytes: sizes.topic(topic).map(|size| size.replica_bytes),
             disk_bytes: sizes.topic(topic).map(|size| size.total_bytes),
+            remote_bytes: remote.topic(topic),
         });
         let mut rows = Vec::from_iter(rows);
         if self.by_size {
@@ -59,10 +63,13 @@ impl List {
                 row.replication_factor.to_string(),
                 or_dash(row.size_bytes.map(bytes)),
                 or_dash(row.disk_bytes.map(bytes)),
+                or_dash(row.remote_bytes.map(bytes)),
             ]
         });
-        output
-            .result(&rows, Table::new(["TOPIC", "PARTITIONS", "REPLICAS", "SIZE", "ALL REPLICAS"], cells))?;
+        output.result(
+            &rows,
+            Table::new(["TOPIC", "PARTITIONS", "REPLICAS", "SIZE", "ALL REPLICAS", "REMOTE"], cells),
+        )?;
         failures.finish()
     }
 }

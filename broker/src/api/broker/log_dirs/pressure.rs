@@ -10,9 +10,9 @@ use crate::pressure::report::{PressureReport, PressureRequest, PressureResponse}
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
     _context: &RequestContext,
-    _request: PressureRequest,
+    request: PressureRequest,
 ) -> PressureResponse {
-    let report = broker.pressure.detailed_report().await;
+    let report = broker.pressure.detailed_report(request.wants_shortages()).await;
     let remote_storage = broker.tiering.as_ref().map(|tiering| tiering.report(&broker.replicas));
     let problems = (broker.problems)();
     PressureResponse(to_json(&PressureReport { remote_storage, problems, ..report }))

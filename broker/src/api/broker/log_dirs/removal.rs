@@ -8,7 +8,6 @@ use bytes::Bytes;
 use kafka_protocol::protocol::Request;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
-use wire::client::Client;
 use wire::ids::TopicPartition;
 
 use super::to_json;
@@ -46,10 +45,15 @@ pub(crate) struct Removal {
     pub(crate) is_damaged: bool,
 }
 
-impl Removal {
-    pub(crate) async fn confirm(client: &Client, partition: &str) -> anyhow::Result<Self> {
-        let response = client.call(ConfirmRemovalRequest(to_json(&partition))).await?;
-        serde_json::from_slice::<Result<_, String>>(&response.0)?.map_err(anyhow::Error::msg)
+impl ConfirmRemovalRequest {
+    pub(crate) fn new(partition: &str) -> Self {
+        Self(to_json(&partition))
+    }
+}
+
+impl ConfirmRemovalResponse {
+    pub(crate) fn read(&self) -> anyhow::Result<Removal> {
+        serde_json::from_slice::<Result<_, String>>(&self.0)?.map_err(anyhow::Error::msg)
     }
 }
 

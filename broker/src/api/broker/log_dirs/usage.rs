@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -9,18 +10,19 @@ use bytes::Bytes;
 use kafka_protocol::protocol::Request;
 use serde::{Deserialize, Serialize};
 use storage::{DirectoryStatus, PartitionLog, State};
+use tiered::{Mode, RemoteLog};
+use uuid::Uuid;
 use wire::batch::Batches;
-use wire::client::{CallError, Client};
 use wire::ids::Offset;
 
 use super::to_json;
 use crate::api::broker::Broker;
-use crate::config::is_tiered;
+use crate::config::{TopicTiering, is_tiered};
 use crate::network::{RequestContext, opaque_message};
 use crate::pressure::advice::TOPICS_MAX;
 use crate::pressure::advice::superseded::Superseded;
 use crate::pressure::advice::usage::{
-    CompactionGain, DamagedRange, OpenTransaction, ReplicaUsage, SegmentUsage,
+    CompactionGain, DamagedRange, OpenTransaction, ReplicaUsage, SegmentUsage, SplitQuery,
 };
 
 /// The maximum number of bytes that one request reads to estimate how much space compaction would free.
@@ -53,18 +55,26 @@ pub(crate) struct UsageQuery {
     pub(crate) estimate_in: Vec<PathBuf>,
     /// Maps a partition name, such as `orders-0`, to an offset whose byte position in the log is requested.
     pub(crate) offsets: HashMap<String, i64>,
+    /// Further offsets of each partition whose positions are requested.
+    #[serde(default)]
+    pub(crate) more_offsets: HashMap<String, Vec<i64>>,
+    /// Split points to add to the positions. Their partitions are measured too.
+    #[serde(default)]
+    pub(crate) splits: Vec<SplitQuery>,
+    /// Leave out the replicas that do not use tiered storage.
+    #[serde(default)]
+    pub(crate) is_only_tiered: bool,
 }
 
 impl UsageQuery {
-    /// Sends the query. Returns `None` if the broker lacks this API, as Apache Kafka and earlier Plimsoll releases
-    /// do.
-    pub(crate) async fn send(&self, client: &Client) -> anyhow::Result<Option<Vec<ReplicaUsage>>> {
-        match client.call(UsageRequest(to_json(self))).await {
-            Err(CallError::Unsupported { .. }) => Ok(None),
-            response => {
-                serde_json::from_slice::<Result<_, String>>(&response?.0)?.map_err(anyhow::Error::msg)
-            }
-        }
+    pub(crate) fn request(&self) -> UsageRequest {
+        UsageRequest(to_json(self))
+    }
+}
+
+impl UsageResponse {
+    pub(crate) fn read(&self) -> anyhow::Result<Vec<ReplicaUsage>> {
+        serde_json::from_slice::<Result<_, String>>(&self.0)?.map_err(anyhow::Error::msg)
     }
 }
 
@@ -89,7 +99,15 @@ async fn measure_all(broker: &Broker, query: &UsageQuery) -> Vec<ReplicaUsage> {
     for directory in directories.iter().filter(|directory| query.most_segments_in.contains(&directory.path)) {
         topics.extend(with_most_segments(logs.iter().filter(|log| Some(log.directory()) == directory.id)));
     }
-    logs.retain(|log| topics.contains(log.topic_partition().topic.as_str()));
+    let split: HashSet<_> = query.splits.iter().map(|split| split.partition.as_str()).collect();
+    logs.retain(|log| {
+        let name = log.topic_partition();
+        topics.contains(name.topic.as_str())
+            || (!split.is_empty() && split.contains(name.to_string().as_str()))
+    });
+    if query.is_only_tiered {
+        logs.retain(|log| remote_log(broker, log).is_some());
+    }
     logs.sort_by_key(PartitionLog::size_bytes);
     for log in logs {
         let Some(directory) = directories.iter().find(|it| it.id == Some(log.directory())) else { continue };
@@ -99,11 +117,50 @@ async fn measure_all(broker: &Broker, query: &UsageQuery) -> Vec<ReplicaUsage> {
             // Exclude the active segment, which is compacted only when the directory is saturated (full).
             let closed = replica.segments.iter().rev().nth(1).map_or(0, |segment| segment.next_offset);
             let end = Offset(if directory.state == State::Saturated { i64::MAX } else { closed });
+            let end = end.min(lag_start(&log, &replica).await);
             replica.compaction = estimate_compaction(&log, end, &mut budget_bytes).await;
         }
         replicas.push(replica);
     }
     replicas
+}
+
+fn remote_log(broker: &Broker, log: &PartitionLog) -> Option<Arc<RemoteLog>> {
+    let name = log.topic_partition();
+    let partition = broker.replicas.find(name.topic.as_str(), Uuid::nil(), name.partition).ok()?;
+    broker.replicas.remote_copies(&partition)
+}
+
+/// The base offset of the first segment that `min.compaction.lag.ms` keeps from compaction.
+async fn lag_start(log: &PartitionLog, replica: &ReplicaUsage) -> Offset {
+    let lag_ms = log.config().map_or(0, |config| config.min_compaction_lag_ms);
+    if lag_ms == 0 {
+        return Offset(i64::MAX);
+    }
+    let first_recent = match log.offset_for_timestamp(storage::now_ms().saturating_sub(lag_ms).max(0)).await {
+        Ok(Some(found)) => found.offset.0,
+        Ok(None) => return Offset(i64::MAX),
+        Err(_) => 0,
+    };
+    let ends = replica.segments.iter().map(|segment| segment.next_offset);
+    Offset(ends.take_while(|end| *end <= first_recent).last().unwrap_or(0))
+}
+
+/// Finds the first offset of a query whose batch starts at or after its position, and returns it with its position.
+async fn find_split(log: &PartitionLog, query: &SplitQuery) -> Option<(i64, u64)> {
+    let Range { start: mut low, end: mut high } = query.offsets;
+    let mut found = None;
+    while low < high {
+        let offset = low.midpoint(high - 1);
+        let position = log.position_of(Offset(offset)).await.ok()?;
+        if position >= query.position_min {
+            found = Some((offset, position));
+            high = offset;
+        } else {
+            low = offset + 1;
+        }
+    }
+    found
 }
 
 fn with_most_segments<'a>(logs: impl Iterator<Item = &'a PartitionLog>) -> Vec<String> {
@@ -136,15 +193,17 @@ async fn measure(
     let config = log.config()?;
     let usage = log.usage().await.ok()?;
 
+    let key = name.to_string();
+    let mut offsets = query.more_offsets.get(&key).cloned().unwrap_or_default();
+    if let Some(offset) = query.offsets.get(&key) {
+        offsets.extend([*offset, log.high_watermark().0]);
+    }
     let mut positions = Vec::new();
-    for offset in query
-        .offsets
-        .get(&name.to_string())
-        .map(|offset| [*offset, log.high_watermark().0])
-        .into_iter()
-        .flatten()
-    {
+    for offset in offsets {
         positions.extend(log.position_of(Offset(offset)).await.ok().map(|position| (offset, position)));
+    }
+    for split in query.splits.iter().filter(|split| split.partition == key) {
+        positions.extend(find_split(log, split).await);
     }
 
     let segments = usage.segments.iter().map(|segment| SegmentUsage {
@@ -182,6 +241,13 @@ async fn measure(
         is_tiered,
         damage: damage.collect(),
         open_transaction: open_transaction(log).await,
+        is_uploading: broker.tiering.is_some()
+            && TopicTiering::mode(&broker.image(), &name.topic) == Mode::Copy,
+        local_start_offset: Some(log.local_start_offset().0),
+        remote_bytes: remote_log(broker, log)
+            .filter(|it| it.copied_end().is_some())
+            .map(|it| it.status().size_bytes),
+        segment_bytes: Some(config.segment_bytes),
     })
 }
 

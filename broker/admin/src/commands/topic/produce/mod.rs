@@ -3,7 +3,7 @@
 mod input;
 mod producer;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use anyhow::Context as _;
 use clap::Args;
@@ -86,8 +86,8 @@ impl Produce {
 struct Rounds {
     /// The partitions that records may go to.
     partitions: Vec<TopicPartition>,
-    /// The index in `partitions` of the partition that currently gets the records without a key.
-    keyless: usize,
+    /// The indexes in `partitions` that take records without a key in turn, the current one first.
+    keyless: VecDeque<usize>,
     bytes_max: usize,
     bytes: usize,
     records: BTreeMap<TopicPartition, Vec<Record>>,
@@ -96,7 +96,13 @@ struct Rounds {
 impl Rounds {
     fn new(topic: &Topic, partition: Option<i32>, bytes_max: usize) -> anyhow::Result<Self> {
         let partitions = position::select(topic, partition.as_slice())?;
-        let keyless = rand::random_range(0..partitions.len());
+        // As the Java client does, avoid the partitions without a leader, unless there are no others.
+        let has_leader =
+            |name: &TopicPartition| topic.partition(name.partition).is_some_and(|it| it.leader.is_some());
+        let is_any_led = partitions.iter().any(has_leader);
+        let usable = partitions.iter().enumerate().filter(|(_, name)| has_leader(name) || !is_any_led);
+        let mut keyless = VecDeque::from_iter(usable.map(|(index, _)| index));
+        keyless.rotate_left(rand::random_range(0..keyless.len()));
         Ok(Self { partitions, keyless, bytes_max, bytes: 0, records: BTreeMap::new() })
     }
 
@@ -105,8 +111,9 @@ impl Rounds {
     }
 
     fn add(&mut self, record: Record) {
-        let index = record.key.as_ref().map_or(self.keyless, |key| partition_of(key, self.partitions.len()));
-        let Some(partition) = self.partitions.get(index) else {
+        let index = record.key.as_ref().map(|key| partition_of(key, self.partitions.len()));
+        let Some(partition) = index.or(self.keyless.front().copied()).and_then(|it| self.partitions.get(it))
+        else {
             unreachable!("indexes are taken modulo the length")
         };
         self.bytes += size(&record);
@@ -114,7 +121,7 @@ impl Rounds {
     }
 
     fn take(&mut self) -> BTreeMap<TopicPartition, Vec<Record>> {
-        self.keyless = (self.keyless + 1) % self.partitions.len();
+        self.keyless.rotate_left(1);
         self.bytes = 0;
         std::mem::take(&mut self.records)
     }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, HashSet};
 use kafka_protocol::ResponseError;
 use wire::ids::{TopicName, TopicPartition};
 
-use super::position::Bounds;
 use crate::client::{Admin, Error, Results};
 use crate::terminal::Failures;
 
@@ -50,15 +49,13 @@ impl Readers {
         readers
     }
 
-    /// Discards committed offsets beyond the log end. They were committed before the log was truncated, so they do
-    /// not show that the group has read the current records. `bounds` must be fetched after the committed offsets, or
-    /// a valid recent commit could appear to be beyond the end.
-    pub(super) fn discard_past(&mut self, bounds: &Bounds) {
-        for (name, range) in bounds {
-            for offsets in self.0.get_mut(&name.topic).into_iter().flat_map(BTreeMap::values_mut) {
-                if offsets.get(&name.partition).is_some_and(|offset| *offset > range.end) {
-                    offsets.remove(&name.partition);
-                }
+    /// Discards committed offsets beyond the log's `end`. They were committed before the log was truncated, so they do
+    /// not show that the group has read the current records. `end` must be fetched after the committed offsets, or
+    /// a valid recent commit could appear to be beyond it.
+    pub(super) fn discard_past(&mut self, name: &TopicPartition, end: i64) {
+        for offsets in self.0.get_mut(&name.topic).into_iter().flat_map(BTreeMap::values_mut) {
+            if offsets.get(&name.partition).is_some_and(|offset| *offset > end) {
+                offsets.remove(&name.partition);
             }
         }
     }
@@ -78,7 +75,7 @@ impl Readers {
 
     /// Returns the committed offset in `partition` of each group that consumes its topic, or 0 for a group that has
     /// not committed one.
-    pub(super) fn offsets(&self, partition: &TopicPartition) -> impl Iterator<Item = (&str, i64)> {
+    pub(crate) fn offsets(&self, partition: &TopicPartition) -> impl Iterator<Item = (&str, i64)> {
         let groups = self.0.get(&partition.topic).into_iter().flatten();
         groups
             .map(|(group, offsets)| (group.as_str(), offsets.get(&partition.partition).copied().unwrap_or(0)))
@@ -86,7 +83,7 @@ impl Readers {
 }
 
 /// Leaves out the groups that were deleted since they were listed.
-pub(super) fn existing<T>(mut results: Results<String, T>) -> Results<String, T> {
+pub(crate) fn existing<T>(mut results: Results<String, T>) -> Results<String, T> {
     let is_deleted = |error: &Error| error.code() == Some(ResponseError::GroupIdNotFound);
     results.retain(|_, result| !result.as_ref().is_err_and(is_deleted));
     results

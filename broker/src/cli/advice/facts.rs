@@ -1,0 +1,119 @@
+//! The state of the whole cluster on which the advice for every broker rests.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::{Duration, SystemTime};
+
+use admin::client::{Admin, LogDir, Topic};
+use admin::loss::Inventory;
+use futures::future::join_all;
+use metadata::{Holds, Movement};
+use wire::ids::{BrokerId, TopicPartition};
+
+use super::SCARCE;
+use crate::cli::broker_client::BrokerClient;
+use crate::pressure::advice::holders::Reassignment;
+use crate::pressure::advice::{Target, Targets};
+
+/// Reassignments are omitted from the advice if no controller responds within this time.
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Default)]
+pub(in crate::cli) struct Facts {
+    pub(in crate::cli) inventory: Inventory,
+    /// The topics that the user may describe.
+    pub(super) topics: BTreeMap<String, Topic>,
+    pub(super) reassignments: HashMap<TopicPartition, Reassignment>,
+    /// The brokers whose directories are all cordoned.
+    pub(super) cordoned: BTreeSet<BrokerId>,
+    targets: Targets,
+    holds: Holds,
+}
+
+impl Facts {
+    pub(super) async fn gather(admin: &Admin) -> anyhow::Result<Self> {
+        let cluster = admin.cluster().await?;
+        let topics = admin.all_topics().await?.into_iter().map(|topic| (topic.name.to_string(), topic));
+        let topics = topics.collect();
+        // A broker that does not respond is no target.
+        let directories = join_all(cluster.running().map(|broker| directories(admin, broker))).await;
+        let targets = Targets {
+            directories: directories.into_iter().flatten().flatten().collect(),
+            racks: cluster.brokers.iter().filter_map(|it| Some((it.id, it.rack.clone()?))).collect(),
+            ..Targets::default()
+        };
+        let described = admin.log_dirs(cluster.running()).await.into_iter();
+        let cordoned = described.filter(|(_, all)| all.as_ref().is_ok_and(LogDir::are_all_cordoned));
+        let holds = admin.held_movements().await.ok().and_then(|held| Holds::parse(&held).ok());
+        Ok(Self {
+            inventory: Inventory::of_groups(admin).await,
+            reassignments: reassignments(admin, &topics).await.unwrap_or_default(),
+            topics,
+            cordoned: cordoned.map(|(broker, _)| broker).collect(),
+            targets,
+            holds: holds.unwrap_or_default(),
+        })
+    }
+
+    /// Reads the offsets of all partitions of `topics`.
+    pub(super) async fn measure<'a>(&mut self, admin: &Admin, topics: impl Iterator<Item = &'a String>) {
+        let topics = BTreeSet::from_iter(topics).into_iter().filter_map(|name| self.topics.get(name));
+        self.inventory.measure(admin, topics.flat_map(Topic::partition_names)).await;
+    }
+
+    /// The directories that could take replicas of `source`, without those that a hold keeps from it.
+    pub(super) fn targets_for(&self, source: BrokerId) -> Targets {
+        let now = SystemTime::now();
+        let is_held =
+            |broker| self.holds.has(Movement::Reassignment, now) || self.holds.keeps_from(broker, now);
+        let mut targets = Targets { source, ..self.targets.clone() };
+        targets.directories.retain(|target| target.broker == source || !is_held(target.broker));
+        targets
+    }
+}
+
+async fn reassignments(
+    admin: &Admin,
+    topics: &BTreeMap<String, Topic>,
+) -> Option<HashMap<TopicPartition, Reassignment>> {
+    let listed = tokio::time::timeout(CONTROLLER_TIMEOUT, admin.reassignments()).await.ok()?.ok()?;
+    let reassignments = listed.into_iter().map(|(name, moving)| {
+        let partition = topics.get(name.topic.as_str()).and_then(|topic| topic.partition(name.partition));
+        let is_reversible = partition.is_some_and(|it| it.isr.iter().any(|id| !moving.adding.contains(id)));
+        (name, Reassignment { target: moving.target(), adding: moving.adding, is_reversible })
+    });
+    Some(reassignments.collect())
+}
+
+/// Lists a broker's log directories as targets for replica moves, each with the space that it has left before its
+/// high disk watermark.
+async fn directories(admin: &Admin, broker: BrokerId) -> anyhow::Result<Vec<Target>> {
+    let report = BrokerClient { admin, peer: admin.peer(broker).await? }.pressure().await?;
+    // The report is empty for Apache Kafka, and for a broker that has just started.
+    if !report.directories.is_empty() {
+        let targets = report.directories.into_iter().map(|directory| Target {
+            broker,
+            directory: directory.id,
+            room_bytes: directory.room_bytes(directory.watermarks.high_free_bytes),
+            total_bytes: directory.total_bytes,
+            usable_bytes: directory.usable_bytes,
+            path: directory.path,
+        });
+        return Ok(targets.collect());
+    }
+    let described = admin::client::only(admin.log_dirs([broker]).await)?;
+    let targets = described.into_iter().filter(|it| it.error.is_none()).map(|directory| {
+        let [usable_bytes, total_bytes] =
+            [directory.usable_bytes, directory.total_bytes].map(|it| it.unwrap_or(0));
+        let room_bytes =
+            if directory.is_cordoned { 0 } else { usable_bytes.saturating_sub(total_bytes / SCARCE) };
+        Target {
+            broker,
+            path: directory.path.into(),
+            total_bytes,
+            usable_bytes,
+            room_bytes,
+            ..Target::default()
+        }
+    });
+    Ok(targets.collect())
+}

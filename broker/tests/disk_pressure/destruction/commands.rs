@@ -1,0 +1,97 @@
+//! Draws the destructive commands, and runs them to their end or interrupts them.
+
+use std::io::{Read as _, Seek as _};
+use std::process::Stdio;
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rand::rngs::SmallRng;
+use rand::seq::IndexedRandom as _;
+use rustix::process::{Pid, Signal, kill_process_group};
+
+use super::oracle::Oracle;
+use super::world::World;
+use crate::disk_pressure::support::PLIMSOLL;
+
+const RISKS: [&str; 7] = [
+    "lossless",
+    "superseded-records",
+    "consumed-records",
+    "oldest-records",
+    "oldest-records",
+    "all-records",
+    "whole-topic",
+];
+
+/// A signal for a command and its children, and the time after its start at which it is sent.
+type Interruption = Option<(Signal, Duration)>;
+
+pub(super) async fn run_some(world: &World, oracle: &mut Oracle<'_>, random: &mut SmallRng) {
+    let risk = *RISKS.choose(random).unwrap();
+    let free = format!("free --up-to {risk} --yes --wait 2s");
+    let need = oracle.measure_need();
+    let mut printed = Vec::new();
+    for interruption in [draw_interruption(random), None] {
+        let output = run(world, &free, interruption).await;
+        oracle.check_free(risk, &output);
+        printed.push(output);
+    }
+    oracle.check_size(&need, &printed);
+
+    for _ in 0..2 {
+        let topic = world.topics.choose(random).unwrap();
+        let name = &topic.name;
+        let command = match random.random_range(0..6) {
+            0 => format!("topic trim {name} --consumed --allow-compacted"),
+            1 | 2 => format!("topic trim {name} --before {} --allow-compacted", random.random_range(0..150)),
+            3 => format!("config set topic/{name} retention.bytes={}MiB", random.random_range(0..8)),
+            4 => format!("config set cluster log.retention.bytes={}MiB", random.random_range(0..8)),
+            _ => format!("topic delete {name}"),
+        };
+        for interruption in [draw_interruption(random), None] {
+            oracle.note_plan(&run(world, &format!("{command} --yes --timeout 10s"), interruption).await);
+        }
+    }
+}
+
+fn draw_interruption(random: &mut SmallRng) -> Interruption {
+    let signal = *[Signal::KILL, Signal::INT, Signal::TERM].choose(random).unwrap();
+    let delay = Duration::from_millis(2_u64.pow(random.random_range(5..11)) + random.random_range(0..100));
+    random.random_bool(0.5).then_some((signal, delay))
+}
+
+/// Runs `plimsoll` with these arguments, and returns all that it printed.
+async fn run(world: &World, arguments: &str, interruption: Interruption) -> String {
+    let mut output = tempfile::tempfile().unwrap();
+    let mut command = world.shell.command(PLIMSOLL);
+    command.args(arguments.split(' ')).process_group(0).stdin(Stdio::null());
+    let mut child =
+        command.stdout(output.try_clone().unwrap()).stderr(output.try_clone().unwrap()).spawn().unwrap();
+    let group = Pid::from_raw(child.id().unwrap().cast_signed()).unwrap();
+    if let Some((signal, delay)) = interruption
+        && tokio::time::timeout(delay, child.wait()).await.is_err()
+    {
+        kill_process_group(group, signal).unwrap();
+    }
+    let status = child.wait().await.unwrap();
+    // A command that `free` has started may still be putting a config back.
+    crate::cluster::until("the command's children have ended", async || !has_process(group)).await;
+
+    let mut printed = String::new();
+    output.rewind().and_then(|()| output.read_to_string(&mut printed)).unwrap();
+    println!("$ plimsoll {arguments}   # {interruption:?}, {status}\n{printed}");
+    assert!(status.code().is_none_or(|code| code <= 1));
+    printed
+}
+
+/// Whether the group has a process that is not a zombie. In a container, nothing may reap orphans.
+fn has_process(group: Pid) -> bool {
+    let stats = std::fs::read_dir("/proc")
+        .unwrap()
+        .flatten()
+        .map(|it| std::fs::read_to_string(it.path().join("stat")));
+    stats.flatten().any(|stat| {
+        let fields = Vec::from_iter(stat.rsplit(')').next().unwrap().split_whitespace());
+        fields[0] != "Z" && fields[2] == group.as_raw_pid().to_string()
+    })
+}
