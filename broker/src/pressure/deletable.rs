@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use storage::{DirectoryStatus, Inodes, LogManager, PartitionLog, State};
 use wire::ids::DirectoryId;
@@ -48,6 +48,8 @@ impl Pressure {
             if directory.is_saturated || has_excess {
                 // A directory that cannot be measured has just stalled or failed, so no deletion would help it.
                 directory.shortage = Some(self.shortage(directory).await.unwrap_or_default());
+            } else {
+                self.reliefs.lock().forget(directory.id);
             }
         }
     }
@@ -74,7 +76,14 @@ impl Pressure {
                 )
             }
         };
-        Some(Shortage { needed_bytes, needed_inodes, deleted_bytes: pending.bytes })
+        let mut reliefs = self.reliefs.lock();
+        let is_relieved = if status.state == State::Saturated {
+            reliefs.note_saturated(last.id, Instant::now());
+            false
+        } else {
+            reliefs.is_relieved(last.id, status.usable_bytes + pending.bytes, Instant::now())
+        };
+        Some(Shortage { needed_bytes, needed_inodes, deleted_bytes: pending.bytes, is_relieved })
     }
 }
 

@@ -1,8 +1,8 @@
 //! Handles log directories that are filling up: forecasts when they will be full, tracks their disk watermarks, and
 //! takes the actions that an operator has enabled.
 //!
-//! The modules `trend`, `watermarks`, `inodes`, `throttle`, `moves::{plan, reservations}` and `advice` make decisions
-//! and do no I/O. The remaining modules gather the inputs and carry out those decisions.
+//! The modules `trend`, `watermarks`, `inodes`, `throttle`, `relief`, `moves::{plan, reservations}` and `advice` make
+//! decisions and do no I/O. The remaining modules gather the inputs and carry out those decisions.
 
 pub(crate) mod advice;
 mod deletable;
@@ -12,6 +12,7 @@ mod monitor;
 mod moves;
 mod produce;
 mod publish;
+mod relief;
 pub(crate) mod report;
 mod throttle;
 mod trend;
@@ -48,6 +49,7 @@ pub(crate) struct Pressure {
     config: Mutex<Option<Arc<PressureConfig>>>,
     directories: watch::Sender<Vec<DirectoryPressure>>,
     throttle: Mutex<ProducerThrottle>,
+    reliefs: Mutex<relief::Reliefs>,
     pub(crate) counters: Counters,
 }
 
@@ -79,6 +81,7 @@ impl Pressure {
             config: Mutex::default(),
             directories: watch::Sender::default(),
             throttle: Mutex::default(),
+            reliefs: Mutex::default(),
             counters: Counters::default(),
         })
     }

@@ -116,6 +116,8 @@ pub(crate) struct Shortage {
     pub(crate) needed_inodes: u64,
     /// The bytes of deleted and expired records that are still on the disk.
     pub(crate) deleted_bytes: u64,
+    /// Whether the directory has just come back online, and still has most of the space that it came back with.
+    pub(crate) is_relieved: bool,
 }
 
 impl PressureReport {

@@ -27,7 +27,9 @@ async fn a_cordon_is_enforced_shown_and_ends_with_the_removal_of_its_broker() {
     assert!(shell.ok("plimsoll status").await.contains("(cordoned)"));
     assert_eq!(shell.json("plimsoll status").await["brokers"][2]["directories"][0]["cordoned"], json!(true));
 
-    shell.ok("plimsoll broker drain 3 --yes").await;
+    shell.ok("plimsoll config unset broker/3 cordoned.log.dirs").await;
+    let drained = shell.ok("plimsoll broker drain 3 --yes").await;
+    assert!(drained.contains("To undo the change: plimsoll config unset"), "{drained}");
     cluster.stop_member(3).await;
     until("broker 3 is removed", async || shell.run("plimsoll broker remove 3 --yes").await.status.success())
         .await;

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::shell::Shell;
 use crate::cluster::{Cluster, until};
-use crate::disk_pressure::support::{authorizer, saturate, settings, write};
+use crate::disk_pressure::support::{authorizer, commit, saturate, settings, write};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_command_takes_a_filtered_listing_for_a_complete_one() {
@@ -39,5 +39,38 @@ async fn no_command_takes_a_filtered_listing_for_a_complete_one() {
         String::from_utf8_lossy(&output.stderr).contains("may have the only copy")
     })
     .await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dry_run_fails_for_a_user_who_may_only_describe() {
+    let cluster = Cluster::start_with(1, |_| [settings(), authorizer()].concat()).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1], 1).await;
+    commit(&cluster, "g", "t", 1).await;
+    let commands = [
+        "topic delete t",
+        "topic trim t --before 1",
+        "group reset g --to start",
+        "group delete g",
+        "group delete-offsets g --topic t",
+        "acl add --principal User:a --cluster --operation all",
+        "rebalance",
+    ];
+    for command in commands {
+        shell.ok(&format!("plimsoll {command} --dry-run")).await;
+    }
+    assert_eq!(shell.json("plimsoll group describe g").await["may_hide_topics"], false);
+
+    shell.ok("plimsoll acl add --principal User:other --operation all --topic secret").await;
+    for resource in ["--topic t", "--group g", "--cluster"] {
+        shell
+            .ok(&format!("plimsoll acl add --principal User:ANONYMOUS --operation describe {resource}"))
+            .await;
+    }
+    for command in commands {
+        shell.fails(&format!("plimsoll {command} --dry-run"), "the command would fail").await;
+    }
+    assert_eq!(shell.json("plimsoll group describe g").await["may_hide_topics"], true);
     cluster.stop().await;
 }

@@ -44,16 +44,13 @@ async fn a_config_change_names_its_side_effects_and_its_exact_undo() {
     let change = "cleanup.policy=compact min.compaction.lag.ms=7d retention.ms=2d";
     let undo = shell.json(&format!("plimsoll config set topic/t {change} --yes")).await["undo"].take();
     shell.fails("plimsoll config set topic/t min.compaction.lag.ms=1h", "needs --yes").await;
-    shell
-        .ok(&undo
-            .as_str()
-            .unwrap()
-            .replace("plimsoll config set", "plimsoll config set --yes")
-            .replace("config unset", "config unset --yes"))
-        .await;
+    let undo = undo.as_str().unwrap();
+    assert_eq!(undo.matches("plimsoll").count(), 1, "one request undoes it: {undo}");
+    shell.fails(&format!("{undo} --yes >/dev/full"), "To undo the change").await;
     assert_eq!(shell.json("plimsoll config get topic/t").await, before);
 
     shell.fails("plimsoll config unset broker/1 nonsense", "has no key nonsense").await;
+    shell.fails("plimsoll config unset cluster nonsense", "have no key nonsense").await;
     shell.ok("echo 600 | plimsoll config set broker/1 --password max.connections").await;
     assert_eq!(shell.json("plimsoll config get broker/1").await["max.connections"]["value"], "600");
     shell
@@ -79,6 +76,52 @@ async fn a_deletion_stops_at_its_limit_and_at_records_of_unknown_age() {
     shell.fails("plimsoll topic delete t --max-records 4 --yes", "the loss is now 5 records").await;
     assert_eq!(shell.start_offset("t").await, 0);
     shell.ok("plimsoll topic delete t --max-records 5 --yes").await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plan_knows_every_brokers_defaults() {
+    let mut cluster = Cluster::start_with(2, |id| {
+        [settings(), vec![("log.retention.hours", (3 - id).to_string())]].concat()
+    })
+    .await;
+    let shell = Shell::new(cluster.address(1));
+    shell.ok("plimsoll topic create t --replicas 1,2 -c retention.ms=90m").await;
+    shell.fails("plimsoll config unset topic/t retention.ms", "needs --yes").await;
+
+    cluster.stop_member(2).await;
+    until("broker 1 is alone in the ISR", async || {
+        cluster.partition("t", 1).await.unwrap().isr_nodes.len() == 1
+    })
+    .await;
+    let plan = shell.fails("plimsoll config unset topic/t retention.ms", "needs --yes").await;
+    assert!(plan.contains("inherited value is unknown"), "{plan}");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_changes_during_the_prompt_is_neither_deleted_nor_overwritten() {
+    let cluster = start(1).await;
+    let shell = Shell::new(cluster.address(1));
+    shell.ok("plimsoll topic create empty; plimsoll topic create t -c cleanup.policy=compact").await;
+    shell.ok("echo k:v | plimsoll topic produce t --key-separator :").await;
+    for (command, meanwhile, refusal) in [
+        (
+            "topic delete empty --max-records 0",
+            "echo a | plimsoll topic produce empty",
+            "the loss is now 1 record",
+        ),
+        (
+            "topic trim t --before end --allow-compacted",
+            "plimsoll config set topic/t retention.ms=30d",
+            "have changed",
+        ),
+    ] {
+        let screen = tempfile::NamedTempFile::new().unwrap();
+        let screen = screen.path().display();
+        let keys = format!("until grep -q y/N {screen}; do sleep 0.1; done; {meanwhile} >&2; echo y");
+        shell.fails(&format!("({keys}) | script -qefc 'plimsoll {command}' {screen} >&2"), refusal).await;
+    }
     cluster.stop().await;
 }
 
@@ -115,6 +158,9 @@ async fn a_trim_that_a_follower_holds_up_reports_its_deletion_and_puts_the_polic
         .add(Rule::new("hang", Effect::Hang).on([Operation::Write]).at("**/t-0/*"))
         .unwrap();
     shell.fails("echo k:v | plimsoll topic produce t --key-separator : --timeout 1s", "t-0").await;
+
+    let plan = shell.json("plimsoll topic delete t --dry-run").await;
+    assert_eq!(plan["loss"]["records"], 101, "a record beyond the high watermark counts");
 
     let trim = "plimsoll topic trim t --allow-compacted --yes";
     let printed = shell.fails(&format!("{trim} --before 10 --timeout 3s"), "the records are deleted").await;

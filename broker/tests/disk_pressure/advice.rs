@@ -87,7 +87,7 @@ async fn each_deletion_frees_the_predicted_bytes_of_a_saturated_directory() {
         write(&cluster, topic, &[1], segments).await;
     }
     write_compacted(&cluster, "compacted", ("min.compaction.lag.ms", "3600000")).await;
-    for (group, topic, offset) in [("fast", "t", 48), (hostile, "t", 14), ("fast", "a.b", 6)] {
+    for (group, topic, offset) in [("fast", "t", 48), (hostile, "t", 12), ("fast", "a.b", 6)] {
         commit(&cluster, group, topic, offset).await;
     }
     cluster.configure(ALL_BROKERS, "movements.held", "return").await;
@@ -99,12 +99,12 @@ async fn each_deletion_frees_the_predicted_bytes_of_a_saturated_directory() {
     assert!(text.contains("touch x") && !text.contains('\u{1b}') && !text.contains("Group $("), "{text}");
     segments(disk.path(), "t")[..2].iter().for_each(|segment| std::fs::remove_file(segment).unwrap());
     let loses = |records: u64| json!([{"group": hostile, "records": records}]);
-    assert_eq!(follow(&cluster, disk, "removed_segments", "t").await, loses(6));
+    assert_eq!(follow(&cluster, disk, "removed_segments", "t").await, loses(8));
     // A trim has the size of the need, so take away what has been freed.
     leave_free(disk, MIB);
-    assert_eq!(follow(&cluster, disk, "oldest_records", "t").await, loses(12));
+    assert_eq!(follow(&cluster, disk, "oldest_records", "t").await, loses(14));
     leave_free(disk, MIB);
-    assert_eq!(follow(&cluster, disk, "all_records", "t").await, loses(16));
+    assert_eq!(follow(&cluster, disk, "all_records", "t").await, loses(14));
     assert_eq!(follow(&cluster, disk, "whole_topic", "a.b").await, json!([{"group": "fast", "records": 10}]));
     assert!(disk.path().join("a-b-0").exists(), "a dot in a name matches no other topic");
     leave_free(disk, MIB);

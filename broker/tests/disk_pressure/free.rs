@@ -48,6 +48,13 @@ async fn a_script_frees_a_full_cluster_with_no_more_loss_than_it_takes() {
     let report = shell.json("plimsoll free --up-to whole-topic --yes").await;
     assert_eq!(column(&report["applied"], "risk"), json!(["consumed_records"]));
     assert_eq!(column(&report["directories"], "state"), json!(["online", "online", "online"]));
+    // The directories are past their watermarks, but for the same shortage.
+    crate::cluster::until("the brokers have measured them", async || {
+        let again = shell.json("plimsoll free --up-to whole-topic --yes").await;
+        assert_eq!(again["applied"], json!([]));
+        column(&again["directories"], "needed_bytes").as_array().unwrap().iter().all(|it| it != 0)
+    })
+    .await;
     shell.ok("echo resumed | plimsoll topic produce other").await;
     // Each directory lacked 4 MiB, so 6 MiB go, which is seven segments.
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(28..48));
@@ -158,6 +165,25 @@ async fn a_move_under_way_comes_first_and_its_throttle_is_named() {
     let lift = "{ grep -q Waiting; plimsoll config unset broker/1 leader.replication.throttled.rate; cat; }";
     shell.ok(&format!("plimsoll free --up-to whole-topic --yes | {lift}")).await;
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..48));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sixth_topic_is_trimmed_before_the_risk_rises() {
+    let cluster = start(1).await;
+    let shell = Shell::new(cluster.address(1));
+    // These have one record in each partition, so no older half.
+    for topic in ["a", "b", "c", "d", "e"] {
+        shell.ok(&format!("plimsoll topic create {topic} -p 5")).await;
+        let record = format!("seq -f %0900000g 1 | plimsoll topic produce {topic} -p $p");
+        shell.ok(&format!("for p in 0 1 2 3 4; do {record}; done")).await;
+    }
+    write(&cluster, "logs", &[1], 4).await;
+    saturate(&cluster, 1, "logs").await;
+    leave_free(disk(&cluster, 1), 4 * MIB);
+
+    let report = shell.json("plimsoll free --up-to all-records --yes").await;
+    assert_eq!(column(&report["applied"], "topic"), json!(["logs"]));
     cluster.stop().await;
 }
 

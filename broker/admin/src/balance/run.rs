@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
+use security::acl::Operation;
 use wire::ids::{BrokerId, TopicPartition};
 
 use super::batch::{self, Move};
@@ -13,8 +14,9 @@ use super::report::Report;
 use super::throttle::Throttles;
 use super::watch::Remaining;
 use super::{Pace, Watermarks, leaders};
-use crate::client::{self, Admin, ConfigChange, Resource};
-use crate::terminal::{Failures, Output, count, list, printable};
+use crate::client::{self, Admin, ConfigChange, Guarded, Resource};
+use crate::commands::Undo;
+use crate::terminal::{Failures, Output, StopSignals, count, list, printable};
 
 /// The most plans that one command executes. Replanning picks up failed moves and changes in the cluster.
 const PLANS_MAX: usize = 3;
@@ -34,9 +36,11 @@ pub(super) struct Session<'a> {
 impl Session<'_> {
     pub(super) async fn reach(&self, goal: &Goal) -> anyhow::Result<()> {
         let mut report = None;
+        self.admin.rehearse(self.pace.consent, Operation::Alter, Guarded::Cluster).await?;
+        let mut signals = StopSignals::catch()?;
         let result = tokio::select! {
             result = self.plan_and_move(goal, &mut report) => result,
-            Ok(()) = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
+            () = signals.next() => Err(anyhow!("interrupted")),
         };
 
         if let Some(mut report) = report {
@@ -188,13 +192,20 @@ impl Session<'_> {
                     eprintln!("Broker {broker} has no {CORDONED}, so new topics can still be placed on it.");
                     continue;
                 }
-                Some("*") => continue,
+                Some(paths)
+                    if paths == "*"
+                        || (directory.is_some() && paths.split(',').any(|it| it.trim() == found.path)) =>
+                {
+                    continue;
+                }
                 Some(_) if directory.is_some() => ConfigChange::Append(found.path.clone()),
                 Some(_) => ConfigChange::Set("*".to_owned()),
             };
+            let undo = Undo::read(self.admin, &resource, &[CORDONED]).await?;
             let changes = BTreeMap::from([(resource, [(CORDONED.to_owned(), change)].into())]);
             client::only(self.admin.alter_configs(&changes, false).await)
                 .with_context(|| format!("cordoning broker {broker}"))?;
+            self.output.text(format_args!("Set {CORDONED} of broker {broker}. {undo}"));
         }
         Ok(())
     }
@@ -272,7 +283,9 @@ fn conclusion(goal: &Goal, layout: &Layout) -> String {
         }
         Goal::Even { tolerance, .. } => {
             let spread = layout.spread(&layout.usage());
-            let limit = if spread > *tolerance {
+            let limit = if spread > *tolerance && !layout.cordoned.is_empty() {
+                " No further move helps. A partition with a replica on a cordoned broker can only be drained."
+            } else if spread > *tolerance {
                 " No further move helps: the partitions are too large, or their racks forbid it."
             } else {
                 ""

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{DescribeClusterRequest, ListGroupsRequest};
+use kafka_protocol::messages::ListGroupsRequest;
 use security::acl::Operation;
 use serde::Serialize;
 use wire::ids::BrokerId;
 
-use super::{Admin, Cluster, Error, Peer, Results, Route, check};
+use super::{Admin, Cluster, Error, Guarded, Peer, Results, Route, check};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
@@ -84,12 +84,7 @@ impl Admin {
 
     /// Whether the user sees every group. Without Describe on the cluster, ListGroups silently omits some.
     pub(crate) async fn may_list_all_groups(&self) -> Result<bool, Error> {
-        let request = DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
-        self.call(Route::Any, request, |response| {
-            check(response.error_code, response.error_message.as_deref())?;
-            Ok(response.cluster_authorized_operations & (1 << Operation::Describe.code()) != 0)
-        })
-        .await
+        self.is_allowed(Operation::Describe, Guarded::Cluster).await
     }
 
     /// Runs `list` on every running broker and merges the results. `topic` is the coordinators' internal topic;

@@ -24,8 +24,7 @@ impl Admin {
         brokers: impl IntoIterator<Item = BrokerId>,
     ) -> Failures {
         let mut hidden = Failures::default();
-        let acls = self.topic_names_in_acls(Some(UNLISTED_NAME)).await;
-        if acls.is_err_and(|error| error.code() == Some(ResponseError::SecurityDisabled)) {
+        if !self.has_authorizer().await {
             return hidden;
         }
 
@@ -52,15 +51,22 @@ impl Admin {
         hidden
     }
 
-    /// Whether a topic could exist that the user may not describe. It tries one name for each set of ACLs that can
-    /// apply to a topic.
-    async fn may_hide_topics(&self) -> bool {
+    async fn has_authorizer(&self) -> bool {
+        let acls = self.topic_patterns(Some(UNLISTED_NAME)).await;
+        !acls.is_err_and(|error| error.code() == Some(ResponseError::SecurityDisabled))
+    }
+
+    /// Whether a topic could exist that the user may not describe.
+    pub(crate) async fn may_hide_topics(&self) -> bool {
+        if !self.has_authorizer().await {
+            return false;
+        }
         // This name comes first and alone, because the broker logs each denial.
         if !self.undescribable([UNLISTED_NAME.to_owned()]).await.is_empty() {
             return true;
         }
-        match self.topic_names_in_acls(None).await {
-            Ok(names) => !self.undescribable(names).await.is_empty(),
+        match self.topic_patterns(None).await {
+            Ok(patterns) => !self.undescribable(patterns.probes()).await.is_empty(),
             Err(_) => true,
         }
     }
@@ -73,8 +79,8 @@ impl Admin {
         refused.map(|(name, _)| name).collect()
     }
 
-    /// The topic names that ACLs have, and a longer name for each prefix. With `only`, it looks for just that name.
-    async fn topic_names_in_acls(&self, only: Option<&str>) -> Result<Vec<String>, Error> {
+    /// The patterns of the ACLs on topics. With `only`, it looks for just that name.
+    async fn topic_patterns(&self, only: Option<&str>) -> Result<Patterns, Error> {
         let request = DescribeAclsRequest::default()
             .with_resource_type_filter(ResourceType::Topic.code())
             .with_resource_name_filter(only.map(text))
@@ -85,16 +91,52 @@ impl Admin {
             .with_permission_type(AclFilter::ANY);
         self.call(Route::Any, request, |response| {
             check(response.error_code, response.error_message.as_deref())?;
-            let mut names = Vec::new();
+            let mut patterns = Patterns::default();
             for resource in response.resources {
-                names.push(resource.resource_name.to_string());
-                if resource.pattern_type == PatternType::Prefixed.code() {
-                    names.push(format!("{}{UNLISTED_NAME}", resource.resource_name));
-                }
+                let is_prefix = resource.pattern_type == PatternType::Prefixed.code();
+                let names = if is_prefix { &mut patterns.prefixes } else { &mut patterns.literals };
+                names.insert(resource.resource_name.to_string());
             }
-            names.retain(|name| TopicName::is_valid(name));
-            Ok(names)
+            Ok(patterns)
         })
         .await
+    }
+}
+
+/// The resource names of ACLs.
+#[derive(Default)]
+struct Patterns {
+    literals: BTreeSet<String>,
+    prefixes: BTreeSet<String>,
+}
+
+impl Patterns {
+    /// One topic name for each set of ACLs that can apply to a topic: each pattern's own name, and for each prefix and
+    /// the empty one a name that no longer prefix matches.
+    fn probes(&self) -> Vec<String> {
+        let beyond = |prefix: &str| {
+            let letters = ('0'..='9').chain('a'..='z').chain('A'..='Z').chain(['-', '.', '_']);
+            letters.map(|letter| format!("{prefix}{letter}{UNLISTED_NAME}")).find(|name| {
+                let mut longer = (prefix.len() + 1..=name.len()).filter_map(|length| name.get(..length));
+                !longer.any(|start| self.prefixes.contains(start))
+            })
+        };
+        let unmatched = self.prefixes.iter().map(String::as_str).chain([""]).filter_map(beyond);
+        let names = self.literals.iter().chain(&self.prefixes).cloned().chain(unmatched);
+        names.filter(|name| TopicName::is_valid(name)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn some_probe_escapes_every_prefix() {
+        let prefixes = ["0", "1p", "plimsoll-", "x", "x0"];
+        let probes =
+            Patterns { prefixes: prefixes.map(str::to_owned).into(), ..Patterns::default() }.probes();
+        assert!(probes.iter().any(|name| prefixes.iter().all(|prefix| !name.starts_with(prefix))));
+        assert!(probes.iter().any(|name| name.len() > 2 && name.starts_with('x') && !name.starts_with("x0")));
     }
 }

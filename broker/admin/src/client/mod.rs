@@ -1,5 +1,6 @@
 //! The admin client. It finds the broker for each request, and retries until a deadline.
 
+mod access;
 mod brokers;
 mod configs;
 mod connections;
@@ -41,6 +42,7 @@ pub use quorum::{Quorum, QuorumMember};
 pub use routing::Route;
 pub use topics::{Partition, Topic};
 
+pub(crate) use access::Guarded;
 pub(crate) use configs::describe_configs;
 pub(crate) use group_offsets::Committed;
 pub(crate) use groups::{Group, GroupKind};

@@ -7,13 +7,16 @@ use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, D
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{DeleteRecordsRequest, FetchRequest};
 use wire::batch::Batches;
-use wire::ids::TopicPartition;
+use wire::ids::{BrokerId, TopicPartition};
 use wire::messages::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 use super::{Admin, Error, Peer, Results, Route, by_topic, check, topic_name};
 
 /// The last Fetch version that identifies topics by name instead of by id.
 pub(crate) const FETCH_VERSION: i16 = 12;
+
+/// The replica id of a request that sees a replica's whole log.
+const DEBUGGING_REPLICA: BrokerId = BrokerId(-2);
 
 /// The isolation level, which decides whether records of open and aborted transactions are visible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +32,8 @@ pub(crate) enum Lookup {
     /// The first offset on the leader's disk. Earlier records are in remote storage.
     LocalStart,
     End(Isolation),
+    /// The end of the leader's log. It is beyond the high watermark while records are not yet replicated.
+    LogEnd,
     /// The first record at or after this timestamp, in milliseconds. The offset is -1 if there is no such record.
     Time(i64),
 }
@@ -43,6 +48,7 @@ impl Admin {
             Lookup::Start => (-2, Isolation::ReadUncommitted),
             Lookup::LocalStart => (-4, Isolation::ReadUncommitted),
             Lookup::End(isolation) => (-1, isolation),
+            Lookup::LogEnd => (-1, Isolation::ReadUncommitted),
             // Clamp to 0, because ListOffsets treats negative timestamps as sentinels such as earliest and latest.
             Lookup::Time(time_ms) => (time_ms.max(0), Isolation::ReadUncommitted),
         };
@@ -55,10 +61,10 @@ impl Admin {
             let topics = by_topic(partitions, entry)
                 .map(|(name, partitions)| ListOffsetsTopic { name: name.into(), partitions });
             let request = ListOffsetsRequest {
+                replica_id: if matches!(lookup, Lookup::LogEnd) { DEBUGGING_REPLICA } else { BrokerId::NONE },
                 isolation_level: isolation as i8,
                 topics: topics.collect(),
                 timeout_ms: self.broker_timeout_ms(),
-                ..ListOffsetsRequest::default()
             };
             let response = peer.call(request).await?;
 

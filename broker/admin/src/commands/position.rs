@@ -71,6 +71,18 @@ impl Position {
         Ok(())
     }
 
+    /// A remark on a time that is probably a mistake, such as seconds that were written as milliseconds.
+    pub(super) fn doubt(self, now_ms: i64) -> Option<&'static str> {
+        const YEAR_1971_MS: i64 = 365 * 86_400_000;
+        match self {
+            Self::Time(time_ms) if time_ms > now_ms => Some("The time is in the future."),
+            Self::Time(..YEAR_1971_MS) => {
+                Some("The time is before 1971. Write seconds as @SECONDS, without ms.")
+            }
+            _ => None,
+        }
+    }
+
     /// Resolves the position to an offset in each partition. An explicit offset may be out of bounds.
     pub(super) async fn offsets(self, admin: &Admin, bounds: &Bounds) -> Results<TopicPartition, i64> {
         let each = |offset: &dyn Fn(&Range<i64>) -> i64| {

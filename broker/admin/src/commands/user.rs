@@ -6,12 +6,13 @@ use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
+use security::acl::Operation;
 use security::sasl::{SCRAM_ITERATIONS, ScramHash};
 use serde::Serialize;
 use serde_json::json;
 
 use super::Verbs;
-use crate::client::{Admin, Error, Peer, Route, check, text};
+use crate::client::{Admin, Error, Guarded, Peer, Route, check, text};
 use crate::terminal::{Consent, Output, Table, list, printable, read_password};
 
 const SALT_BYTES: usize = 32;
@@ -131,6 +132,7 @@ impl Add {
 
 impl Remove {
     async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
+        admin.rehearse(self.consent, Operation::Alter, Guarded::Cluster).await?;
         let user = printable(&self.user);
         let mut mechanisms = mechanisms_of(&self.user, &admin.with_peer(Route::Any, describe).await?);
         mechanisms.retain(|mechanism| self.mechanism.is_none_or(|named| named == *mechanism));

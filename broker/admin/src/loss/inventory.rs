@@ -24,6 +24,8 @@ pub struct Inventory {
 struct Log {
     /// From the log start offset, which may be in remote storage, to the high watermark.
     offsets: Range<i64>,
+    /// The leader's log end offset. Records beyond the high watermark may be acknowledged with `acks=1`.
+    log_end: i64,
     /// The first offset of the oldest open transaction.
     open_transaction: Option<i64>,
     /// Whether compaction may have left offsets without a record.
@@ -50,6 +52,7 @@ impl Inventory {
         let bounds = admin.bounds(partitions, Isolation::ReadUncommitted).await;
         let measured = || bounds.iter().filter(|(_, range)| range.is_ok()).map(|(name, _)| name);
         let stable = admin.list_offsets(measured().cloned(), Lookup::End(Isolation::ReadCommitted)).await;
+        let mut log_ends = admin.list_offsets(measured().cloned(), Lookup::LogEnd).await;
         let resource = |name: &TopicPartition| Resource::Topic(name.topic.to_string());
         let configs = admin.configs(measured().map(resource), &[POLICY]).await;
 
@@ -57,7 +60,9 @@ impl Inventory {
             let configs = configs.get(&resource(&name)).and_then(|configs| configs.as_ref().ok());
             let policy = configs.and_then(|configs| configs.get(POLICY)?.value.as_deref());
             let stable_offset = stable.get(&name).and_then(|offset| offset.as_ref().ok().copied());
-            let log = range.map(|offsets| Log {
+            let log_end = log_ends.remove(&name).unwrap_or(Err(Error::Omitted));
+            let log = range.and_then(|offsets| Ok((log_end?, offsets))).map(|(log_end, offsets)| Log {
+                log_end: log_end.max(offsets.end),
                 open_transaction: stable_offset.filter(|offset| *offset < offsets.end),
                 may_have_gaps: policy.is_none_or(|policy| policy.contains("compact")),
                 offsets,
@@ -72,7 +77,10 @@ impl Inventory {
     /// Adds a log without open transactions or gaps, with the offset that each of `groups` has committed in it.
     pub fn insert(&mut self, name: TopicPartition, offsets: Range<i64>, groups: &[(&str, i64)]) {
         groups.iter().for_each(|(group, offset)| self.readers.insert(group, &name, Some(*offset)));
-        self.logs.insert(name, Ok(Log { offsets, open_transaction: None, may_have_gaps: false }));
+        self.logs.insert(
+            name,
+            Ok(Log { log_end: offsets.end, offsets, open_transaction: None, may_have_gaps: false }),
+        );
     }
 
     /// Notes that the positions of some groups are unknown.
@@ -129,10 +137,15 @@ impl Inventory {
         let mut transactions = Failures::default();
         for (name, range) in ranges {
             let log = self.logs.get(&name).map_or(Err(&Error::Omitted), Result::as_ref);
-            let reported = Log { offsets: range.clone(), open_transaction: None, may_have_gaps: true };
+            let reported = Log {
+                offsets: range.clone(),
+                log_end: range.end,
+                open_transaction: None,
+                may_have_gaps: true,
+            };
             let log = if are_bounds { log.or(Ok(&reported)) } else { log };
             let Some(log) = unmeasured.check(&name, log) else { continue };
-            let Range { start, end } = range.start.max(log.offsets.start)..range.end.min(log.offsets.end);
+            let Range { start, end } = range.start.max(log.offsets.start)..range.end.min(log.log_end);
             if start >= end {
                 continue;
             }

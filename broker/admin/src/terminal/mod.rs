@@ -8,6 +8,7 @@ mod failures;
 mod output;
 mod password;
 mod progress;
+mod signals;
 mod table;
 mod text;
 
@@ -17,5 +18,7 @@ pub use output::Output;
 pub(crate) use password::read_password;
 pub use print::{output_error, write_stderr, write_stdout};
 pub use progress::Progress;
+pub(crate) use signals::StopSignals;
+pub use signals::is_hang_up_ignored;
 pub use table::Table;
 pub use text::{bytes, count, duration, list, or_dash, printable, quote};

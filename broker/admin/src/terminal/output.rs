@@ -35,14 +35,15 @@ impl Output {
     }
 
     /// Prints human-readable text, ending it with a newline. With `--json` the text goes to standard error, so that
-    /// standard output stays valid JSON.
+    /// standard output stays valid JSON. It also does if standard output fails, so that no plan or undo is lost.
     pub fn text(self, text: impl Display) {
         let text = text.to_string();
         let ending = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
-        if self.json {
-            eprint!("{text}{ending}");
-        } else {
+        if !self.json {
             print!("{text}{ending}");
+        }
+        if self.json || super::output_error().is_some() {
+            eprint!("{text}{ending}");
         }
     }
 }

@@ -115,6 +115,9 @@ fn describe_trim(risk: Risk, topic: &str, trim: &Trim) -> String {
         _ if trim.is_emptying => format!("Delete what this directory has of {topic}, on every replica."),
         _ => format!("Delete the oldest records of {topic}, on every replica."),
     };
+    if trim.leaves_no_record && !trim.is_emptying && risk != Risk::ConsumedRecords {
+        text += " That leaves a partition empty.";
+    }
     if trim.is_only_compacted {
         text += " Keys without a newer record disappear.";
     }

@@ -33,6 +33,7 @@ impl<'a, 'b> Draft<'a, 'b> {
         broker: &'a BrokerState<'b>,
         facts: &Facts,
         named: &[String],
+        largest_count: usize,
     ) -> anyhow::Result<Self> {
         let mut draft =
             Self { broker, described: Vec::new(), holders: Holders::default(), topics: HashSet::new() };
@@ -58,7 +59,7 @@ impl<'a, 'b> Draft<'a, 'b> {
         for directory in &draft.described {
             let visible =
                 directory.replicas.iter().filter(|it| facts.topics.contains_key(it.partition.topic.as_str()));
-            draft.topics.extend(largest(visible.map(size), TOPICS_MAX));
+            draft.topics.extend(largest(visible.map(size), largest_count));
             let most_consumed = most_consumed(broker, directory, facts, &draft.topics).await?;
             draft.topics.extend(most_consumed);
         }

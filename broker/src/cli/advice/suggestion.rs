@@ -7,7 +7,7 @@ use admin::terminal::{bytes, quote};
 use serde::Serialize;
 
 use super::commands::{self, Invocation, Style};
-use crate::pressure::advice::{Action, Remedy, Risk};
+use crate::pressure::advice::{Action, Remedy, Risk, Trim};
 
 #[derive(Clone, Serialize)]
 pub(in crate::cli) struct Suggestion {
@@ -81,6 +81,10 @@ impl Suggestion {
 
     pub(in crate::cli) fn releases_hold(&self) -> bool {
         self.action == Action::ReleaseHold
+    }
+
+    pub(in crate::cli) const fn trim(&self) -> Option<&Trim> {
+        if let Action::Trim(trim) = &self.action { Some(trim) } else { None }
     }
 
     /// The freed size, formatted for display.

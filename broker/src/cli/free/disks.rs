@@ -45,6 +45,8 @@ pub(super) struct Disk {
     /// The bytes of deleted and expired records that are still on the disk. It is measured only if the directory is
     /// saturated or past its high watermark.
     pub(super) deleted_bytes: u64,
+    /// Whether it has just come back online. Nothing more is then deleted for it unattended.
+    pub(super) is_relieved: bool,
     pub(super) fill_bytes_per_second: Option<i64>,
     pub(super) has_room_to_return: bool,
     /// Whether non-log files would keep the disk full even if all records were deleted.
@@ -91,6 +93,7 @@ impl Disk {
                 needed_bytes: need.missing.bytes,
                 needed_inodes: need.missing.inodes,
                 deleted_bytes: need.deleted_bytes,
+                is_relieved: measured.and_then(|it| it.shortage).is_some_and(|it| it.is_relieved),
                 fill_bytes_per_second: measured.and_then(|it| it.forecast.fill_bytes_per_second),
                 has_room_to_return: measured.is_some_and(|it| it.has_room_to_return),
                 is_full_without_logs: measured.is_some_and(|it| it.is_full_without_logs),

@@ -39,7 +39,7 @@ impl fmt::Display for Outlook<'_> {
                     bytes(disk.deleted_bytes)
                 )?;
             }
-            if !is_served && !before.is_some_and(Disk::is_full) {
+            if !is_served && !disk.is_relieved && !before.is_some_and(Disk::is_full) {
                 continue;
             }
             // A saturated directory takes no records, and a deletion lowers the rate, so the higher one counts.
@@ -57,8 +57,14 @@ impl fmt::Display for Outlook<'_> {
             if disk.needed_bytes > 0 {
                 writeln!(
                     f,
-                    "It needs {} more to get below its high disk watermark. Another run of this command frees that.",
+                    "It needs {} more to get below its high disk watermark. `plimsoll free` alone lists the options.",
                     bytes(disk.needed_bytes)
+                )?;
+            }
+            if disk.is_relieved && !was_full {
+                writeln!(
+                    f,
+                    "It has just come back online, so nothing more is deleted for it unless it fills further."
                 )?;
             }
         }
@@ -72,6 +78,9 @@ impl Outlook<'_> {
         // The last trim of a topic tells what fits.
         for suggestion in self.applied.iter().rev().map(|choice| &choice.suggestion) {
             let topic = &suggestion.topic;
+            if matches!(suggestion.action, Action::DeleteTopic(_)) {
+                topics.push(topic);
+            }
             let Action::Trim(Trim { lasting, .. }) = &suggestion.action else { continue };
             if topics.contains(&topic) {
                 continue;

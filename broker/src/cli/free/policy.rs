@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use super::disks::{Disk, Place};
 use super::survey::{Choice, Gain, UnderWay};
-use crate::cli::advice::Invocation;
+use crate::cli::advice::{Invocation, Suggestion};
 use crate::pressure::advice::usage::Freed;
 use crate::pressure::advice::{Action, Risk, WorkKind};
 
@@ -20,9 +20,9 @@ pub(super) struct Policy {
     /// the first deletion. So a directory that fills again, or whose space does not return, costs no further records.
     allowances: HashMap<Place, Freed>,
     taken: Vec<Invocation>,
-    /// The topics that have lost the older half of their records. More of them count as all records.
-    halved: HashSet<String>,
-    awaited: HashSet<(String, WorkKind)>,
+    /// The partitions that have lost their oldest records. More of them count as all records.
+    halved: HashSet<(String, i32)>,
+    awaited: HashSet<(Place, String, WorkKind)>,
 }
 
 impl Policy {
@@ -41,6 +41,11 @@ impl Policy {
         disk.is_short() && (disk.is_full() || !self.was_any_full)
     }
 
+    /// Whether it is a failure if the directory is left as it is.
+    pub(super) fn must_get_space(&self, disk: &Disk) -> bool {
+        self.needs_space(disk) && !disk.is_relieved
+    }
+
     /// Whether as much has been deleted for the directory as it needed.
     pub(super) fn has_had_enough(&self, disk: &Disk) -> bool {
         self.allowances.get(&disk.place) == Some(&Freed::default())
@@ -48,15 +53,15 @@ impl Policy {
 
     /// Returns the work that has to end before anything else is tried. Each is returned once.
     pub(super) fn take_work(&mut self, work: &[UnderWay], disks: &[Disk]) -> Vec<UnderWay> {
+        let key = |work: &UnderWay| (work.gain.place.clone(), work.topic.clone(), work.kind);
         let is_due = |work: &&UnderWay| {
             // The need of an online directory already allows for its deletions.
             let counts =
                 |disk: &Disk| self.needs_space(disk) && (disk.is_full() || work.kind != WorkKind::Deletion);
-            work.gain.disk(disks).is_some_and(counts)
-                && !self.awaited.contains(&(work.topic.clone(), work.kind))
+            work.gain.disk(disks).is_some_and(counts) && !self.awaited.contains(&key(work))
         };
         let due: Vec<_> = work.iter().filter(is_due).cloned().collect();
-        self.awaited.extend(due.iter().map(|work| (work.topic.clone(), work.kind)));
+        self.awaited.extend(due.iter().map(key));
         due
     }
 
@@ -64,28 +69,39 @@ impl Policy {
     pub(super) fn pick<'a>(&self, options: &'a [Choice], disks: &[Disk]) -> Option<&'a Choice> {
         let served = |choice: &'a Choice| {
             let gains = choice.directories.iter().filter_map(|gain| Some((gain, gain.disk(disks)?)));
-            gains.filter(|(gain, disk)| self.helps(choice.suggestion.risk, gain, disk))
+            gains.filter(|(gain, disk)| self.helps(&choice.suggestion, gain, disk))
         };
         let permitted = options.iter().filter(|choice| {
             let suggestion = &choice.suggestion;
-            let is_spent = self.taken.iter().any(|taken| taken.is_like(&suggestion.invocation))
-                || (suggestion.risk == Risk::OldestRecords && self.halved.contains(&suggestion.topic));
-            // Never release a `plimsoll hold` automatically: an operator set it on purpose.
-            let is_allowed = suggestion.risk <= self.risk_max && !suggestion.releases_hold();
-            is_allowed && !is_spent && served(choice).next().is_some()
+            let is_spent = self.taken.iter().any(|taken| taken.is_like(&suggestion.invocation));
+            // An operator set a hold on purpose, and there is always a trim of the right size beside one that empties.
+            let is_manual =
+                suggestion.releases_hold() || suggestion.trim().is_some_and(|trim| trim.is_emptying);
+            self.risk_of(suggestion) <= self.risk_max
+                && !is_manual
+                && !is_spent
+                && served(choice).next().is_some()
         });
-        let first = permitted.clone().next()?;
-        if first.suggestion.risk == Risk::Lossless {
+
+        let first = permitted.clone().min_by_key(|choice| self.risk_of(&choice.suggestion))?;
+        let risk = self.risk_of(&first.suggestion);
+        if risk == Risk::Lossless {
             return Some(first);
         }
-        let mut alike = permitted.filter(|choice| choice.suggestion.risk == first.suggestion.risk);
+        let mut alike = permitted.filter(|choice| self.risk_of(&choice.suggestion) == risk);
         let enough =
             alike.find(|choice| served(choice).any(|(gain, disk)| gain.freed().covers(disk.needed())));
         Some(enough.unwrap_or(first))
     }
 
-    fn helps(&self, risk: Risk, gain: &Gain, disk: &Disk) -> bool {
-        if !self.needs_space(disk) || (is_deletion(risk) && self.has_had_enough(disk)) {
+    fn risk_of(&self, suggestion: &Suggestion) -> Risk {
+        let is_halved = trimmed(suggestion).any(|partition| self.halved.contains(&partition));
+        if suggestion.risk == Risk::OldestRecords && is_halved { Risk::AllRecords } else { suggestion.risk }
+    }
+
+    fn helps(&self, suggestion: &Suggestion, gain: &Gain, disk: &Disk) -> bool {
+        let risk = suggestion.risk;
+        if !self.needs_space(disk) || (is_deletion(risk) && (disk.is_relieved || self.has_had_enough(disk))) {
             return false;
         }
         if risk < Risk::OldestRecords {
@@ -94,26 +110,33 @@ impl Policy {
         let is_worthwhile = gain.freed_bytes >= GAIN_BYTES_MIN
             || (1..=gain.freed_bytes).contains(&disk.needed_bytes)
             || (disk.needed_inodes > 0 && gain.freed_inodes > 0);
-        is_worthwhile && !disk.is_full_without_logs
+        // An online directory splits no segment. It still takes writes, so it can wait for a smaller trim.
+        let is_premature = !disk.is_full()
+            && suggestion.trim().is_some_and(|trim| trim.leaves_no_record)
+            && gain.freed_bytes > 2 * disk.needed_bytes
+            && disk.needed_inodes == 0;
+        is_worthwhile && !is_premature && !disk.is_full_without_logs
     }
 
     pub(super) fn note_taken(&mut self, choice: &Choice, disks: &[Disk]) {
         let suggestion = &choice.suggestion;
         self.taken.push(suggestion.invocation.clone());
         if suggestion.risk == Risk::OldestRecords {
-            self.halved.insert(suggestion.topic.clone());
+            self.halved.extend(trimmed(suggestion));
         }
         let started = match suggestion.action {
             Action::Move { partition, .. } => Some(WorkKind::Move(partition)),
             Action::Tier => Some(WorkKind::Upload),
             _ => None,
         };
-        self.awaited.extend(started.map(|kind| (suggestion.topic.clone(), kind)));
+        for gain in &choice.directories {
+            self.awaited.extend(started.map(|kind| (gain.place.clone(), suggestion.topic.clone(), kind)));
+        }
         if !is_deletion(suggestion.risk) {
             return;
         }
 
-        self.awaited.retain(|(_, kind)| !matches!(kind, WorkKind::Deletion | WorkKind::Trim));
+        self.awaited.retain(|(_, _, kind)| !matches!(kind, WorkKind::Deletion | WorkKind::Trim));
         for gain in &choice.directories {
             if let Some(disk) = gain.disk(disks).filter(|disk| disk.is_short()) {
                 let allowance =
@@ -153,9 +176,15 @@ impl Policy {
             choice.directories.iter().for_each(|gain| count(&mut disks, gain, subject.clone()));
             steps.push(choice);
         }
-        disks.retain(|disk| self.needs_space(disk));
+        disks.retain(|disk| self.must_get_space(disk));
         (steps, disks)
     }
+}
+
+/// The partitions that an option trims.
+fn trimmed(suggestion: &Suggestion) -> impl Iterator<Item = (String, i32)> {
+    let partitions = suggestion.trim().into_iter().flat_map(|trim| trim.offsets.keys());
+    partitions.map(|partition| (suggestion.topic.clone(), *partition))
 }
 
 /// Whether options of this risk delete records at once, and so free a known amount.
@@ -168,7 +197,7 @@ mod tests {
     use admin::loss::Inventory;
 
     use super::*;
-    use crate::cli::advice::{Style, Suggestion};
+    use crate::cli::advice::Style;
     use crate::pressure::advice::{Remedy, Trim};
 
     const MIB: u64 = 1 << 20;
@@ -233,6 +262,30 @@ mod tests {
     fn no_unread_record_is_deleted_if_all_would_not_be_enough() {
         let disks = [Disk { is_full_without_logs: true, ..disk("saturated") }];
         assert_eq!(steps(Risk::WholeTopic, &disks), ["ConsumedRecords a"]);
+    }
+
+    #[test]
+    fn a_second_halving_counts_as_all_records_and_comes_before_the_topic() {
+        let disks = [disk("saturated")];
+        let mut later = vec![trim(Risk::OldestRecords, "b", 9, 11 * MIB)];
+        later.extend(options().pop());
+        for (risk_max, expected) in
+            [(Risk::OldestRecords, None), (Risk::WholeTopic, Some(Risk::OldestRecords))]
+        {
+            let mut policy = Policy::new(risk_max, &disks);
+            policy.note_taken(&trim(Risk::OldestRecords, "b", 5, 4 * MIB), &disks);
+            assert_eq!(policy.pick(&later, &disks).map(|choice| choice.suggestion.risk), expected);
+        }
+    }
+
+    #[test]
+    fn an_online_directory_does_not_lose_a_whole_partition_for_a_small_need() {
+        let whole = Trim { offsets: [(0, 9)].into(), leaves_no_record: true, ..Trim::default() };
+        let options = [choice(Risk::AllRecords, "a", Action::Trim(whole), 60 * MIB)];
+        for (state, is_taken) in [("online", false), ("saturated", true)] {
+            let disks = [disk(state)];
+            assert_eq!(Policy::new(Risk::AllRecords, &disks).pick(&options, &disks).is_some(), is_taken);
+        }
     }
 
     #[test]

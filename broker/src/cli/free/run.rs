@@ -15,10 +15,12 @@ use super::survey::{Choice, Survey, UnderWay};
 use super::watch::{self, Expected};
 use super::{CHILD_VARIABLE, Free};
 use crate::cli::{advice, describe};
-use crate::pressure::advice::{Action, Risk, WorkKind};
+use crate::pressure::advice::{Action, Risk, TOPICS_MAX, WorkKind};
 
 /// A path to the running executable that works even if the binary was deleted or replaced.
 const OWN_PROGRAM: &str = "/proc/self/exe";
+/// An unattended run considers this many of a directory's topics, so that a few large ones do not raise its risk.
+const UNATTENDED_TOPICS_MAX: usize = 50;
 const RESURVEY_INTERVAL: Duration = Duration::from_secs(1);
 /// The least wait for deleted records to leave the disk. A segment is split 30 s after it was last sent to a client.
 const DELETION_WAIT_MIN: Duration = Duration::from_secs(45);
@@ -33,10 +35,22 @@ pub(super) struct Run<'a> {
 }
 
 impl Run<'_> {
-    pub(super) async fn look(&mut self) -> anyhow::Result<()> {
-        let is_for_script = advice::is_for_script(self.free.output.is_json());
-        self.survey = Survey::take(self.admin, is_for_script, &self.free.topic).await?;
+    /// Looks at as many topics as a person can choose from.
+    async fn look_at_largest(&mut self) -> anyhow::Result<()> {
+        self.survey = self.take_survey(TOPICS_MAX).await?;
         Ok(())
+    }
+
+    pub(super) async fn look(&mut self) -> anyhow::Result<()> {
+        let is_unattended = self.free.up_to.is_some() || self.free.lossless;
+        self.survey =
+            self.take_survey(if is_unattended { UNATTENDED_TOPICS_MAX } else { TOPICS_MAX }).await?;
+        Ok(())
+    }
+
+    async fn take_survey(&self, largest: usize) -> anyhow::Result<Survey> {
+        let is_for_script = advice::is_for_script(self.free.output.is_json());
+        Survey::take(self.admin, is_for_script, &self.free.topic, largest).await
     }
 
     fn show(&self, shows_commands: bool) {
@@ -58,7 +72,7 @@ impl Run<'_> {
             output.text(if steps.is_empty() {
                 "\nIt would take no option."
             } else {
-                "\nIt would take these, each only if it is still needed:"
+                "\nIt would take these, each only if it is still needed. Each counts its records from the present start:"
             });
             for Choice { suggestion, .. } in &steps {
                 output.text(format_args!(
@@ -117,17 +131,18 @@ impl Run<'_> {
             self.look().await?;
         }
 
-        if self.survey.directories.iter().any(|disk| policy.needs_space(disk)) {
+        if self.survey.directories.iter().any(|disk| policy.must_get_space(disk)) {
+            self.look_at_largest().await?;
             self.show(true);
         }
         if risk_max >= Risk::OldestRecords {
             self.ensure_none(|disk| disk.is_full_without_logs, "deleting every record would not be enough")?;
         }
         self.ensure_none(
-            |disk| policy.needs_space(disk) && policy.has_had_enough(disk),
+            |disk| policy.must_get_space(disk) && policy.has_had_enough(disk),
             "what was deleted should have been enough, so it has filled again, or a snapshot or an open file keeps the space",
         )?;
-        self.ensure_none(|disk| policy.needs_space(disk), "no permitted option is left")?;
+        self.ensure_none(|disk| policy.must_get_space(disk), "no permitted option is left")?;
         let is_held = |disk: &Disk| disk.is_full() && disk.is_return_held;
         self.ensure_none(is_held, "it has space, but a hold keeps it so until `plimsoll hold --release`")?;
         self.ensure_none(Disk::is_full, "it has filled again")

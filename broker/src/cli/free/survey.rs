@@ -84,12 +84,17 @@ impl Gain {
 }
 
 impl Survey {
-    /// Surveys the cluster. If there are `topics`, it lists only the options for them.
-    pub(super) async fn take(admin: &Admin, is_for_script: bool, topics: &[String]) -> anyhow::Result<Self> {
+    /// Surveys the `largest` topics of each directory. If there are `topics`, it lists only the options for them.
+    pub(super) async fn take(
+        admin: &Admin,
+        is_for_script: bool,
+        topics: &[String],
+        largest: usize,
+    ) -> anyhow::Result<Self> {
         let mut survey = Self::default();
         let brokers = disks::read_brokers(admin, &mut survey.failures).await?;
         survey.directories = brokers.iter().flat_map(Disk::all_of).collect();
-        let (facts, advised) = advice::gather(admin, &brokers, topics).await?;
+        let (facts, advised) = advice::gather(admin, &brokers, topics, largest).await?;
 
         let mut merged = Vec::<Merged>::new();
         for (broker, advised) in brokers.iter().zip(advised) {

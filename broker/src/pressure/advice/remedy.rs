@@ -69,6 +69,8 @@ pub(crate) struct Trim {
     pub(crate) offsets: BTreeMap<i32, i64>,
     /// Whether it deletes all that the directory has of the topic, however little is needed.
     pub(crate) is_emptying: bool,
+    /// Whether it deletes every record of some partition.
+    pub(crate) leaves_no_record: bool,
     /// Whether the topic's `cleanup.policy` lacks `delete`.
     pub(crate) is_only_compacted: bool,
     /// Whether it deletes records that are only in remote storage.
@@ -131,20 +133,23 @@ impl Remedy {
         (self.risk, !is_undoing, self.loss(inventory).records_max().unwrap_or(u64::MAX))
     }
 
-    /// Takes in the same remedy for another directory, and returns whether it is one. Of two trims, the one that
-    /// goes further in a partition serves both directories.
+    /// Takes in the same remedy for another directory, and returns whether it is one. Two trims are alike only if
+    /// they have the same partitions: one of others may be unnecessary once the first is done.
     pub(crate) fn absorb(&mut self, other: &Self) -> bool {
         if (self.risk, &self.topic) != (other.risk, &other.topic) {
             return false;
         }
         match (&mut self.action, &other.action) {
-            (Action::Trim(own), Action::Trim(theirs)) if own.is_emptying == theirs.is_emptying => {
+            (Action::Trim(own), Action::Trim(theirs))
+                if own.is_emptying == theirs.is_emptying && own.offsets.keys().eq(theirs.offsets.keys()) =>
+            {
                 for (partition, offset) in &theirs.offsets {
                     own.offsets
                         .entry(*partition)
                         .and_modify(|own| *own = (*offset).max(*own))
                         .or_insert(*offset);
                 }
+                own.leaves_no_record |= theirs.leaves_no_record;
                 own.deletes_remote |= theirs.deletes_remote;
                 own.lasting = own.lasting.min(theirs.lasting);
             }

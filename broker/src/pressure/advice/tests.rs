@@ -49,6 +49,24 @@ fn t(partition: i32) -> TopicPartition {
 }
 
 #[test]
+fn trims_of_other_partitions_are_not_united() {
+    let trim = |partition| {
+        let remedies = advise(&cluster(vec![replica("t", partition, 8)]), true, 4).remedies;
+        remedies.into_iter().find(|it| it.risk == Risk::OldestRecords).unwrap()
+    };
+    assert!(trim(0).absorb(&trim(0)) && !trim(0).absorb(&trim(1)));
+}
+
+#[test]
+fn the_consumed_part_of_a_small_segment_is_offered() {
+    let mut small = replica("t", 0, 1);
+    (small.segments[0].size_bytes, small.positions) = (MIB, vec![(90, MIB / 10 * 9)]);
+    let mut cluster = cluster(vec![small]);
+    cluster.1.insert(t(0), 0..100, &[("reader", 90)]);
+    assert_eq!(summary(&cluster, true, 4)[0], (Risk::ConsumedRecords, 0, 90));
+}
+
+#[test]
 fn trims_have_the_size_of_the_need_and_losses_count_all_brokers() {
     let mut cluster = cluster(vec![replica("t", 0, 8)]);
     cluster.0.assignments.insert(t(1), vec![BrokerId(1)]);

@@ -180,6 +180,10 @@ impl TopicAdvisor<'_> {
         let mut trimmed = self.here.iter().filter(|replica| planned.offsets.contains_key(&replica.partition));
         Trim {
             offsets: planned.offsets.clone(),
+            leaves_no_record: trimmed.clone().any(|replica| {
+                let end = self.inventory.offsets(&replica.name()).map(|log| log.end);
+                planned.offsets.get(&replica.partition).copied() == end
+            }),
             deletes_remote: trimmed.any(|replica| replica.has_remote_only()),
             lasting: self.lasting_retention(planned.freed.bytes),
             ..Trim::default()

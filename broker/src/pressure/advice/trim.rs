@@ -6,8 +6,10 @@ use std::ops::Range;
 use super::usage::{Freed, ReplicaUsage, SegmentUsage, SplitQuery};
 
 /// When DeleteRecords moves the log start offset into a segment, a saturated directory splits the segment there. It
-/// does so only if that frees at least this many bytes.
+/// does so if that frees at least this many bytes.
 const SPLIT_BYTES_MIN: u64 = 1 << 20;
+/// It also does for this many, if they are a fifth of the segment.
+const SMALL_SPLIT_BYTES_MIN: u64 = 64 << 10;
 /// A segment is split only if that copies at most this many bytes for each byte freed.
 const SPLIT_COPY_RATIO_MAX: u64 = 16;
 /// A segment is deleted whole if that frees at most this much more than is needed. A split takes time and space.
@@ -108,7 +110,8 @@ fn least_split(replica: &ReplicaUsage, step: &Step<'_>, missing_bytes: u64) -> O
 fn split_position_min(replica: &ReplicaUsage, segment: &SegmentUsage) -> u64 {
     let beyond_limit =
         replica.split_bytes_max.map_or(0, |bytes_max| segment.size_bytes.saturating_sub(bytes_max));
-    SPLIT_BYTES_MIN.max(segment.size_bytes.div_ceil(SPLIT_COPY_RATIO_MAX + 1)).max(beyond_limit)
+    let worthwhile = segment.size_bytes.div_ceil(5).clamp(SMALL_SPLIT_BYTES_MIN, SPLIT_BYTES_MIN);
+    worthwhile.max(segment.size_bytes.div_ceil(SPLIT_COPY_RATIO_MAX + 1)).max(beyond_limit)
 }
 
 fn can_split(replica: &ReplicaUsage, segment: &SegmentUsage, offset: i64, position: u64) -> bool {

@@ -127,21 +127,13 @@ impl<'a> Oracle<'a> {
             }
             records.values().sum::<u64>()
         };
-        let check = |printed: &[String], needed_bytes: u64, segments: u64| {
-            let (deleted_bytes, bytes_max) =
-                (deleted_bytes(printed), 2 * needed_bytes + segments * need.largest_segment_bytes);
-            assert!(
-                deleted_bytes <= bytes_max,
-                "{deleted_bytes} bytes were deleted for a need of {needed_bytes}"
-            );
-        };
-        if need.is_saturated {
-            check(&printed[..1], RETURN_BYTES.saturating_sub(need.free_bytes), 1);
-            // The second run may find the directory online, and then works on its watermark.
-            check(printed, (WATERMARK_BYTES + BALLAST_BYTES).saturating_sub(need.free_bytes), 2);
-        } else {
-            check(printed, WATERMARK_BYTES.saturating_sub(need.free_bytes), 1);
-        }
+        let wanted_bytes = if need.is_saturated { RETURN_BYTES } else { WATERMARK_BYTES };
+        let (deleted_bytes, needed_bytes) =
+            (deleted_bytes(printed), wanted_bytes.saturating_sub(need.free_bytes));
+        assert!(
+            deleted_bytes <= 2 * needed_bytes + need.largest_segment_bytes,
+            "{deleted_bytes} bytes were deleted for a need of {needed_bytes}"
+        );
     }
 
     pub(super) async fn check_what_is_left(self) {

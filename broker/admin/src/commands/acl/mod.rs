@@ -8,10 +8,11 @@ use std::collections::BTreeSet;
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
+use security::acl::Operation;
 use serde_json::json;
 
 use super::Verbs;
-use crate::client::{Admin, Peer};
+use crate::client::{Admin, Guarded, Peer};
 use crate::terminal::{Consent, Failures, Output, count};
 use binding::{Binding, table};
 use selection::Selection;
@@ -72,6 +73,10 @@ impl Verbs for AclCommand {
 impl Add {
     async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
         let acls = self.selection.bindings()?;
+        ensure!(
+            !self.dry_run || admin.is_allowed(Operation::Alter, Guarded::Cluster).await?,
+            "the command would fail: no ACL allows Alter on the cluster"
+        );
         output.text(table(&acls));
 
         let mut failures = Failures::default();
@@ -93,6 +98,7 @@ impl Remove {
             self.selection.names_a_subject(),
             "name a principal or a resource whose ACLs are to be removed"
         );
+        admin.rehearse(self.consent, Operation::Alter, Guarded::Cluster).await?;
         let mut acls = requests::list(admin).await?;
         acls.retain(|acl| self.selection.matches(acl, false));
         ensure!(!acls.is_empty(), "no ACL matches; `plimsoll acl list` shows all");

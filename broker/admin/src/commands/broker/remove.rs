@@ -4,10 +4,11 @@ use anyhow::{Context as _, ensure};
 use clap::Args;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::UnregisterBrokerRequest;
+use security::acl::Operation;
 use serde_json::json;
 use wire::ids::BrokerId;
 
-use crate::client::{Admin, Peer, Route, check};
+use crate::client::{Admin, Guarded, Peer, Route, check};
 use crate::commands::arguments;
 use crate::terminal::{Consent, Output, count};
 
@@ -22,6 +23,7 @@ pub struct Remove {
 
 impl Remove {
     pub(super) async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
+        admin.rehearse(self.consent, Operation::Alter, Guarded::Cluster).await?;
         let id = self.id;
         self.check(admin).await?;
         output.text(format_args!("Broker {id} is stopped and has no replicas."));

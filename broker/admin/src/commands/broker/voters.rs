@@ -6,12 +6,13 @@ use anyhow::{Context as _, ensure};
 use clap::{ArgGroup, Args};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::RemoveRaftVoterRequest;
+use security::acl::Operation;
 use serde_json::json;
 use wire::ids::BrokerId;
 use wire::messages::{AddRaftVoterRequest, VoterListener};
 
 use super::new_voter::NewVoter;
-use crate::client::{Admin, Route, check, text};
+use crate::client::{Admin, Guarded, Route, check, text};
 use crate::commands::arguments;
 use crate::terminal::{Consent, Output, list};
 
@@ -80,6 +81,7 @@ impl AddVoter {
 impl RemoveVoter {
     pub(super) async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
         let id = self.id;
+        admin.rehearse(self.consent, Operation::Alter, Guarded::Cluster).await?;
         let voters = admin.quorum().await?.voters;
         let voter = voters.iter().find(|voter| voter.id == id);
         let voter = voter

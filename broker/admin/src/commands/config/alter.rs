@@ -25,6 +25,9 @@ pub struct Set {
     /// Also set this key, to a value that is typed or read from standard input, and so stays out of `ps`.
     #[arg(long, value_name = "KEY")]
     password: Option<String>,
+    /// Also return this key to its inherited value, in the same request. May be repeated.
+    #[arg(long, value_name = "KEY")]
+    unset: Vec<String>,
     #[command(flatten)]
     consent: Consent,
 }
@@ -56,6 +59,7 @@ impl Set {
         if let Some(key) = self.password {
             self.changes.push((key, ConfigChange::Set(read_password()?)));
         }
+        self.changes.extend(self.unset.into_iter().map(|key| (key, ConfigChange::Unset)));
         alter(admin, output, self.consent, self.resource, self.changes).await
     }
 }
@@ -92,8 +96,13 @@ async fn alter(
     deletion.iter().for_each(|preview| output.text(preview));
     let keys: Vec<_> = changes.keys().map(String::as_str).collect();
     // A user may be allowed to change configs but not to describe them.
-    let undo = Undo::read(admin, &resource, &keys).await.ok();
-    undo.iter().for_each(|undo| output.text(undo));
+    let undo = Undo::read(admin, &resource, &keys).await;
+    match &undo {
+        Ok(undo) => output.text(undo),
+        Err(error) => {
+            output.text(format_args!("The present values are unknown, so there is no undo: {error}"))
+        }
+    }
     let is_agreed = match &deletion {
         Some(_) => consent.confirm(&format!("Change {resource}?")).await?,
         None => consent.proceed(),
@@ -105,7 +114,7 @@ async fn alter(
         until_applied(admin, &resource, &changes).await;
         text = format!("Changed {} of {resource}.", printable(&keys.join(", ")));
     }
-    let undo = undo.and_then(|undo| undo.command());
+    let undo = undo.ok().and_then(|undo| undo.command());
     let keys = changes.into_keys().collect();
     output.result(&Report { dry_run: consent.is_dry_run(), keys, deletion, undo }, text)
 }
@@ -153,6 +162,13 @@ async fn resolve(
                 // The key may be set but unknown to this release, and a broker that is down describes nothing.
                 let is_absent = describe(key).await.is_ok_and(|config| config.is_none());
                 ensure!(!is_absent || is_hidden_while_unset(key), "{resource} has no key {}", printable(key));
+            }
+            ConfigChange::Unset if *resource == Resource::Cluster && describe(key).await?.is_none() => {
+                // The cluster describes only the keys that are set, and a broker all that it knows.
+                let broker = Vec::from_iter(admin.cluster().await?.running().take(1).map(Resource::Broker));
+                let is_absent =
+                    admin.configs(broker, &[key]).await.values().flatten().any(BTreeMap::is_empty);
+                ensure!(!is_absent || is_hidden_while_unset(key), "brokers have no key {}", printable(key));
             }
             ConfigChange::Append(_) | ConfigChange::Subtract(_)
                 if topic_key(resource, key) == Some(POLICY) =>

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
-use wire::ids::TopicPartition;
+use wire::ids::{BrokerId, TopicPartition};
 
-use super::retention::{Retention, TOPIC_KEYS, Tightening, topic_key};
+use super::retention::{Retention, TOPIC_KEYS, Tightening, broker_default, topic_key};
 use super::size_limit::LogSizes;
 use crate::client::{Admin, ConfigChange, Error, Lookup, Resource, Topic, only};
 use crate::commands::now_ms;
@@ -45,7 +45,11 @@ impl Preview {
             Inventory::of(admin, affected.iter().flat_map(|(topic, _)| topic.partition_names())).await;
         let bounds = unknown.keep("", inventory.bounds());
         let limits = deletion_limits(admin, &affected, &bounds).await;
-        let loss = inventory.loss(limits.into_iter().map(|(name, limit)| (name, 0..limit)));
+        // A limit at the high watermark says nothing of the records beyond it.
+        let loss = inventory.loss(limits.into_iter().map(|(name, limit)| {
+            let is_at_end = bounds.get(&name).is_none_or(|range| limit >= range.end);
+            (name, 0..if is_at_end { i64::MAX } else { limit })
+        }));
         Some(Self {
             topics: affected.iter().map(|(topic, _)| topic.name.to_string()).collect(),
             warnings: affected.iter().flat_map(|(_, tightening)| tightening.warnings.clone()).collect(),
@@ -88,19 +92,27 @@ async fn affected(
     };
     let resource_of = |topic: &Topic| Resource::Topic(topic.name.to_string());
     let configs = unknown.keep("", admin.configs(topics.iter().map(resource_of), &TOPIC_KEYS).await);
+    let undescribed = BTreeMap::new();
     let tightened = topics.into_iter().filter_map(|topic| {
         let configs = configs.get(&resource_of(&topic))?;
-        let on_brokers = brokers.values().map(|broker| Retention::on_broker(configs, broker));
-        let described = brokers.is_empty().then(|| Retention::new(configs));
-        let tightenings = on_brokers.chain(described).filter_map(|before| {
-            let mut after = before.clone();
-            for (name, change) in changes {
-                if let Some(key) = topic_key(resource, name) {
-                    after.apply(key, change, (resource, changed.get(name)), configs.get(key));
+        // A broker that cannot be described may have other defaults.
+        let is_undescribed = |id: &BrokerId| !brokers.contains_key(&Resource::Broker(*id));
+        let has_undescribed = !matches!(resource, Resource::Broker(_))
+            && topic.partitions.iter().any(|partition| partition.replicas.iter().any(is_undescribed));
+        let tightenings =
+            brokers.values().chain(has_undescribed.then_some(&undescribed)).filter_map(|broker| {
+                let before = Retention::on_broker(configs, broker);
+                let mut after = before.clone();
+                for (name, change) in changes {
+                    let Some(key) = topic_key(resource, name) else { continue };
+                    let mut changed = changed.get(name).cloned();
+                    if let (Resource::Topic(_), Some(changed)) = (resource, &mut changed) {
+                        changed.inherited = broker_default(key, broker);
+                    }
+                    after.apply(key, change, (resource, changed.as_ref()), configs.get(key));
                 }
-            }
-            after.compared_to(&before)
-        });
+                after.compared_to(&before)
+            });
         Some((topic, tightenings.reduce(Tightening::merge)?))
     });
     Ok(tightened.collect())

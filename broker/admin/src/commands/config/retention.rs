@@ -80,11 +80,7 @@ impl Retention {
             if configs.get(*key).is_some_and(|config| config.source == ConfigSource::Own) {
                 continue;
             }
-            let mut names = vec![format!("log.{key}"), format!("log.cleaner.{key}"), (*key).to_owned()];
-            if *key == TIME {
-                names.extend([MINUTES, HOURS].map(str::to_owned));
-            }
-            let found = names.iter().find_map(|name| in_topic_unit(name, broker.get(name)?.value.as_ref()?));
+            let found = broker_default(key, broker).and_then(|(name, value)| in_topic_unit(&name, &value));
             *value = found.unwrap_or_else(|| value.clone());
         }
         retention
@@ -180,6 +176,15 @@ pub(super) fn changed_list(present: &str, change: &ConfigChange) -> Option<Strin
     let mut excluded: HashSet<_> = removed.split(',').map(str::trim).chain([""]).collect();
     let items = present.split(',').chain(added.split(',')).map(str::trim);
     Some(Vec::from_iter(items.filter(|item| excluded.insert(item))).join(","))
+}
+
+/// The name and value of the config in `broker` from which topics inherit `key`.
+pub(super) fn broker_default(key: &str, broker: &BTreeMap<String, Config>) -> Option<(String, String)> {
+    let mut names = vec![format!("log.{key}"), format!("log.cleaner.{key}"), key.to_owned()];
+    if key == TIME {
+        names.extend([MINUTES, HOURS].map(str::to_owned));
+    }
+    names.into_iter().find_map(|name| Some((name.clone(), broker.get(&name)?.value.clone()?)))
 }
 
 fn inherited(key: &str, config: Option<&Config>) -> Option<String> {

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::retention::{POLICY, REMOTE};
+use super::retention::REMOTE;
 use crate::client::{Admin, ConfigChange, ConfigSource, Error, Resource, only};
 use crate::terminal::{list, printable, quote};
 
 /// The present values of some configs of one resource, read before they are changed.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Undo {
     resource: Resource,
     connection: String,
@@ -54,17 +54,13 @@ impl Undo {
             }
         }
 
-        // The cleanup policy goes back first. Otherwise a limit could return while `delete` is still in the policy.
-        let mut steps = [("set", set), ("unset", unset)];
-        if self.changes.get(POLICY) == Some(&ConfigChange::Unset) {
-            steps.reverse();
-        }
+        // It is one request, because a policy and its limits must not go back one after the other.
+        let verb = if set.is_empty() { "unset" } else { "set" };
+        let flag = if set.is_empty() { "" } else { "--unset " };
+        set.extend(unset.iter().map(|key| format!("{flag}{key}")));
         let resource = quote(&super::resource_argument(&self.resource));
-        let steps = steps.iter().filter(|(_, words)| !words.is_empty());
-        let steps = steps.map(|(verb, words)| {
-            format!("plimsoll config {verb} {} {resource} {}", self.connection, words.join(" "))
-        });
-        Some(Vec::from_iter(steps).join(" && ")).filter(|command| !command.is_empty())
+        (!set.is_empty())
+            .then(|| format!("plimsoll config {verb} {} {resource} {}", self.connection, set.join(" ")))
     }
 }
 

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use anyhow::Context as _;
 use clap::Args;
+use security::acl::Operation;
 use serde_json::json;
 use wire::messages::DeleteGroupsRequest;
 
-use super::{refuse_active, subject};
+use super::{refuse_active, rehearse, subject, warn_of_hidden_offsets};
 use crate::client::{Admin, Group, Peer, Results, Route, check, text};
 use crate::terminal::{Consent, Failures, Output, Table, count, list};
 
@@ -26,7 +27,10 @@ impl Delete {
         for (name, found) in admin.groups(self.groups).await {
             groups.push(found.with_context(|| subject(&name))?);
         }
-        groups.iter().try_for_each(refuse_active)?;
+        for group in &groups {
+            refuse_active(group)?;
+            rehearse(admin, self.consent, (Operation::Delete, &group.name), []).await?;
+        }
 
         let offsets = admin.group_offsets(&groups).await;
         let rows = groups.iter().zip(offsets.values()).map(|(group, offsets)| {
@@ -37,6 +41,7 @@ impl Delete {
             [group.name.clone(), group.kind.name().to_owned(), topics]
         });
         output.text(Table::new(["GROUP", "TYPE", "LOSES ITS OFFSETS IN"], rows));
+        let may_hide_topics = warn_of_hidden_offsets(admin).await;
 
         let mut failures = Failures::default();
         let mut deleted = Vec::new();
@@ -45,7 +50,7 @@ impl Delete {
         }
         let text: String = deleted.iter().map(|name| format!("Deleted {}.\n", subject(name))).collect();
         output.result(
-            &json!({"dry_run": self.consent.is_dry_run(), "groups": groups, "deleted": deleted}),
+            &json!({"dry_run": self.consent.is_dry_run(), "groups": groups, "deleted": deleted, "may_hide_topics": may_hide_topics}),
             text,
         )?;
         failures.finish()

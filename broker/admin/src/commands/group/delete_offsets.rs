@@ -9,10 +9,11 @@ use kafka_protocol::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 use kafka_protocol::messages::{DeleteShareGroupOffsetsRequest, OffsetDeleteRequest};
+use security::acl::Operation;
 use serde::Serialize;
 use wire::ids::TopicPartition;
 
-use super::{refuse_active, subject};
+use super::{refuse_active, rehearse, subject};
 use crate::client::{Admin, Error, Group, GroupKind, Peer, Route, by_topic, check, only, text, topic_name};
 use crate::commands::arguments;
 use crate::terminal::{Consent, Failures, Output, Table, count, or_dash};
@@ -56,6 +57,7 @@ impl DeleteOffsets {
             ensure!(has_offsets, "{subject} has no offsets in topic {topic}");
         }
         self.refuse_readers(admin, &group).await?;
+        rehearse(admin, self.consent, (Operation::Delete, &group.name), offsets.keys()).await?;
 
         let rows = offsets.iter().map(|(name, committed)| [name.to_string(), or_dash(committed.offset)]);
         output.text(Table::new(["PARTITION", "DELETED OFFSET"], rows));

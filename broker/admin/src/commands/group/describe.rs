@@ -8,7 +8,7 @@ use clap::Args;
 use serde::Serialize;
 use wire::ids::TopicPartition;
 
-use super::subject;
+use super::{subject, warn_of_hidden_offsets};
 use crate::client::{Admin, Group, Isolation, Lookup, Member, only};
 use crate::terminal::{Failures, Output, Table, count, list, or_dash, printable};
 
@@ -24,6 +24,8 @@ struct Report<'a> {
     group: &'a Group,
     members: Vec<MemberRow<'a>>,
     partitions: Vec<PartitionRow<'a>>,
+    /// Whether ACLs may have left topics out of `partitions`.
+    may_hide_topics: bool,
 }
 
 #[derive(Serialize)]
@@ -76,6 +78,7 @@ impl Describe {
             group: &group,
             members: members.iter().map(member_row).collect(),
             partitions: partitions.collect(),
+            may_hide_topics: warn_of_hidden_offsets(admin).await,
         };
         output.result(&report, &report)?;
         failures.finish()

@@ -6,13 +6,14 @@ use std::path::PathBuf;
 use anyhow::{Context as _, ensure};
 use clap::{ArgGroup, Args};
 use kafka_protocol::ResponseError;
+use security::acl::Operation;
 use serde::Serialize;
 use wire::ids::TopicPartition;
 
-use super::{refuse_active, saved, subject};
+use super::{refuse_active, rehearse, saved, subject, warn_of_hidden_offsets};
 use crate::client::{Admin, Committed, Group, GroupKind, Isolation, only};
 use crate::commands::position::{self, Position};
-use crate::commands::{arguments, topic};
+use crate::commands::{arguments, now_ms, topic};
 use crate::terminal::{Consent, Failures, Output, Table, count, or_dash};
 
 #[derive(Debug, Args)]
@@ -62,6 +63,10 @@ impl Reset {
         let (group, present) = self.find(admin).await.with_context(|| subject(&self.group))?;
         refuse_active(&group)?;
         let targets = self.targets(admin, &present, output).await?;
+        rehearse(admin, self.consent, (Operation::Read, &group.name), targets.keys()).await?;
+        if self.topic.is_empty() && self.from_file.is_none() {
+            warn_of_hidden_offsets(admin).await;
+        }
         let rows = targets.iter().map(|(name, offset)| Row {
             topic: name.topic.to_string(),
             partition: name.partition,
@@ -134,6 +139,7 @@ impl Reset {
         let bounds = failures.keep("", admin.bounds(partitions, Isolation::ReadUncommitted).await);
         if let Some(position) = self.to {
             position.check_offset(&bounds).context("nothing was changed")?;
+            position.doubt(now_ms()).iter().for_each(|doubt| output.text(doubt));
             targets = failures.keep("", position.offsets(admin, &bounds).await);
         }
         let mut clamped = Failures::default();

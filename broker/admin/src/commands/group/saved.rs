@@ -75,10 +75,9 @@ fn parse_json(text: &str) -> anyhow::Result<Vec<(TopicPartition, i64)>> {
 /// Parses the lines that `kafka-consumer-groups --export` writes for one group, or that `rpk group seek --to-file`
 /// reads. No separator or quote can be part of a topic's name.
 fn parse_lines(text: &str) -> anyhow::Result<Vec<(TopicPartition, i64)>> {
-    let is_separator = |letter: char| letter.is_whitespace() || ",;\"".contains(letter);
     let mut entries = Vec::new();
     for (number, line) in (1..).zip(text.replace("\r\n", "\n").split(['\n', '\r'])) {
-        let fields: Vec<_> = line.split(is_separator).filter(|field| !field.is_empty()).collect();
+        let fields = split(line);
         let is_heading =
             entries.is_empty() && fields.join(",").eq_ignore_ascii_case("topic,partition,offset");
         if fields.is_empty() || is_heading || line.trim_start().starts_with('#') {
@@ -89,6 +88,19 @@ fn parse_lines(text: &str) -> anyhow::Result<Vec<(TopicPartition, i64)>> {
             .push(parse_fields(&fields).with_context(|| format!("line {number}, `{}`", printable(&shown)))?);
     }
     Ok(entries)
+}
+
+/// Splits a line at its semicolons, or else its commas, or else its spaces. Empty fields at its end are dropped.
+fn split(line: &str) -> Vec<&str> {
+    let mut fields: Vec<_> = match [';', ','].into_iter().find(|separator| line.contains(*separator)) {
+        Some(separator) => line.split(separator).map(str::trim).collect(),
+        None => line.split_whitespace().collect(),
+    };
+    for field in &mut fields {
+        *field = field.strip_prefix('"').and_then(|it| it.strip_suffix('"')).map_or(*field, str::trim);
+    }
+    while fields.pop_if(|field| field.is_empty()).is_some() {}
+    fields
 }
 
 fn parse_fields(fields: &[&str]) -> anyhow::Result<(TopicPartition, i64)> {
@@ -129,6 +141,9 @@ mod tests {
             ("a,0,5\na,1", "line 2, `a,1`: TOPIC,PARTITION,OFFSET"),
             ("a,0,-1", "an offset is a number from 0"),
             ("a,0,1,200", "line 1"),
+            ("a,,\"1,000\"", "line 1"),
+            ("a,\"1,000\"", "line 1"),
+            ("a;1,000", "line 1"),
             ("a,0,5\na,0,6", "a-0 twice"),
             ("\n", "no offsets"),
             (r#"{"partitions":[{"topic":"a","partition":0}]}"#, "missing field `offset`"),

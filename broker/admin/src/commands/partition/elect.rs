@@ -1,10 +1,11 @@
 //! `plimsoll partition elect`
 
 use clap::{ArgGroup, Args};
+use security::acl::Operation;
 use serde_json::json;
 use wire::ids::{BrokerId, TopicPartition};
 
-use crate::client::{Admin, Election, Partition, Peer};
+use crate::client::{Admin, Election, Guarded, Partition, Peer};
 use crate::commands::{arguments, topic};
 use crate::terminal::{Consent, Failures, Output, Table, count, list, or_dash};
 
@@ -29,6 +30,7 @@ pub struct Elect {
 
 impl Elect {
     pub(super) async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
+        admin.rehearse(self.consent, Operation::Alter, Guarded::Cluster).await?;
         let mut failures = Failures::default();
         let mut partitions = match &self.topic {
             Some(name) => topic::find(admin, name).await?.partitions,

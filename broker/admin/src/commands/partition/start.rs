@@ -7,10 +7,11 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context as _, ensure};
 use clap::{ArgGroup, Args};
 use metadata::{Holds, Movement};
+use security::acl::Operation;
 use serde::Serialize;
 use wire::ids::{BrokerId, TopicPartition};
 
-use crate::client::{Admin, LogDir, only};
+use crate::client::{Admin, Guarded, LogDir, only};
 use crate::commands::arguments::{self, Replicas};
 use crate::commands::ids;
 use crate::terminal::{Consent, Failures, Output, Progress, Table, bytes, count, duration, list, printable};
@@ -57,6 +58,7 @@ struct Row {
 
 impl Move {
     pub(super) async fn run(self, admin: &Admin, output: Output) -> anyhow::Result<()> {
+        admin.rehearse(self.consent, Operation::Alter, Guarded::Cluster).await?;
         let steps = self.plan(admin).await?;
         check_accepted(admin, &steps).await?;
         let directories = self.directories(admin).await?;

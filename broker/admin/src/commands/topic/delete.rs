@@ -3,19 +3,22 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use clap::Args;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::DeleteTopicsRequest;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use security::acl::Operation;
 use serde::Serialize;
 use wire::ids::TopicId;
 
-use crate::client::{Admin, Peer, Results, Route, Topic, check};
+use crate::client::{Admin, Guarded, Peer, Resource, Results, Route, Topic, check};
 use crate::commands::arguments;
 use crate::commands::sizes::{RemoteSizes, Sizes};
 use crate::loss::{Inventory, Loss};
 use crate::terminal::{Consent, Failures, Output, bytes, count};
+
+const ENABLE: &str = "delete.topic.enable";
 
 #[derive(Debug, Args)]
 pub struct Delete {
@@ -51,11 +54,13 @@ impl Delete {
             return output.result(&report, "Nothing to delete.");
         }
 
+        self.rehearse(admin, &topics).await?;
         let mut unmeasured = Failures::default();
         let sizes = Sizes::gather(admin, &topics, &mut unmeasured).await;
         let remote = RemoteSizes::gather(admin, &topics).await;
         let partitions = || topics.iter().flat_map(Topic::partition_names);
-        report.loss = Inventory::of(admin, partitions()).await.loss_of_all(partitions());
+        let measure = async || Inventory::of(admin, partitions()).await.loss_of_all(partitions());
+        report.loss = measure().await;
         report.remote_bytes = topics.iter().map(|topic| remote.topic(topic)).sum();
         report.disk_bytes =
             topics.iter().filter_map(|topic| sizes.topic(topic)).map(|size| size.total_bytes).sum();
@@ -76,6 +81,10 @@ impl Delete {
 
         let mut failures = Failures::default();
         if self.consent.confirm(&format!("Delete {}?", count(topics.len(), "topic"))).await? {
+            if self.max_records.is_some() && !self.consent.is_agreed() {
+                // Records may have been written during the prompt.
+                measure().await.ensure_within(self.max_records)?;
+            }
             for (name, result) in delete(admin, &topics).await {
                 match result {
                     Ok(()) => report.deleted.push(name),
@@ -97,6 +106,26 @@ impl Delete {
         let text: String = report.deleted.iter().map(|topic| format!("Deleted topic {topic}.\n")).collect();
         output.result(&report, text)?;
         failures.finish()
+    }
+
+    /// Fails a dry run if the deletion would be refused.
+    async fn rehearse(&self, admin: &Admin, topics: &[Topic]) -> anyhow::Result<()> {
+        if !self.consent.is_dry_run() {
+            return Ok(());
+        }
+        let broker = admin.cluster().await?.running().take(1).map(Resource::Broker).collect::<Vec<_>>();
+        let configs = admin.configs(broker, &[ENABLE]).await.into_values().flatten().flatten();
+        ensure!(
+            configs.filter_map(|(_, config)| config.value).all(|value| value != "false"),
+            "the command would fail: {ENABLE} is false"
+        );
+        // Delete on the cluster is enough too. Brokers do not report it, but the ACL for all operations includes Alter.
+        if !admin.is_allowed(Operation::Alter, Guarded::Cluster).await? {
+            for topic in topics {
+                admin.rehearse(self.consent, Operation::Delete, Guarded::Topic(topic.name.as_str())).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Looks up all topics first, so that a wrong name fails the command before anything is deleted.

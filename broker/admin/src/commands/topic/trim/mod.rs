@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{ArgGroup, Args};
+use security::acl::Operation;
 use serde::Serialize;
 use wire::ids::TopicPartition;
 
-use crate::client::{Admin, Lookup, Topic};
+use crate::client::{Admin, Guarded, Lookup, Topic};
 use crate::commands::position::{self, Bounds, Position};
 use crate::commands::{arguments, now_ms};
 use crate::loss::{Inventory, Loss};
@@ -77,6 +78,7 @@ impl Trim {
         );
         let topic = super::find(admin, &self.topic).await?;
         super::refuse_internal(&topic)?;
+        admin.rehearse(self.consent, Operation::Delete, Guarded::Topic(&self.topic)).await?;
         let policy = PolicyChange::for_topic(admin, &self.topic).await?;
         if let Some(policy) = &policy {
             ensure!(
@@ -108,6 +110,11 @@ impl Trim {
             ensure!(
                 super::find(admin, &self.topic).await?.id == topic.id,
                 "nothing was deleted: topic {} was deleted and created again",
+                self.topic
+            );
+            ensure!(
+                policy.is_none() || PolicyChange::for_topic(admin, &self.topic).await? == policy,
+                "nothing was deleted: the configs of topic {} have changed since the plan",
                 self.topic
             );
             let deletion = delete(admin, &limits, &mut failures);

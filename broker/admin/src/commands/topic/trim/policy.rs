@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, anyhow};
-use tokio::signal::unix::{SignalKind, signal};
 
 use crate::client::{Admin, ConfigChange, Resource, only};
 use crate::commands::config::{self, POLICY, PRESSURE_TIME, SIZE, TIME, Undo};
+use crate::terminal::StopSignals;
 
 /// A change that adds `delete` to the policy and lifts every limit, so that retention deletes nothing meanwhile.
+#[derive(PartialEq)]
 pub(super) struct PolicyChange {
     resource: Resource,
     changes: BTreeMap<String, ConfigChange>,
@@ -44,16 +45,7 @@ impl PolicyChange {
 
     /// Runs `work` with the change in force, and undoes the change afterwards, also after a signal to stop.
     pub(super) async fn around<T>(&self, admin: &Admin, work: impl Future<Output = T>) -> anyhow::Result<T> {
-        let mut interrupt = signal(SignalKind::interrupt())?;
-        let mut terminate = signal(SignalKind::terminate())?;
-        let mut hang_up = signal(SignalKind::hangup())?;
-        let mut signalled = async || {
-            tokio::select! {
-                _ = interrupt.recv() => {}
-                _ = terminate.recv() => {}
-                _ = hang_up.recv() => {}
-            }
-        };
+        let mut signals = StopSignals::catch()?;
         let Self { resource, changes, undo } = self;
         let work = async {
             config::until_applied(admin, resource, changes).await;
@@ -64,7 +56,7 @@ impl PolicyChange {
         let result = match config::submit(admin, resource, changes).await {
             Ok(()) => tokio::select! {
                 biased;
-                () = signalled() => Err(anyhow!("interrupted; some of the records may have been deleted")),
+                () = signals.next() => Err(anyhow!("interrupted; some of the records may have been deleted")),
                 value = work => Ok(value),
             },
             Err(error) => Err(error),
@@ -72,7 +64,7 @@ impl PolicyChange {
         let restored = config::submit(admin, resource, &undo.changes).await;
         restored.context("the cleanup policy was not put back; run the command above to undo the change")?;
         tokio::select! {
-            () = signalled() => {}
+            () = signals.next() => {}
             () = config::until_applied(admin, resource, &undo.changes) => {}
         }
         result
