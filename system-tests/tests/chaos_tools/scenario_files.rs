@@ -46,6 +46,12 @@ fn example_failing_fsync() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "long"]
+fn long_example_producer_fills_disk() -> anyhow::Result<()> {
+    example("producer-fills-disk")
+}
+
+#[test]
+#[ignore = "long"]
 fn long_example_partition_and_power_loss() -> anyhow::Result<()> {
     example("partition-and-power-loss")
 }
