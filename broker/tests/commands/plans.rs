@@ -100,7 +100,8 @@ async fn a_plan_knows_every_brokers_defaults() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_changes_during_the_prompt_is_neither_deleted_nor_overwritten() {
+#[ignore = "needs script"]
+async fn what_changes_during_a_prompt_on_a_terminal_is_neither_deleted_nor_overwritten() {
     let cluster = start(1).await;
     let shell = Shell::new(cluster.address(1));
     shell.ok("plimsoll topic create empty; plimsoll topic create t -c cleanup.policy=compact").await;

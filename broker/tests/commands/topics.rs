@@ -113,6 +113,7 @@ async fn only_a_config_that_deletes_more_needs_agreement() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs script"]
 async fn questions_are_asked_and_records_are_escaped_on_a_terminal() {
     let cluster = start(1).await;
     let shell = Shell::new(cluster.address(1));

@@ -78,6 +78,7 @@ async fn lossless_options_move_a_replica_and_leave_a_hold_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs script"]
 async fn an_option_is_picked_and_confirmed_on_a_terminal() {
     let cluster = start(1).await;
     write(&cluster, "t", &[1], 12).await;

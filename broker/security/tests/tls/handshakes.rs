@@ -20,6 +20,7 @@ fn handshake(
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn the_host_must_be_an_alternative_name_or_else_the_common_name() {
     let files = Files::new();
     files.issue("plain", "/CN=localhost", "basicConstraints=CA:false");
@@ -48,6 +49,7 @@ fn the_host_must_be_an_alternative_name_or_else_the_common_name() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_self_signed_certificate_is_trusted_only_if_it_is_in_the_trust_store() {
     let files = Files::new();
     for name in ["own", "twin"] {
@@ -61,6 +63,7 @@ fn a_self_signed_certificate_is_trusted_only_if_it_is_in_the_trust_store() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_client_certificate_is_needed_only_if_it_is_required() {
     let files = Files::new();
     let (server, anonymous) = (files.load("node.store", &[]).unwrap(), files.load("", &[]).unwrap());
@@ -70,6 +73,7 @@ fn a_client_certificate_is_needed_only_if_it_is_required() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn client_certificates_need_a_trust_store_of_their_own() {
     let files = Files::new();
     let settings = [("ssl.keystore.location".to_owned(), files.path("node.store"))];
@@ -81,6 +85,7 @@ fn client_certificates_need_a_trust_store_of_their_own() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn nodes_with_rsa_pss_keys_accept_each_other() {
     let files = Files::new();
     files.run("openssl req -x509 -newkey rsa-pss -nodes -subj /CN=localhost -keyout pss.key -out pss.pem; cat pss.* >pss");
@@ -89,6 +94,7 @@ fn nodes_with_rsa_pss_keys_accept_each_other() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn only_the_enabled_versions_and_cipher_suites_are_negotiated() {
     const PROTOCOLS: &str = "ssl.enabled.protocols";
     const SUITES: &str = "ssl.cipher.suites";

@@ -47,6 +47,7 @@ fn all_formats() -> Files {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn every_format_is_detected_by_its_content() {
     let files = all_formats();
     let one_line = |name| files.read(name).replace('\n', " ");
@@ -80,6 +81,7 @@ fn every_format_is_detected_by_its_content() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn an_unusable_store_is_named_with_cause_and_remedy() {
     let files = all_formats();
     files.issue("other", "/CN=other", "subjectAltName=DNS:other");
@@ -111,6 +113,7 @@ fn an_unusable_store_is_named_with_cause_and_remedy() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_damaged_jks_store_without_a_password_is_refused_or_read_but_never_panics() {
     let files = Files::new();
     let whole = write_jks(&files);
@@ -125,6 +128,7 @@ fn a_damaged_jks_store_without_a_password_is_refused_or_read_but_never_panics() 
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_damaged_pkcs12_store_without_a_mac_is_refused_or_read_but_never_panics() {
     let files = Files::new();
     files.run("openssl pkcs12 -export -in node.store -passout pass: -nomac -certpbe NONE -noiter -out whole");
@@ -141,6 +145,7 @@ fn a_damaged_pkcs12_store_without_a_mac_is_refused_or_read_but_never_panics() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_reloaded_certificate_keeps_its_names_unless_that_is_waived() {
     let files = Files::new();
     files.issue("more", "/CN=node", "subjectAltName=DNS:localhost,IP:127.0.0.1,DNS:more");
