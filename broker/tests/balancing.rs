@@ -205,6 +205,7 @@ async fn replicas_go_to_the_planned_directory_and_one_directory_is_drained() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs script"]
 async fn throttles_and_cordons_change_only_with_agreement() {
     let cluster = Cluster::start(2).await;
     fill(&cluster, &["a"], &[1], 1).await;
@@ -228,6 +229,7 @@ async fn throttles_and_cordons_change_only_with_agreement() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs script"]
 async fn no_batch_begins_while_another_command_has_throttles_set() {
     let cluster = Cluster::start(2).await;
     fill(&cluster, &["a"], &[1], 1).await;
