@@ -174,6 +174,22 @@ impl World {
         topic.records.extend(places.into_iter().zip(keys.into_iter().zip(sizes.iter().map(|it| *it as u64))));
     }
 
+    /// Leaves `free_bytes` until the directory has that `field`. Compaction and uploads may free space meanwhile.
+    async fn shrink_until(&self, free_bytes: u64, field: &str, value: &str) {
+        until(&format!("the directory is {value}"), async || {
+            let is_reached =
+                json(self.cluster.address(self.short), &[]).await["directories"][0][field] == value;
+            if !is_reached {
+                leave_free(self.disk(), free_bytes);
+                if free_bytes == 0 {
+                    drop(self.cluster.produce("probe", "refused", RECORD_BYTES).await);
+                }
+            }
+            is_reached
+        })
+        .await;
+    }
+
     async fn take_space(&mut self, random: &mut SmallRng) {
         let first = self.topics[0].name.clone();
         if self.topics[0].replicas[0] == [2] && random.random_bool(0.7) {
@@ -187,12 +203,11 @@ impl World {
 
         if random.random_bool(0.3) {
             self.events.push("past the high watermark");
-            leave_free(self.disk(), HIGH);
-            until_directory(&self.cluster, self.short, 0, "watermark_level", "high").await;
+            self.shrink_until(HIGH, "watermark_level", "high").await;
         } else {
             self.cluster.create_topic_on("probe", &[self.short]).await;
             self.cluster.produce_until_accepted("probe", "first", 1).await;
-            saturate(&self.cluster, self.short, "probe").await;
+            self.shrink_until(0, "state", "saturated").await;
             let is_replicated =
                 |topic: &Topic| topic.replicas[0].len() == 2 && topic.kind != Kind::Transactional;
             if let Some(index) =
