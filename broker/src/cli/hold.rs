@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use admin::client::{Admin, ConfigChange, Options, Resource, only};
+use admin::client::{Admin, ConfigChange, Options, Resource};
 use clap::Args;
 use metadata::Holds;
 
@@ -54,6 +54,5 @@ impl Hold {
 }
 
 async fn change(admin: &Admin, change: ConfigChange) -> anyhow::Result<()> {
-    let changes = [(Resource::Cluster, [(Holds::KEY.to_owned(), change)].into())].into();
-    Ok(only(admin.alter_configs(&changes, false).await)?)
+    Ok(admin.alter_config(&Resource::Cluster, &[(Holds::KEY.to_owned(), change)].into(), false).await?)
 }

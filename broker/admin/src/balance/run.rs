@@ -202,8 +202,10 @@ impl Session<'_> {
                 Some(_) => ConfigChange::Set("*".to_owned()),
             };
             let undo = Undo::read(self.admin, &resource, &[CORDONED]).await?;
-            let changes = BTreeMap::from([(resource, [(CORDONED.to_owned(), change)].into())]);
-            client::only(self.admin.alter_configs(&changes, false).await)
+            let changes = BTreeMap::from([(CORDONED.to_owned(), change)]);
+            self.admin
+                .alter_config(&resource, &changes, false)
+                .await
                 .with_context(|| format!("cordoning broker {broker}"))?;
             self.output.text(format_args!("Set {CORDONED} of broker {broker}. {undo}"));
         }

@@ -161,6 +161,29 @@ impl Admin {
         Ok(configs.remove(Holds::KEY).and_then(|config| config.value).unwrap_or_default())
     }
 
+    /// The config `key` of some running broker, as a map without it if the broker has no such key. It is `None` if
+    /// no broker runs, or that one cannot be described.
+    pub(crate) async fn config_of_any_broker(
+        &self,
+        key: &str,
+    ) -> Result<Option<BTreeMap<String, Config>>, Error> {
+        let broker = self.cluster().await?.running().next().map(Resource::Broker);
+        Ok(self.configs(broker, &[key]).await.into_values().flatten().next())
+    }
+
+    /// [`Self::alter_configs`] for one resource.
+    ///
+    /// # Errors
+    /// If the changes are refused, or no broker responds in time.
+    pub async fn alter_config(
+        &self,
+        resource: &Resource,
+        changes: &BTreeMap<String, ConfigChange>,
+        validate_only: bool,
+    ) -> Result<(), Error> {
+        only(self.alter_configs(&[(resource.clone(), changes.clone())].into(), validate_only).await)
+    }
+
     /// Applies the config changes, atomically for each resource. With `validate_only`, the changes are only
     /// validated.
     pub async fn alter_configs(

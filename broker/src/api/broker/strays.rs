@@ -120,7 +120,6 @@ impl StraysRequest {
 }
 
 impl StrayCommand {
-    /// Sends the command to a broker.
     pub(crate) fn request(&self) -> StraysRequest {
         StraysRequest(super::log_dirs::to_json(self))
     }

@@ -125,8 +125,7 @@ pub(in crate::commands) async fn validate(
     resource: &Resource,
     changes: &BTreeMap<String, ConfigChange>,
 ) -> anyhow::Result<()> {
-    let request = BTreeMap::from([(resource.clone(), changes.clone())]);
-    only(admin.alter_configs(&request, true).await).with_context(|| resource.to_string())
+    admin.alter_config(resource, changes, true).await.with_context(|| resource.to_string())
 }
 
 /// Makes the changes at the controller.
@@ -135,8 +134,7 @@ pub(in crate::commands) async fn submit(
     resource: &Resource,
     changes: &BTreeMap<String, ConfigChange>,
 ) -> anyhow::Result<()> {
-    let request = BTreeMap::from([(resource.clone(), changes.clone())]);
-    match only(admin.alter_configs(&request, false).await) {
+    match admin.alter_config(resource, changes, false).await {
         Err(error) if error.may_have_taken_effect() => {
             bail!("{resource}: {error}; the change may still take effect")
         }
@@ -165,9 +163,8 @@ async fn resolve(
             }
             ConfigChange::Unset if *resource == Resource::Cluster && describe(key).await?.is_none() => {
                 // The cluster describes only the keys that are set, and a broker all that it knows.
-                let broker = Vec::from_iter(admin.cluster().await?.running().take(1).map(Resource::Broker));
                 let is_absent =
-                    admin.configs(broker, &[key]).await.values().flatten().any(BTreeMap::is_empty);
+                    admin.config_of_any_broker(key).await?.is_some_and(|configs| configs.is_empty());
                 ensure!(!is_absent || is_hidden_while_unset(key), "brokers have no key {}", printable(key));
             }
             ConfigChange::Append(_) | ConfigChange::Subtract(_)

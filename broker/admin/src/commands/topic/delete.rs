@@ -12,7 +12,7 @@ use security::acl::Operation;
 use serde::Serialize;
 use wire::ids::TopicId;
 
-use crate::client::{Admin, Guarded, Peer, Resource, Results, Route, Topic, check};
+use crate::client::{Admin, Guarded, Peer, Results, Route, Topic, check};
 use crate::commands::arguments;
 use crate::commands::sizes::{RemoteSizes, Sizes};
 use crate::loss::{Inventory, Loss};
@@ -113,8 +113,7 @@ impl Delete {
         if !self.consent.is_dry_run() {
             return Ok(());
         }
-        let broker = admin.cluster().await?.running().take(1).map(Resource::Broker).collect::<Vec<_>>();
-        let configs = admin.configs(broker, &[ENABLE]).await.into_values().flatten().flatten();
+        let configs = admin.config_of_any_broker(ENABLE).await?.into_iter().flatten();
         ensure!(
             configs.filter_map(|(_, config)| config.value).all(|value| value != "false"),
             "the command would fail: {ENABLE} is false"
