@@ -140,28 +140,35 @@ fn a_seed_repeats_its_run_exactly() {
     }
 }
 
-#[test]
-#[ignore = "long"]
-fn long_controllers_agree_1() {
-    seeds::play_each(40..280);
+/// Declares tests of 60 seeds each, which is about ten seconds of CPU time. nextest limits the time of each test, and
+/// one gets a small part of a CPU while whole clusters run beside it.
+macro_rules! long_tests {
+    ($($name:ident: $first:literal,)*) => {$(
+        #[test]
+        #[ignore = "long"]
+        fn $name() {
+            seeds::play_each($first..$first + 60);
+        }
+    )*};
 }
 
-#[test]
-#[ignore = "long"]
-fn long_controllers_agree_2() {
-    seeds::play_each(280..520);
-}
-
-#[test]
-#[ignore = "long"]
-fn long_controllers_agree_3() {
-    seeds::play_each(520..760);
-}
-
-#[test]
-#[ignore = "long"]
-fn long_controllers_agree_4() {
-    seeds::play_each(760..1_000);
+long_tests! {
+    long_controllers_agree_1: 40,
+    long_controllers_agree_2: 100,
+    long_controllers_agree_3: 160,
+    long_controllers_agree_4: 220,
+    long_controllers_agree_5: 280,
+    long_controllers_agree_6: 340,
+    long_controllers_agree_7: 400,
+    long_controllers_agree_8: 460,
+    long_controllers_agree_9: 520,
+    long_controllers_agree_10: 580,
+    long_controllers_agree_11: 640,
+    long_controllers_agree_12: 700,
+    long_controllers_agree_13: 760,
+    long_controllers_agree_14: 820,
+    long_controllers_agree_15: 880,
+    long_controllers_agree_16: 940,
 }
 
 #[test]

@@ -39,13 +39,19 @@ async fn commands_destroy_no_more_than_they_say() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn long_commands_destroy_no_more_than_they_say_1() {
-    check_all(2..7).await;
+    check_all(2..5).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn long_commands_destroy_no_more_than_they_say_2() {
-    check_all(7..12).await;
+    check_all(5..8).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn long_commands_destroy_no_more_than_they_say_3() {
+    check_all(8..12).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
