@@ -3,6 +3,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+/// The `FileError::operation` of an fsync. Callers check for it because a failed fsync leaves the content on disk
+/// unknown, so it must never be retried or ignored.
+pub(crate) const SYNC: &str = "sync";
+
 /// An I/O error, with all that is needed to tell a full filesystem from a broken one.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {operation} {}: {source}", path.display())]
@@ -11,7 +15,7 @@ pub struct FileError {
     pub operation: &'static str,
     /// The file or directory.
     pub path: PathBuf,
-    /// The space that the operation would have taken.
+    /// The space that the operation would have taken, or `u64::MAX` if it is known to have failed for lack of space.
     pub needed_bytes: u64,
     /// The underlying OS error.
     #[source]
@@ -31,5 +35,15 @@ impl FileError {
         needed_bytes: u64,
     ) -> impl FnOnce(io::Error) -> Self {
         move |source| Self { operation, path: path.to_owned(), needed_bytes, source }
+    }
+
+    /// The error of an `operation` that was not tried, because there is no space for it.
+    pub(crate) fn no_space(operation: &'static str, path: &Path) -> Self {
+        Self::needing(operation, path, u64::MAX)(rustix::io::Errno::NOSPC.into())
+    }
+
+    /// Whether the operation is known to have failed for lack of space, however much is free by now.
+    pub(crate) const fn has_lacked_space(&self) -> bool {
+        self.needed_bytes == u64::MAX
     }
 }

@@ -1,5 +1,7 @@
 //! Kafka's logs on disk, and log directories that survive being full.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests write files of their own"))]
+
 mod activity;
 mod clock;
 mod config;
@@ -11,6 +13,7 @@ pub mod log;
 mod manager;
 mod partition;
 pub mod simulation;
+mod space;
 
 pub use clock::now_ms;
 pub use config::{BallastFailure, StorageConfig};

@@ -6,7 +6,9 @@
     clippy::unwrap_used,
     reason = "a test fails by panicking"
 )]
+#![allow(clippy::disallowed_methods, reason = "tests write files of their own")]
 
+mod charges;
 mod compaction;
 mod crashes;
 mod damage;
@@ -23,4 +25,5 @@ mod real_filesystems;
 mod relocation;
 mod reserve;
 mod slow_disk;
+mod staying_online;
 mod support;

@@ -149,3 +149,24 @@ async fn soak_root_has_its_reserve_within_the_reserved_blocks_of_ext4() {
     offsets.append_leader(batch(0, 1000), LeaderEpoch(0), Origin::Coordinator).await.unwrap();
     manager.stop(None).await;
 }
+
+#[tokio::test]
+#[ignore = "needs root"]
+async fn on_btrfs_a_ballast_that_a_snapshot_shares_is_written_anew() {
+    let mount = Mount::on_loop_device("mkfs.btrfs", 128);
+    let [volume, backup] = ["volume", "backup"].map(|name| mount.path().join(name));
+    run("btrfs", ["subvolume".as_ref(), "create".as_ref(), volume.as_path()]);
+    let manager = start(&[&volume]).await;
+    let offsets = create(&manager, "__consumer_offsets", LogConfig::default()).await;
+    run("btrfs", ["subvolume".as_ref(), "snapshot".as_ref(), volume.as_path(), &backup]);
+    let ballast = |directory: &Path| std::fs::read(directory.join(".plimsoll_ballast")).unwrap_or_default();
+    wait_until("the ballast is new", || {
+        let new = ballast(&volume);
+        new.len() as u64 == 4 * MIB && new != ballast(&backup)
+    })
+    .await;
+
+    fill(&create(&manager, "victim", LogConfig::default()).await, 0).await;
+    assert!(commit(&offsets, 100_000).await);
+    manager.stop(None).await;
+}

@@ -17,17 +17,9 @@ use wire::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use crate::support::*;
 
-fn disk(quota_bytes: u64) -> QuotaDir {
-    QuotaDir::builder().quota(quota_bytes).build().unwrap()
-}
-
 async fn create_in(manager: &LogManager, index: usize, topic: &str) -> PartitionLog {
     let directory = Placement::Directory(manager.directories()[index].id.unwrap());
     manager.create(&partition(topic), directory, LogConfig::default()).await.unwrap()
-}
-
-async fn commit(offsets: &PartitionLog, size_bytes: usize) -> bool {
-    offsets.append_leader(batch(0, size_bytes), LeaderEpoch(0), Origin::Coordinator).await.is_ok()
 }
 
 fn states(manager: &LogManager) -> Vec<State> {

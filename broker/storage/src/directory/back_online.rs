@@ -1,12 +1,13 @@
 //! Brings a saturated directory back online without a restart.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::health::is_from_disk;
-use super::space::{INODES_MIN, MARGIN_BYTES, Space};
-use super::{Event, LogDirectory, State};
+use super::health::{event_of, is_from_disk, retrying};
+use super::{Access, Event, LogDirectory, Room, State};
 use crate::FileError;
+use crate::space::{INODES_MIN, MARGIN_BYTES, Space};
 
 /// Decides when a saturated (full) directory may try to come back online. A directory that fills up again soon after
 /// coming back waits longer each time, so that fluctuating free space does not make leadership flap.
@@ -69,11 +70,24 @@ impl LogDirectory {
     }
 
     fn own_return_bytes(&self) -> u64 {
-        self.ballast.size_bytes() + return_margin_bytes(self.ballast.size_bytes())
+        self.return_room_within(self.capacity.get()).bytes
     }
 
     pub(super) fn own_return_inodes(&self) -> u64 {
-        self.ballast.inodes() + INODES_MIN.max(self.ballast.inodes() / 2)
+        self.return_room_within(self.capacity.get()).inodes
+    }
+
+    /// What a return needs: the ballast and a margin. In a directory of small `capacity`, the margin is half of what
+    /// the ballast leaves.
+    pub(super) fn return_room_within(&self, capacity: Option<Room>) -> Room {
+        let bytes = self.ballast.size_bytes() + return_margin_bytes(self.ballast.size_bytes());
+        let inodes = self.ballast.inodes() + INODES_MIN.max(self.ballast.inodes() / 2);
+        let Some(capacity) = capacity else { return Room { bytes, inodes } };
+        let within = |least: u64, usual: u64, capacity: u64| least.midpoint(capacity).clamp(least, usual);
+        Room {
+            bytes: within(self.ballast.size_bytes, bytes, capacity.bytes),
+            inodes: within(self.ballast.inodes(), inodes, capacity.inodes),
+        }
     }
 
     /// Whether this directory could come back online if no other directory shared `space`.
@@ -95,10 +109,10 @@ impl LogDirectory {
     /// Brings a saturated directory back online if there is room: recreates the ballast file, then calls `recover`
     /// to recover the logs. The directory stays saturated until both succeed. Returns whether it is online.
     pub(crate) fn try_return(
-        &self,
+        self: &Arc<Self>,
         backoff: &mut ReturnBackoff,
         space: Space,
-        recover: impl FnOnce() -> Result<(), FileError>,
+        recover: impl Fn() -> Result<(), FileError>,
     ) -> bool {
         let now = Instant::now();
         let is_held = self.is_return_held.load(Ordering::Relaxed);
@@ -113,15 +127,19 @@ impl LogDirectory {
             return false;
         }
 
+        self.is_release_due.store(false, Ordering::Release);
+        // A ballast that has no room for its scaled size begins at the configured one.
+        let has_ample_room = own.writable_bytes >= self.return_room_within(None).bytes;
+        let ballast_bytes = if has_ample_room { self.ballast.size_bytes() } else { self.ballast.size_bytes };
         // Remove the saturation marker file last, so that the directory restarts as saturated after a crash
         // midway.
-        let returned = self
-            .ballast
-            .hold()
-            .and_then(|()| self.write_identity())
-            .and_then(|()| recover())
-            .and_then(|()| self.ballast.unmark());
-
+        let returned = retrying(|| {
+            self.ballast.hold(ballast_bytes)?;
+            self.write_identity()?;
+            self.charged(Access::Administer, &recover)?;
+            self.ballast.unmark()
+        });
+        self.refresh_space();
         let changing = self.changing();
         match returned {
             Ok(()) => {
@@ -131,19 +149,16 @@ impl LogDirectory {
             Err(error) => {
                 backoff.failed(now);
                 if is_from_disk(&error) {
-                    self.enter(&changing, self.event_of(&error), Some(&error.to_string()));
+                    self.enter(&changing, event_of(&error), Some(&error.to_string()));
                 } else {
                     tracing::warn!(%error, "a saturated log directory cannot come back online yet");
                 }
-                if self.state() == State::Saturated {
-                    // The disk filled up again, so release the ballast to leave space for administrative writes.
-                    let _ = self.ballast.release();
-                }
+                // The disk filled up again, so release the ballast to leave space for administrative writes.
+                self.is_release_due.store(self.state() == State::Saturated, Ordering::Release);
             }
         }
         drop(changing);
-
-        self.refresh_space();
+        self.release_ballast();
         self.state() == State::Online
     }
 }

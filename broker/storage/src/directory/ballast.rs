@@ -12,6 +12,7 @@
 
 mod inodes;
 mod scale;
+mod shared;
 pub(super) mod substitute;
 
 use std::io::IoSlice;
@@ -22,10 +23,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use super::space::Space;
 use crate::FileError;
 use crate::log::Identity;
 use crate::log::io::{self, DiskFile};
+use crate::space::Space;
 
 pub(super) use inodes::RESERVE_INODE;
 
@@ -43,7 +44,7 @@ pub(super) struct Ballast {
     bytes_per_log: AtomicU64,
     /// The ballast size for the current number of logs.
     scaled_bytes: AtomicU64,
-    /// The space that was free when the directory started without a ballast.
+    /// The size of the reserve, if no whole ballast was released.
     reserve_bytes_max: AtomicU64,
 }
 
@@ -63,17 +64,17 @@ pub fn remove_ballast(directory: &Path) -> Result<(), FileError> {
     let ballast = Ballast::new(directory, 0);
     io::remove(&ballast.path())?;
     ballast.release_inodes()?;
+    super::capacity::remove(directory)?;
     ballast.unmark()
 }
 
 impl Ballast {
     pub(super) fn new(directory: &Path, size_bytes: u64) -> Self {
-        let (bytes_per_log, scaled_bytes) = Default::default();
         Self {
             directory: directory.to_owned(),
             size_bytes,
-            bytes_per_log,
-            scaled_bytes,
+            bytes_per_log: AtomicU64::new(0),
+            scaled_bytes: AtomicU64::new(0),
             reserve_bytes_max: u64::MAX.into(),
         }
     }
@@ -100,15 +101,29 @@ impl Ballast {
         }
     }
 
-    /// Writes and syncs the ballast, unless it already exists. A partial file is removed if space runs out.
-    pub(super) fn hold(&self) -> Result<(), FileError> {
-        let size_bytes = self.size_bytes();
-        self.hold_inodes()?;
-        if self.held_bytes() != size_bytes || size_bytes == 0 {
-            let written = DiskFile::create(self.path()).and_then(|file| write(&file, 0, size_bytes));
-            written.inspect_err(|_| drop(io::remove(&self.path()).and(self.release_inodes())))?;
-        }
+    /// Writes and syncs a ballast of `size_bytes`, unless it already exists. After an error, there is none.
+    pub(super) fn hold(&self, size_bytes: u64) -> Result<(), FileError> {
+        let held = self.hold_inodes().and_then(|()| self.hold_bytes(size_bytes));
+        held.inspect_err(|_| drop(io::remove(&self.path()).and(self.release_inodes())))?;
         io::sync_dir(&self.directory)
+    }
+
+    fn hold_bytes(&self, size_bytes: u64) -> Result<(), FileError> {
+        let held_bytes = self.held_bytes();
+        if held_bytes > 0 && held_bytes >= size_bytes {
+            return if held_bytes > size_bytes {
+                DiskFile::open(self.path())?.truncate(size_bytes)
+            } else {
+                Ok(())
+            };
+        }
+        // A write that is bound to fail would first take the space that others still have.
+        let space = Space::of(&self.directory)?;
+        let present_bytes = self.path().metadata().map_or(0, |file| file.blocks() * 512);
+        if space.total_bytes > 0 && space.writable_bytes.saturating_add(present_bytes) < size_bytes {
+            return Err(FileError::no_space("write to", &self.path()));
+        }
+        write(&DiskFile::create(self.path())?, 0, size_bytes)
     }
 
     /// Removes the saturation marker.
@@ -118,11 +133,16 @@ impl Ballast {
         io::sync_dir(&self.directory)
     }
 
-    /// Frees the ballast's space and inodes, and turns its file into the empty saturation marker.
+    /// Frees the ballast's space and inodes, and turns its file into the empty saturation marker. The space is
+    /// freed before anything needs a descriptor. It can be repeated after an error.
     pub(super) fn release(&self) -> Result<(), FileError> {
         self.release_inodes()?;
         match io::rename(&self.path(), &self.marker()) {
             Ok(()) => io::truncate(&self.marker())?,
+            // An earlier call may have got as far as the rename.
+            Err(error) if io::is_not_found(&error) && self.is_marked_saturated()? => {
+                io::truncate(&self.marker())?
+            }
             Err(error) if io::is_not_found(&error) => drop(DiskFile::create(self.marker())?),
             // Truncate first and retry, because a copy-on-write filesystem needs free space even for a rename.
             Err(error) if io::is_full(&error) => {
@@ -137,8 +157,8 @@ impl Ballast {
     }
 
     fn publish_freed(&self) {
-        if let Ok(space) = Space::of(&self.directory) {
-            space.publish_freed(&self.directory);
+        if Space::of(&self.directory).is_ok_and(|space| space.counts_at_commit()) {
+            io::sync_filesystem(&self.directory);
         }
     }
 
@@ -164,11 +184,10 @@ fn write(file: &DiskFile, mut written_bytes: u64, size_bytes: u64) -> Result<(),
         let left_bytes = size_bytes - written_bytes;
         chunk.truncate(usize::try_from(left_bytes).unwrap_or(CHUNK_BYTES));
         random.fill_bytes(&mut chunk);
-        file.write_at(&mut [IoSlice::new(&chunk)], written_bytes)
-            .map_err(|error| FileError { needed_bytes: left_bytes, ..error })?;
+        file.write_at(&mut [IoSlice::new(&chunk)], written_bytes)?;
         written_bytes += chunk.len() as u64;
     }
-    file.sync()
+    file.sync_new()
 }
 
 #[cfg(test)]
@@ -183,7 +202,7 @@ mod tests {
     fn releasing_the_ballast_leaves_the_saturation_marker() {
         let disk = QuotaDir::builder().quota(8 * MIB).build().unwrap();
         let ballast = Ballast::new(disk.path(), 4 * MIB);
-        ballast.hold().unwrap();
+        ballast.hold(4 * MIB).unwrap();
         assert!(!ballast.is_marked_saturated().unwrap());
         std::fs::write(disk.path().join("filler"), vec![1; 8 * MIB as usize]).unwrap_err();
         ballast.release().unwrap();
@@ -191,11 +210,11 @@ mod tests {
         assert_eq!(disk.status().unwrap().mount.free_bytes, 4 * MIB);
         // A ballast that does not fit leaves no partial file, and the marker stays.
         std::fs::write(disk.path().join("more"), vec![1; 2 * MIB as usize]).unwrap();
-        ballast.hold().unwrap_err();
+        ballast.hold(4 * MIB).unwrap_err();
         assert!(ballast.is_marked_saturated().unwrap());
         assert_eq!(disk.status().unwrap().mount.free_bytes, 2 * MIB);
         std::fs::remove_file(disk.path().join("filler")).unwrap();
-        ballast.hold().unwrap();
+        ballast.hold(4 * MIB).unwrap();
         ballast.unmark().unwrap();
         assert!(!ballast.is_marked_saturated().unwrap());
         assert_eq!(ballast.held_bytes(), 4 * MIB);

@@ -1,27 +1,31 @@
-//! The `.kafka_cleanshutdown` marker file, which records that all logs in the directory were closed and need no
-//! recovery.
+//! The marker files which record that all logs in the directory were closed and need no recovery.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use wire::ids::BrokerEpoch;
 
 use crate::FileError;
-use crate::log::io;
+use crate::log::{Closed, io};
 
-fn path(directory: &Path) -> PathBuf {
-    directory.join(".kafka_cleanshutdown")
-}
+/// Apache Kafka's marker. It promises complete indexes and producer snapshots.
+const COMPLETE: &str = ".kafka_cleanshutdown";
+/// The marker of logs that were only synced, with the same content. Apache Kafka does not know it, and recovers them.
+const SYNCED: &str = ".plimsoll_cleanshutdown";
 
 /// Writes the clean shutdown marker. The broker sends `epoch` when it registers again, so that the controller
 /// knows that its replicas have lost nothing (KIP-966).
-pub(crate) fn mark(directory: &Path, epoch: Option<BrokerEpoch>) -> Result<(), FileError> {
+pub(crate) fn mark(directory: &Path, closed: Closed, epoch: Option<BrokerEpoch>) -> Result<(), FileError> {
     let epoch = epoch.map_or(-1, |epoch| epoch.0);
-    io::replace(&path(directory), format!(r#"{{"version":0,"brokerEpoch":{epoch}}}"#).as_bytes())
+    let name = match closed {
+        Closed::Synced => SYNCED,
+        Closed::Complete => COMPLETE,
+    };
+    io::replace(&directory.join(name), format!(r#"{{"version":0,"brokerEpoch":{epoch}}}"#).as_bytes())
 }
 
-/// Whether `directory` has the clean shutdown marker file.
+/// Whether `directory` has a clean shutdown marker.
 pub(crate) fn is_marked(directory: &Path) -> bool {
-    path(directory).exists()
+    [COMPLETE, SYNCED].iter().any(|name| directory.join(name).exists())
 }
 
 /// The content of the clean shutdown marker.
@@ -33,9 +37,11 @@ pub(crate) struct CleanStop {
 
 /// Reads and removes the marker, so that a later crash counts as an unclean shutdown.
 pub(crate) fn take(directory: &Path) -> Result<Option<CleanStop>, FileError> {
-    let path = path(directory);
-    let Some(content) = io::read(&path)? else { return Ok(None) };
-    io::remove(&path)?;
+    let paths = [COMPLETE, SYNCED].map(|name| directory.join(name));
+    // With both, Apache Kafka has run since this broker stopped.
+    let [complete, synced] = paths.each_ref().map(|path| io::read(path));
+    let Some(content) = complete?.or(synced?) else { return Ok(None) };
+    paths.iter().try_for_each(|path| io::remove(path))?;
     io::sync_dir(directory)?;
     let content = String::from_utf8_lossy(&content);
     let epoch =
@@ -52,8 +58,9 @@ mod tests {
     fn the_marker_is_consumed_by_one_start() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(take(dir.path()).unwrap(), None);
-        for epoch in [Some(BrokerEpoch(42)), None] {
-            mark(dir.path(), epoch).unwrap();
+        for (closed, epoch) in [(Closed::Complete, None), (Closed::Synced, Some(BrokerEpoch(42)))] {
+            mark(dir.path(), closed, epoch).unwrap();
+            assert_eq!(dir.path().join(".kafka_cleanshutdown").exists(), closed == Closed::Complete);
             assert_eq!(take(dir.path()).unwrap(), Some(CleanStop { broker_epoch: epoch }));
             assert_eq!(take(dir.path()).unwrap(), None);
         }

@@ -6,10 +6,10 @@ use std::sync::atomic::Ordering;
 use parking_lot::MutexGuard;
 use rustix::io::Errno;
 
-use super::space::{self, Space};
 use super::{DirectoryStatus, DirectoryUnavailable, Event, Inodes, LogDirectory, ReserveUse, State, sharing};
 use crate::FileError;
-use crate::log::io;
+use crate::log::io::{self, account};
+use crate::space::Space;
 
 /// The kind of access that an operation needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,9 +18,18 @@ pub(crate) enum Access {
     Append,
     /// Reads, deletions and small administrative writes. Also allowed while saturated.
     Administer,
-    /// An append of the given number of bytes. It is allowed even while the directory is saturated (full), if enough
-    /// reserved space is left for this kind of write.
-    Reserve(ReserveUse, u64),
+    /// A write that is also allowed while saturated, as long as the reserve has room for this use.
+    Reserve(ReserveUse),
+}
+
+impl Access {
+    const fn reserve_use(self) -> ReserveUse {
+        match self {
+            Self::Append => ReserveUse::Online,
+            Self::Administer => ReserveUse::Administration,
+            Self::Reserve(purpose) => purpose,
+        }
+    }
 }
 
 /// The number of attempts for an operation that fails with ENOSPC although the filesystem reports free space.
@@ -29,6 +38,26 @@ const ATTEMPTS: usize = 3;
 /// Whether an error may indicate a full or failed disk. A deleted file or a lack of descriptors does not.
 pub(super) fn is_from_disk(error: &FileError) -> bool {
     !io::is_not_found(error) && !io::lacks_descriptors(error)
+}
+
+/// Tells a full disk from a failed one.
+pub(super) fn event_of(error: &FileError) -> Event {
+    if error.has_lacked_space() { Event::NoSpace } else { Event::Failed }
+}
+
+/// Runs `work` again after an ENOSPC that the free space does not explain, because another thread or program may have
+/// freed space just then. If that goes on, the filesystem misreports its free space. A failed fsync is never retried,
+/// because a later success does not prove that the data was written.
+pub(super) fn retrying<T>(mut work: impl FnMut() -> Result<T, FileError>) -> Result<T, FileError> {
+    let is_unexplained =
+        |error: &FileError| io::is_full(error) && !error.has_lacked_space() && error.operation != io::SYNC;
+    for _ in 1..ATTEMPTS {
+        match work().map_err(io::classified) {
+            Err(error) if is_unexplained(&error) => {}
+            result => return result,
+        }
+    }
+    work().map_err(io::classified)
 }
 
 impl LogDirectory {
@@ -57,19 +86,18 @@ impl LogDirectory {
     }
 
     /// Runs a file operation, and updates the directory's state if it fails. Every file operation must go through
-    /// this method. `work` must undo its partial changes when it fails.
+    /// this method. `work` must undo its partial changes when it fails. If it is the one to fill the disk, and
+    /// `access` may use the reserve, it runs again.
     pub(crate) fn attempt<T>(
-        &self,
+        self: &Arc<Self>,
         access: Access,
         mut work: impl FnMut() -> Result<T, FileError>,
     ) -> Result<T, DirectoryUnavailable> {
-        if let Access::Reserve(purpose, bytes) = access {
-            self.draw(purpose, bytes)?;
-        }
-
-        for attempt in 1.. {
+        for _ in 0..ATTEMPTS {
             self.admit(access)?;
-            let error = match self.stall.activity.track(&mut work) {
+            let had_reserve =
+                self.state() == State::Saturated && !self.is_release_due.load(Ordering::Acquire);
+            let error = match self.charged(access, || retrying(&mut work)) {
                 Ok(done) => return Ok(done),
                 Err(error) => error,
             };
@@ -90,27 +118,30 @@ impl LogDirectory {
                 return Err(DirectoryUnavailable { path, state, reason });
             }
 
-            let event = self.event_of(&error);
-            // Retry after ENOSPC if the filesystem now reports free space, because another thread may have just
-            // released the ballast. If the retries fail too, the filesystem is misreporting its free space. Never
-            // retry a failed fsync, because a later success does not prove that the data was written.
-            let may_be_over = event == Event::Failed
-                && error.operation != io::SYNC
-                && Errno::from_io_error(&error.source) == Some(Errno::NOSPC);
-            if !may_be_over || attempt == ATTEMPTS {
-                self.handle_error(event, &error);
+            self.handle_error(&error);
+            if had_reserve || access == Access::Append {
                 break;
             }
+            // The thread that has saturated the directory may not have released the ballast yet.
+            self.release_ballast();
         }
         Err(self.unavailable())
     }
 
+    /// Runs `work` with stall detection, and charges what it allocates while the directory is saturated.
+    pub(crate) fn charged<T>(self: &Arc<Self>, access: Access, work: impl FnOnce() -> T) -> T {
+        account::charging(Arc::clone(self) as _, access.reserve_use(), || self.stall.activity.track(work))
+    }
+
     /// Updates the state after an I/O error, and releases the ballast if the disk is full.
-    pub(super) fn handle_error(&self, event: Event, error: &FileError) {
-        if event == Event::NoSpace {
-            self.saturate(&error.to_string());
-        } else {
-            self.enter(&self.changing(), event, Some(&error.to_string()));
+    pub(super) fn handle_error(&self, error: &FileError) {
+        let hint = match Errno::from_io_error(&error.source) {
+            Some(Errno::FBIG) => "; raise the process's file size limit (`ulimit -f`, LimitFSIZE)",
+            _ => "",
+        };
+        match event_of(error) {
+            Event::NoSpace => drop(self.saturate(&error.to_string())),
+            event => drop(self.enter(&self.changing(), event, Some(&format!("{error}{hint}")))),
         }
     }
 
@@ -138,27 +169,29 @@ impl LogDirectory {
         true
     }
 
-    fn release_ballast(&self) {
-        let changing = self.changing();
-        if self.state() != State::Saturated {
+    /// Releases a saturated directory's ballast, unless that is done. After a failure, the next call tries again.
+    pub(crate) fn release_ballast(&self) {
+        if !self.is_release_due.load(Ordering::Acquire) {
             return;
         }
-        match self.stall.activity.track(|| self.ballast.release()) {
-            Ok(()) => {}
-            // The marker file that records the directory as saturated (full) could not be written, for example
-            // because there was no ballast to free space for it. Only warn, because a restart detects the full disk
-            // even without the marker.
-            Err(error) if !is_from_disk(&error) || self.event_of(&error) == Event::NoSpace => {
-                tracing::warn!(%error, "a full log directory could not be marked as saturated");
+        let changing = self.changing();
+        if !self.is_release_due.load(Ordering::Acquire) {
+            return;
+        }
+        match self.stall.activity.track(|| retrying(|| self.ballast.release())) {
+            Ok(()) => {
+                self.measure_reserve();
+                self.is_release_due.store(false, Ordering::Release);
+            }
+            // A restart detects the full disk even without the marker.
+            Err(error) if !is_from_disk(&error) || error.has_lacked_space() => {
+                if !self.reserve.has_failed_release.swap(true, Ordering::Relaxed) {
+                    tracing::warn!(%error, "cannot finish releasing the ballast of a full log directory; retrying");
+                }
             }
             Err(error) => drop(self.enter(&changing, Event::Failed, Some(&error.to_string()))),
         }
         self.refresh_space();
-    }
-
-    /// Classifies an I/O error as a full disk or a disk failure, based on the filesystem's current free space.
-    pub(super) fn event_of(&self, error: &FileError) -> Event {
-        space::event_of(error, self.stall.activity.track(|| Space::of(&self.path)))
     }
 
     /// Takes the lock that serializes changes to the directory's state and ballast. The lock is held during disk I/O,
@@ -183,6 +216,7 @@ impl LogDirectory {
 
         self.reserve.reset();
         self.sharing.reset();
+        self.is_release_due.store(state == State::Saturated, Ordering::Release);
         self.state.store(state as u8, Ordering::Release);
         self.is_impaired.store(state != State::Online, Ordering::Relaxed);
 
@@ -255,9 +289,13 @@ impl LogDirectory {
         Some(Inodes { total: space.total_inodes, free: space.free_inodes?, ballast, needed_to_return })
     }
 
-    /// Makes recently freed space show up in the filesystem's free space figures. Btrfs needs a sync for that.
+    /// Makes recently freed space show up in the filesystem's free space figures.
     pub(crate) fn publish_freed_space(&self) {
-        self.stall.activity.track(|| self.last_space().publish_freed(&self.path));
+        let space = self.last_space();
+        let has_freed = self.reserve.has_freed.swap(false, Ordering::Relaxed);
+        if space.counts_at_commit() || (space.frees_in_background() && has_freed) {
+            self.stall.activity.track(|| io::sync_filesystem(&self.path));
+        }
     }
 
     /// Whether the directory is cordoned, and so takes no new replicas.

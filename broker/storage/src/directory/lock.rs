@@ -9,7 +9,7 @@ use nix::libc;
 use rustix::fs::{Mode, OFlags};
 
 use crate::FileError;
-use crate::log::Identity;
+use crate::log::{Identity, io};
 
 const FILE: &str = ".lock";
 
@@ -26,12 +26,13 @@ impl DirectoryLock {
     /// When the lock file cannot be opened.
     pub fn acquire(directory: &Path) -> Result<Option<Self>, FileError> {
         let path = directory.join(FILE);
+        #[expect(clippy::disallowed_methods, reason = "a directory cannot be used without this empty file")]
         let file = rustix::fs::open(
             &path,
             OFlags::RDWR | OFlags::CREATE | OFlags::CLOEXEC,
             Mode::from_raw_mode(0o644),
         )
-        .map_err(|errno| FileError::needing("open", &path, 1)(errno.into()))?;
+        .map_err(|errno| io::classified(FileError::needing("open", &path, 1)(errno.into())))?;
         // Take an open file description (OFD) lock. It conflicts with the POSIX record lock that Apache Kafka takes
         // through `FileChannel.lock`, and also with other lockers in this process. Do not add a `flock`: NFS maps
         // that to a record lock, which would conflict with the OFD lock.

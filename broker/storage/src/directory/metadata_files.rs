@@ -44,6 +44,7 @@ impl MetadataFiles {
     }
 }
 
+#[expect(clippy::disallowed_methods, reason = "it creates nothing")]
 fn open_dir(path: &Path) -> Result<OwnedFd, FileError> {
     let opened = rustix::fs::open(path, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
     opened.map_err(|errno| FileError::of("open", path)(errno.into()))
@@ -115,7 +116,7 @@ impl LogDirectory {
         let _changing = self.changing();
         if self.state() == State::Online && self.ballast.is_missing()? {
             // Ignore a failure: if the ballast does not fit, the next write detects that the disk is full.
-            repaired.extend(self.ballast.hold().is_ok().then_some("the ballast"));
+            repaired.extend(self.ballast.hold(self.ballast.size_bytes()).is_ok().then_some("the ballast"));
         }
         Ok(repaired)
     }

@@ -2,6 +2,7 @@
 
 mod back_online;
 mod ballast;
+mod capacity;
 pub(crate) mod checkpoint;
 pub(crate) mod clean_stop;
 mod health;
@@ -11,9 +12,9 @@ mod lock;
 mod meta_properties;
 mod metadata_files;
 mod open;
+mod preallocation;
 mod reserve;
 mod sharing;
-mod space;
 mod stall;
 mod state;
 mod status;
@@ -22,16 +23,19 @@ mod tests;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{oneshot, watch};
 use wire::ids::DirectoryId;
 
 use crate::FileError;
+pub(crate) use crate::log::io::account::ReserveUse;
+use crate::space::Space;
 pub(crate) use back_online::ReturnBackoff;
 use ballast::Ballast;
 pub use ballast::{ballast_bytes, remove_ballast};
+pub(crate) use capacity::Room;
 use checkpoint::Checkpointed;
 pub(crate) use health::Access;
 use io_pool::IoPool;
@@ -42,7 +46,6 @@ pub use meta_properties::{MetaProperties, MetaPropertiesError};
 use metadata_files::MetadataFiles;
 pub use metadata_files::RestoreError;
 pub use open::OpenDirectoryError;
-pub(crate) use reserve::ReserveUse;
 pub(crate) use sharing::link_neighbors;
 pub use sharing::release_ballast;
 pub use state::{Event, State};
@@ -52,7 +55,7 @@ pub use status::{DirectoryStatus, DirectoryUnavailable, Inodes};
 pub(crate) type Statuses = watch::Sender<Vec<DirectoryStatus>>;
 
 /// A log directory of the broker. All use of its files goes through [`attempt`](Self::attempt), which updates
-/// its state on errors.
+/// its state on errors, and charges allocations to its reserve.
 #[derive(Debug)]
 pub(crate) struct LogDirectory {
     pub(crate) path: PathBuf,
@@ -80,13 +83,20 @@ pub(crate) struct LogDirectory {
     /// skipped.
     pub(crate) has_timed_flush: AtomicBool,
     /// The latest measurement of the filesystem's free space.
-    space: Mutex<space::Space>,
+    space: Mutex<Space>,
     sharing: sharing::Sharing,
     changing: Mutex<()>,
     /// The `meta.properties` still to be written, if the directory is new and was too full for the file.
     unwritten: Mutex<Option<MetaProperties>>,
     ballast: Ballast,
+    /// Set from the moment that the directory is saturated until its ballast has been released.
+    is_release_due: AtomicBool,
     reserve: reserve::Reserve,
+    capacity: capacity::Capacity,
+    /// The free space at the low disk watermark, which preallocation stays away from.
+    watermark_bytes: AtomicU64,
+    /// Held from the check of the free space until a segment is preallocated.
+    preallocating: Mutex<()>,
     /// Held while the checkpoints are written.
     checkpointing: Mutex<()>,
     /// Whether the checkpoint files may be stale because a log was deleted or truncated.

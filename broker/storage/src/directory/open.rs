@@ -2,23 +2,25 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize};
 
 use parking_lot::Mutex;
 use wire::ids::{BrokerId, DirectoryId};
 
 use super::ballast::{self, Ballast};
+use super::capacity::Capacity;
+use super::health::{event_of, retrying};
 use super::io_pool::{IoPool, pool_size};
 use super::lock::DirectoryLock;
 use super::meta_properties::append_id;
 use super::metadata_files::MetadataFiles;
 use super::sharing::Sharing;
-use super::space::{self, Space};
 use super::stall::Stall;
 use super::{DirectoryStatus, Event, LogDirectory, MetaProperties, MetaPropertiesError, State, Statuses};
 use crate::FileError;
 use crate::config::{BallastFailure, StorageConfig};
 use crate::log::io;
+use crate::space::Space;
 
 /// The maximum number of queued or running operations in an I/O pool. Further callers wait.
 const SLOTS: usize = 1024;
@@ -116,7 +118,11 @@ impl LogDirectory {
             changing: Mutex::new(()),
             unwritten: Mutex::new(unwritten),
             ballast,
+            is_release_due: AtomicBool::new(false),
             reserve: super::reserve::Reserve::default(),
+            capacity: Capacity::load(path),
+            watermark_bytes: AtomicU64::new(0),
+            preallocating: Mutex::new(()),
             checkpointing: Mutex::new(()),
             has_old_checkpoints: AtomicBool::new(false),
             metadata_files: Mutex::new(if lock.is_some() {
@@ -160,19 +166,18 @@ fn prepare(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Pre
     // be used without its lock.
     let refused = |error| refuse(path, ballast, error);
     if !path.is_dir() {
-        io::create_with_parents(path).map_err(refused)?;
+        retrying(|| io::create_with_parents(path)).map_err(refused)?;
     }
     let in_use = || PrepareError::Fatal(OpenDirectoryError::InUse(path.to_owned()));
-    let lock = DirectoryLock::acquire(path).map_err(refused)?.ok_or_else(in_use)?;
+    let lock = retrying(|| DirectoryLock::acquire(path)).map_err(refused)?.ok_or_else(in_use)?;
     let identity = identify(config, path, ballast)?;
     Ok((lock, identity, hold_ballast(config, path, ballast)?))
 }
 
 /// Classifies a start-up I/O error: lack of space is fatal, and any other error leaves the directory offline.
 fn refuse(path: &Path, ballast: &Ballast, error: FileError) -> PrepareError {
-    let space = Space::of(path);
-    let free_bytes = space.as_ref().map_or(0, |space| space.writable_bytes);
-    match space::event_of(&error, space) {
+    let free_bytes = Space::of(path).map_or(0, |space| space.writable_bytes);
+    match event_of(&error) {
         Event::NoSpace => PrepareError::Fatal(OpenDirectoryError::Ballast {
             path: path.to_owned(),
             needed_bytes: ballast.size_bytes,
@@ -203,7 +208,7 @@ fn identify(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Id
 
     let id = DirectoryId::random();
     let properties = MetaProperties { directory_id: Some(id), ..formatted };
-    let Err(error) = properties.write(path) else { return Ok(Identity { id, unwritten: None }) };
+    let Err(error) = retrying(|| properties.write(path)) else { return Ok(Identity { id, unwritten: None }) };
     if found.is_some() && io::is_full(&error) {
         append_id(path, id)?;
         return Ok(Identity { id, unwritten: None });
@@ -251,7 +256,7 @@ fn hold_ballast(
         tracing::warn!(path = %path.display(), "log directory was full when the broker stopped, and starts saturated");
         return Ok(Some("it was full when the broker stopped".to_owned()));
     }
-    let Err(error) = ballast.hold() else { return Ok(None) };
+    let Err(error) = retrying(|| ballast.hold(ballast.size_bytes)) else { return Ok(None) };
     let lacks_inodes = error.operation == ballast::RESERVE_INODE;
     if lacks_inodes && io::is_full(&error) && config.ballast_startup_failure == BallastFailure::Shutdown {
         tracing::error!(path = %path.display(), "the filesystem has too few free inodes for the ballast");

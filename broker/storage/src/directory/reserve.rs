@@ -5,12 +5,15 @@
 //! important ones. The last eighth of the reserve is kept for deleting data. The storage crate's README explains why
 //! less important writes can never block an operation that frees space.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::ballast::substitute::KEPT_BYTES_MAX;
-use super::space::Space;
-use super::{Access, DirectoryUnavailable, LogDirectory, State};
+use super::{Access, LogDirectory, ReserveUse, State};
+use crate::FileError;
 use crate::log::SplitBudget;
+use crate::log::io::account::{Account, Allocation};
+use crate::space::Space;
 
 /// The minimum space kept free for deleting data on a full disk, regardless of the ballast size.
 const SHARE_BYTES_MIN: u64 = 256 << 10;
@@ -22,22 +25,6 @@ const INODES_MIN: u64 = 8;
 const STEP_INODES: u64 = 24;
 /// The inodes that a new segment needs: its log file, two indexes and a producer snapshot.
 const SEGMENT_INODES: u64 = 4;
-
-/// The kinds of write that may use the reserved space of a saturated (full) directory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ReserveUse {
-    /// A follower's appends of ordinary records, made to catch up with its leader.
-    CatchUp,
-    /// Creating the log of an internal topic's partition.
-    NewLog,
-    /// The records that a coordinator writes.
-    Coordination,
-    /// Records that allow space to be freed once they are written: transaction markers and commit or abort decisions,
-    /// tombstones, and share state snapshots.
-    Completion,
-    /// A follower's appends of an internal topic's records, or of any topic's transaction markers.
-    Replication,
-}
 
 /// The free space thresholds below which each `ReserveUse` is refused, in shares (eighths of the reserve).
 #[derive(Clone, Copy, Debug)]
@@ -57,10 +44,13 @@ impl Levels {
 
     const fn floor_bytes(self, purpose: ReserveUse) -> u64 {
         match purpose {
-            ReserveUse::CatchUp => 5 * self.share_bytes,
+            ReserveUse::Online => u64::MAX,
+            ReserveUse::CatchUp | ReserveUse::Optional => 5 * self.share_bytes,
             ReserveUse::NewLog | ReserveUse::Coordination => 3 * self.share_bytes + self.share_bytes / 2,
             ReserveUse::Completion => 3 * self.share_bytes + self.share_bytes / 4,
             ReserveUse::Replication => 3 * self.share_bytes,
+            ReserveUse::Step => self.share_bytes,
+            ReserveUse::Administration => 0,
         }
     }
 
@@ -82,17 +72,66 @@ impl Levels {
 /// Tracks how much of the reserved space has been used since the directory became full.
 #[derive(Debug, Default)]
 pub(super) struct Reserve {
-    /// The bytes appended since the directory filled, minus those freed. Limits writes even under a disk quota
+    /// The bytes allocated since the directory filled, minus those freed. Limits writes even under a disk quota
     /// that `statvfs` does not report.
     used_bytes: AtomicU64,
     has_warned: AtomicBool,
+    pub(super) has_failed_release: AtomicBool,
+    /// Whether space was freed since the filesystem was last synced for that reason.
+    pub(super) has_freed: AtomicBool,
 }
 
 impl Reserve {
     pub(super) fn reset(&self) {
         self.used_bytes.store(0, Ordering::Relaxed);
         self.has_warned.store(false, Ordering::Relaxed);
+        self.has_failed_release.store(false, Ordering::Relaxed);
     }
+}
+
+impl Account for LogDirectory {
+    fn is_saturated(&self) -> bool {
+        self.state() == State::Saturated
+    }
+
+    fn charge(&self, purpose: ReserveUse, allocation: Allocation) -> bool {
+        if !self.has_room_for(purpose, allocation) {
+            if purpose == ReserveUse::Coordination
+                && !self.is_release_due.load(Ordering::Acquire)
+                && !self.reserve.has_warned.swap(true, Ordering::Relaxed)
+            {
+                tracing::warn!(
+                    path = %self.path.display(),
+                    "the reserve of a saturated log directory is used up: offset commits and transactions fail \
+                     until space is freed"
+                );
+            }
+            return false;
+        }
+        if allocation.bytes > 0 && may_use_substitute(purpose) && self.ballast.substitute_bytes() > 0 {
+            // Ignore a failure to make room: the write itself then reports the error.
+            let _ = self.ballast.make_room(allocation.bytes, self.free_bytes(0));
+        }
+        self.reserve.used_bytes.fetch_add(allocation.bytes, Ordering::Relaxed);
+        true
+    }
+
+    fn credit(&self, bytes: u64) {
+        let less = |used_bytes: u64| Some(used_bytes.saturating_sub(bytes));
+        let _ = self.reserve.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
+        self.reserve.has_freed.store(true, Ordering::Relaxed);
+    }
+
+    fn preallocate(&self, bytes: u64, allocate: &dyn Fn() -> Result<(), FileError>) -> Result<(), FileError> {
+        let _preallocating = self.preallocating.lock();
+        if self.has_room_to_preallocate(bytes) { allocate() } else { Ok(()) }
+    }
+}
+
+/// Whether the substitute ballast file is kept for this use.
+const fn may_use_substitute(purpose: ReserveUse) -> bool {
+    use ReserveUse::{Completion, Coordination, NewLog, Replication};
+    matches!(purpose, NewLog | Coordination | Completion | Replication)
 }
 
 impl LogDirectory {
@@ -101,7 +140,7 @@ impl LogDirectory {
     /// placeholder is shrunk afterwards. If `is_complete` reports that some logs could not be opened, it is emptied
     /// to make room for them.
     pub(crate) fn keeping_reserve<T>(
-        &self,
+        self: &Arc<Self>,
         load: impl FnOnce() -> T,
         is_complete: impl FnOnce(&T) -> bool,
     ) -> T {
@@ -137,44 +176,42 @@ impl LogDirectory {
             .min(self.ballast.size_bytes().saturating_sub(used_bytes))
     }
 
-    /// Charges a write of `bytes` to the reserved space if the directory is saturated (full). Fails if too little of
-    /// that space is left for `purpose`.
-    pub(super) fn draw(&self, purpose: ReserveUse, bytes: u64) -> Result<(), DirectoryUnavailable> {
-        if self.state() != State::Saturated {
-            return Ok(());
-        }
-
-        let is_set_aside = purpose != ReserveUse::CatchUp && self.ballast.substitute_bytes() > bytes;
-        let inodes_min = match purpose {
-            ReserveUse::CatchUp => STEP_INODES,
-            ReserveUse::NewLog if self.ballast.limited_reserve_bytes().is_none() => STEP_INODES,
-            // Require no free inodes for an append, which needs them only if it rolls a segment.
-            _ => 0,
+    /// Whether a saturated directory has enough of its reserve left to allocate this for `purpose`.
+    pub(crate) fn has_room_for(&self, purpose: ReserveUse, Allocation { bytes, inodes }: Allocation) -> bool {
+        let is_limited = self.ballast.limited_reserve_bytes().is_some();
+        let wanted_bytes = self.levels().floor_bytes(purpose).saturating_add(bytes);
+        let kept_inodes = match purpose {
+            ReserveUse::Online => return false,
+            ReserveUse::Administration => return true,
+            // A step may be larger than the ballast if more space is free.
+            ReserveUse::Step => return self.free_bytes(0) >= wanted_bytes,
+            _ if inodes == 0 => 0,
+            ReserveUse::CatchUp | ReserveUse::Optional => STEP_INODES,
+            _ if is_limited => 0,
+            ReserveUse::NewLog => STEP_INODES,
+            ReserveUse::Coordination | ReserveUse::Completion | ReserveUse::Replication => INODES_MIN,
         };
-        if is_set_aside || self.reserve_bytes(inodes_min) >= self.levels().floor_bytes(purpose) + bytes {
-            self.reserve.used_bytes.fetch_add(bytes, Ordering::Relaxed);
-            if bytes > 0 && self.ballast.limited_reserve_bytes().is_some() {
-                // Ignore a failure to make room: the append itself then reports the error.
-                let _ =
-                    self.stall.activity.track(|| self.ballast.make_room(bytes, self.free_bytes(inodes_min)));
-            }
-            return Ok(());
-        }
-
-        if purpose == ReserveUse::Coordination && !self.reserve.has_warned.swap(true, Ordering::Relaxed) {
-            tracing::warn!(
-                path = %self.path.display(),
-                "the reserve of a saturated log directory is used up: offset commits and transactions fail \
-                 until space is freed"
-            );
-        }
-        Err(self.unavailable())
+        let is_set_aside = may_use_substitute(purpose) && self.ballast.substitute_bytes() > bytes;
+        is_set_aside || self.reserve_bytes(kept_inodes + inodes) >= wanted_bytes
     }
 
-    /// Credits the reserve with `bytes` that compaction or retention has freed.
-    pub(crate) fn refund(&self, bytes: u64) {
-        let less = |used_bytes: u64| Some(used_bytes.saturating_sub(bytes));
-        let _ = self.reserve.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
+    /// Lowers the levels if the ballast has freed much less than its size, so that the little space can be used.
+    pub(super) fn measure_reserve(&self) {
+        let Some(space) = self.refresh_space() else { return };
+        let ballast_bytes = self.ballast.size_bytes();
+        if space.writable_bytes < ballast_bytes / 4 * 3 {
+            tracing::warn!(
+                path = %self.path.display(), free_bytes = space.writable_bytes, ballast_bytes,
+                "releasing the ballast has left less space than its size: a snapshot shares its blocks, another \
+                 program has taken them, or it had no room to grow"
+            );
+            self.ballast.limit_reserve(space.writable_bytes);
+        }
+    }
+
+    /// Raises the levels of a reserve that began smaller than the ballast, as space is freed.
+    pub(crate) fn extend_reserve(&self, space: &Space) {
+        self.ballast.extend_reserve(self.own_part(space.writable_bytes));
     }
 
     /// Whether the reserve is so low that using another quarter of it would cause coordinator writes to be refused.

@@ -11,9 +11,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use super::ballast::Ballast;
-use super::space::Space;
 use super::{DirectoryLock, LogDirectory, State};
 use crate::FileError;
+use crate::space::Space;
 
 /// The number of attempts to compare two directories' free space, which concurrent writes may be changing.
 const COMPARISONS: usize = 3;

@@ -25,19 +25,19 @@ fn config(ballast_failure: BallastFailure) -> StorageConfig {
     }
 }
 
-fn open(path: &Path, config: &StorageConfig) -> Result<LogDirectory, OpenDirectoryError> {
+fn open(path: &Path, config: &StorageConfig) -> Result<Arc<LogDirectory>, OpenDirectoryError> {
     let statuses = Arc::new(Statuses::new(vec![DirectoryStatus::unknown(path)]));
-    LogDirectory::open(config, 0, path, statuses)
+    LogDirectory::open(config, 0, path, statuses).map(Arc::new)
 }
 
-fn write(directory: &LogDirectory, name: &str, bytes: u64) -> Result<(), DirectoryUnavailable> {
+fn write(directory: &Arc<LogDirectory>, name: &str, bytes: u64) -> Result<(), DirectoryUnavailable> {
     directory.attempt(Access::Append, || {
         let file = DiskFile::create(directory.path.join(name))?;
         file.write_at(&mut [IoSlice::new(&vec![1; bytes as usize])], 0)
     })
 }
 
-fn fill(directory: &LogDirectory) {
+fn fill(directory: &Arc<LogDirectory>) {
     for number in 0.. {
         if write(directory, &format!("filler-{number}"), MIB).is_err() {
             return;
@@ -45,7 +45,7 @@ fn fill(directory: &LogDirectory) {
     }
 }
 
-fn wait_for_return(directory: &LogDirectory) {
+fn wait_for_return(directory: &Arc<LogDirectory>) {
     let deadline = Instant::now() + Duration::from_secs(60);
     let mut backoff = ReturnBackoff::default();
     while !directory.try_return(&mut backoff, directory.refresh_space().unwrap(), || Ok(())) {

@@ -1,6 +1,8 @@
 //! Wraps the file system calls that logs make, so that each error names the operation and the path.
 //!
-//! Tests can inject a failure into any of these system calls; see [`fault`].
+//! Whatever allocates space is charged to the directory's [`account`]. Tests can inject a failure into any of these
+//! system calls; see [`fault`].
+#![allow(clippy::disallowed_methods, reason = "this module charges what these calls allocate")]
 
 use std::io::IoSlice;
 use std::ops::Range;
@@ -16,9 +18,13 @@ use rustix::io::Errno;
 use wire::ids::Offset;
 
 use crate::FileError;
+pub(crate) use crate::file::SYNC;
 use crate::simulation::{self, Change};
+use crate::space::Space;
+use account::{Allocation, BLOCK_BYTES, in_blocks};
 use cached_appends::CachedAppends;
 
+pub(crate) mod account;
 mod cached_appends;
 mod open_watch;
 pub(super) mod page_cache;
@@ -45,7 +51,26 @@ fn check_change(operation: &str, path: &Path, change: Change<'_>) -> Result<(), 
 }
 
 fn error(operation: &'static str, path: &Path, errno: Errno) -> FileError {
-    FileError { operation, path: path.to_owned(), needed_bytes: 0, source: errno.into() }
+    error_needing(operation, path, errno, 0)
+}
+
+fn error_needing(operation: &'static str, path: &Path, errno: Errno, needed_bytes: u64) -> FileError {
+    classified(FileError::needing(operation, path, needed_bytes)(errno.into()))
+}
+
+/// Marks an error as a [lack of space](FileError::has_lacked_space) if the filesystem confirms that. Call it where the
+/// error happens, because any clean-up frees space and so makes a full disk look like a failed one.
+pub(crate) fn classified(error: FileError) -> FileError {
+    if error.has_lacked_space() || (error.needed_bytes == 0 && !is_full(&error)) {
+        return error;
+    }
+    // The file and its directory may not exist yet.
+    let space = error.path.ancestors().find_map(|path| Space::of(path).ok());
+    if space.is_some_and(|space| space.explains(&error)) {
+        FileError { needed_bytes: u64::MAX, ..error }
+    } else {
+        error
+    }
 }
 
 /// Whether the error is `ENOENT`.
@@ -65,9 +90,6 @@ pub(crate) fn unless_full(result: Result<(), FileError>) -> Result<(), FileError
     result.or_else(|error| if is_full(&error) && error.operation != SYNC { Ok(()) } else { Err(error) })
 }
 
-/// The `FileError::operation` of an fsync. Callers check for it because a failed fsync leaves the content on disk
-/// unknown, so it must never be retried or ignored.
-pub(crate) const SYNC: &str = "sync";
 /// The approximate size of a new file or directory entry.
 const NEW_FILE_BYTES: u64 = 4096;
 /// The maximum number of buffers in one write (`IOV_MAX`).
@@ -109,9 +131,12 @@ impl DiskFile {
 
     /// Creates a file, or truncates an existing one.
     pub(crate) fn create(path: PathBuf) -> Result<Self, FileError> {
+        account::charge("create", &path, Allocation { bytes: 0, inodes: 1 })?;
         simulation::admit(&path, Change::Create)
-            .map_err(|errno| FileError { needed_bytes: NEW_FILE_BYTES, ..error("create", &path, errno) })?;
+            .map_err(|errno| error_needing("create", &path, errno, NEW_FILE_BYTES))?;
+        let held_bytes = account::held_bytes(&path);
         Self::open_with("create", path, OFlags::RDWR | OFlags::CREATE | OFlags::TRUNC, NEW_FILE_BYTES)
+            .inspect(|_| account::credit(held_bytes))
     }
 
     fn open_with(
@@ -124,7 +149,7 @@ impl DiskFile {
             .and_then(|()| rustix::fs::open(&path, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o644)));
         match opened {
             Ok(descriptor) => Ok(Self::new(descriptor, path)),
-            Err(errno) => Err(FileError { needed_bytes, ..error(operation, &path, errno) }),
+            Err(errno) => Err(error_needing(operation, &path, errno, needed_bytes)),
         }
     }
 
@@ -230,17 +255,31 @@ impl DiskFile {
     fn write_all(&self, mut pieces: &mut [IoSlice<'_>], position: u64) -> Result<(), FileError> {
         let mut left_bytes: usize = pieces.iter().map(|piece| piece.len()).sum();
         let end = position + left_bytes as u64;
+        let charged_bytes = self.charge_write(position..end)?;
         while left_bytes > 0 {
             let at = end - left_bytes as u64;
-            let written = self.write_some(pieces, at, left_bytes).map_err(|errno| FileError {
-                needed_bytes: left_bytes as u64,
-                ..self.error("write to", errno)
+            let written = self.write_some(pieces, at, left_bytes).map_err(|errno| {
+                account::credit(charged_bytes);
+                error_needing("write to", &self.path, errno, left_bytes as u64)
             })?;
             self.has_unsynced_writes.store(true, Ordering::Release);
             left_bytes -= written;
             IoSlice::advance_slices(&mut pieces, written);
         }
         Ok(())
+    }
+
+    /// Charges the blocks that a write of the range `written` allocates, and returns their size.
+    fn charge_write(&self, written: Range<u64>) -> Result<u64, FileError> {
+        if !account::is_saturated() {
+            return Ok(0);
+        }
+        let file = rustix::fs::fstat(&self.descriptor).map_err(|errno| self.error("stat", errno))?;
+        let bytes = account::allocated_by(written, file.st_size as u64, file.st_blocks as u64 * 512);
+        if bytes > 0 {
+            account::charge("write to", &self.path, Allocation { bytes, inodes: 0 })?;
+        }
+        Ok(bytes)
     }
 
     fn write_some(&self, pieces: &[IoSlice<'_>], at: u64, left_bytes: usize) -> Result<usize, Errno> {
@@ -262,13 +301,20 @@ impl DiskFile {
     /// Truncates the file.
     pub(crate) fn truncate(&self, size_bytes: u64) -> Result<(), FileError> {
         self.appends.clear();
+        let held_bytes = if account::is_saturated() { in_blocks(self.size_bytes()?) } else { 0 };
         let cut = check_change("truncate", &self.path, Change::Metadata)
             .and_then(|()| rustix::fs::ftruncate(&self.descriptor, size_bytes));
-        cut.map_err(|errno| self.error("truncate", errno))
+        cut.map_err(|errno| self.error("truncate", errno))?;
+        account::credit(held_bytes.saturating_sub(in_blocks(size_bytes)));
+        Ok(())
     }
 
-    /// Preallocates `size_bytes`. If that is not possible, the file allocates space as it grows.
+    /// Preallocates `size_bytes`. If space is short or that is not possible, the file allocates space as it grows.
     pub(crate) fn reserve(&self, size_bytes: u64) -> Result<(), FileError> {
+        account::preallocate(size_bytes, || self.fallocate(size_bytes))
+    }
+
+    fn fallocate(&self, size_bytes: u64) -> Result<(), FileError> {
         let reserved = fault::check("reserve")
             .and_then(|()| rustix::fs::fallocate(&self.descriptor, FallocateFlags::KEEP_SIZE, 0, size_bytes));
         match reserved {
@@ -282,6 +328,13 @@ impl DiskFile {
     pub(crate) fn sync(&self) -> Result<(), FileError> {
         let earlier = self.sync_error.read();
         earlier.map_or_else(|| self.fdatasync(), Err).map_err(|errno| self.error(SYNC, errno))
+    }
+
+    /// Syncs a file that is discarded after an error. A lack of space then loses nothing, and counts as a failed write.
+    pub(crate) fn sync_new(&self) -> Result<(), FileError> {
+        self.sync().map_err(|error| {
+            if is_full(&error) { classified(FileError { operation: "write to", ..error }) } else { error }
+        })
     }
 
     /// Syncs any unsynced writes, and returns whether the file is safe to close. Closing an unsynced file could hide
@@ -315,23 +368,43 @@ pub(crate) fn size_bytes(path: &Path) -> Result<u64, FileError> {
 
 /// Creates a directory unless it exists.
 pub(crate) fn create_dir(path: &Path) -> Result<(), FileError> {
+    if account::is_saturated() && !path.exists() {
+        account::charge("create", path, Allocation { bytes: BLOCK_BYTES, inodes: 1 })?;
+    }
     let made = check_change("create", path, Change::Create)
         .and_then(|()| rustix::fs::mkdir(path, Mode::from_raw_mode(0o755)));
     match made {
         Ok(()) | Err(Errno::EXIST) => Ok(()),
-        Err(errno) => Err(FileError { needed_bytes: NEW_FILE_BYTES, ..error("create", path, errno) }),
+        Err(errno) => Err(error_needing("create", path, errno, NEW_FILE_BYTES)),
     }
 }
 
 /// Renames a file in its directory.
 pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), FileError> {
+    let replaced_bytes = account::held_bytes(to);
     let renamed = check_change("rename", from, Change::Metadata).and_then(|()| rustix::fs::rename(from, to));
-    renamed.map_err(|errno| error("rename", from, errno))
+    renamed.map_err(|errno| error("rename", from, errno)).inspect(|()| account::credit(replaced_bytes))
 }
 
-/// Empties a file.
+/// Empties a file. It needs no descriptor.
 pub(crate) fn truncate(path: &Path) -> Result<(), FileError> {
-    DiskFile::open(path.to_owned())?.truncate(0)
+    let held_bytes = account::held_bytes(path);
+    let cut = check_change("truncate", path, Change::Metadata).and_then(|()| {
+        nix::unistd::truncate(path, 0).map_err(|errno| Errno::from_raw_os_error(errno as i32))
+    });
+    cut.map_err(|errno| error("truncate", path, errno)).inspect(|()| account::credit(held_bytes))
+}
+
+/// Frees the blocks that are allocated to a file beyond its end.
+pub(crate) fn release_preallocation(path: &Path) -> Result<(), FileError> {
+    /// An excess up to this size may be the filesystem's own metadata.
+    const EXCESS_BYTES_MIN: u64 = 64 << 10;
+    let file = rustix::fs::stat(path).map_err(|errno| error("stat", path, errno))?;
+    let size_bytes = file.st_size as u64;
+    if file.st_blocks as u64 * 512 <= size_bytes + EXCESS_BYTES_MIN {
+        return Ok(());
+    }
+    DiskFile::open(path.to_owned())?.truncate(size_bytes)
 }
 
 /// Truncates a file to free its space. Does nothing if the file has another hard link, because that link may be a
@@ -343,10 +416,12 @@ pub(crate) fn release_space(path: &Path) -> Result<(), FileError> {
 
 /// Removes a file if it exists.
 pub(crate) fn remove(path: &Path) -> Result<(), FileError> {
+    let held_bytes = account::held_bytes(path);
     match check_change("remove", path, Change::Metadata).and_then(|()| rustix::fs::unlink(path)) {
-        Ok(()) | Err(Errno::NOENT) => Ok(()),
-        Err(errno) => Err(error("remove", path, errno)),
+        Ok(()) | Err(Errno::NOENT) => account::credit(held_bytes),
+        Err(errno) => return Err(error("remove", path, errno)),
     }
+    Ok(())
 }
 
 /// Removes an unused file. If that fails for lack of space, as it can on a full copy-on-write filesystem, truncates
@@ -365,6 +440,14 @@ pub(crate) fn sync_dir(path: &Path) -> Result<(), FileError> {
         rustix::fs::fsync(dir)
     });
     synced.map_err(|errno| error(SYNC, path, errno))
+}
+
+/// Syncs the filesystem that holds the directory `path`. Errors are ignored, because they may concern any file there.
+/// Each log sees its own at its next fsync.
+pub(crate) fn sync_filesystem(path: &Path) {
+    if let Ok(directory) = rustix::fs::open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty()) {
+        let _ = rustix::fs::syncfs(directory);
+    }
 }
 
 /// A small file's content; `None` when there is no such file.
@@ -391,7 +474,7 @@ pub(crate) fn write_new(path: &Path, content: &[u8]) -> Result<(), FileError> {
 /// Creates a directory and its parents, and makes their directory entries durable. Every readable ancestor on the
 /// same filesystem is synced, because an earlier attempt may have created some of them without syncing.
 pub(crate) fn create_with_parents(path: &Path) -> Result<(), FileError> {
-    std::fs::create_dir_all(path).map_err(FileError::needing("create", path, 1))?;
+    std::fs::create_dir_all(path).map_err(FileError::needing("create", path, 1)).map_err(classified)?;
     let path = path.canonicalize().map_err(FileError::of("open", path))?;
     let device = |path: &Path| rustix::fs::stat(path).ok().map(|stat| stat.st_dev);
     for parent in path.ancestors().skip(1).take_while(|parent| device(parent) == device(&path)) {
@@ -409,7 +492,7 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> Result<(), FileError> {
     beside.push(".tmp");
     let beside = PathBuf::from(beside);
     let written = DiskFile::create(beside.clone())
-        .and_then(|file| file.write_at(&mut [IoSlice::new(content)], 0).and_then(|()| file.sync()))
+        .and_then(|file| file.write_at(&mut [IoSlice::new(content)], 0).and_then(|()| file.sync_new()))
         .and_then(|()| rename(&beside, path))
         .and_then(|()| path.parent().map_or(Ok(()), sync_dir));
     if written.is_err() {

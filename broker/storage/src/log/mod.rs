@@ -25,7 +25,7 @@ mod state;
 mod write;
 
 pub use compaction::{Compacted, Compaction, CompactionError};
-pub(crate) use compaction::{Reclamation, ReclamationPolicy, Split, SplitBudget, Step, TombstoneHold};
+pub(crate) use compaction::{Reclamation, ReclamationPolicy, Split, SplitBudget, Step, TombstoneHold, Trial};
 pub use config::{ConfigError, LogConfig};
 pub(crate) use identity::Identity;
 pub(crate) use names::ROLLED;
@@ -52,6 +52,7 @@ pub(crate) use state::producers::Producers;
 pub use state::producers::{Producer, ProducerError};
 pub use write::append::{AppendError, Appended};
 pub(crate) use write::filler::without_dropped;
+pub(crate) use write::flush::Closed;
 pub use write::incoming::{Incoming, RejectedRecords};
 pub use write::validate::RejectedRecord;
 
@@ -104,11 +105,20 @@ pub struct Log {
     rolled: Option<Offset>,
     /// The offsets between the recovery point and the log end offset at the time the log was opened.
     recovered: Range<Offset>,
-    /// The end offset of the last compaction. It exceeds the first dirty offset if that compaction continued past
-    /// an open transaction.
-    compacted_until: Offset,
+    /// The end of the records that the last compaction has read, or a trial that found too little to gain.
+    examined: Examined,
+    /// Whether the directory was saturated since the closed segments' indexes were last known to be on disk.
+    has_deferred_indexes: bool,
     /// The errno of a failed write that could not be rolled back. While it is set, the log rejects writes.
     poisoned: Option<i32>,
+}
+
+/// How far compaction has read a log.
+#[derive(Clone, Copy, Debug, Default)]
+struct Examined {
+    /// The start of the first transaction that was open then, or else `end`.
+    decided_end: Offset,
+    end: Offset,
 }
 
 impl Log {

@@ -6,9 +6,12 @@ mod reclamation;
 use std::collections::HashSet;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use wire::ids::{TopicId, TopicPartition};
+
+use reclamation::Deferred;
 
 use super::LogManager;
 use super::logs::Logs;
@@ -57,13 +60,13 @@ impl LogManager {
 impl Compactor {
     pub(super) fn run(self) {
         let mut refused = Refused::new();
-        let mut deferred = reclamation::Deferred::new();
+        let mut deferred = Deferred::new();
         let mut last = Instant::now();
         while self.mailbox.rest(RECLAIM_INTERVAL.min(self.pause())) {
             if self.directory.state() == State::Saturated {
                 self.reclaim_space(&mut deferred);
             } else if self.is_enabled && last.elapsed() >= self.pause() {
-                self.compact_due(&mut refused);
+                self.compact_due(&mut refused, &mut deferred);
                 last = Instant::now();
             }
         }
@@ -72,9 +75,9 @@ impl Compactor {
     /// Does one round's work without waiting for `log.cleaner.backoff.ms`.
     pub(super) fn run_once(&self) {
         if self.directory.state() == State::Saturated {
-            self.reclaim_space(&mut reclamation::Deferred::new());
+            self.reclaim_space(&mut Deferred::new());
         } else if self.is_enabled {
-            self.compact_due(&mut Refused::new());
+            self.compact_due(&mut Refused::new(), &mut Deferred::new());
         }
     }
 
@@ -82,15 +85,26 @@ impl Compactor {
         *self.mailbox.compaction_backoff.lock()
     }
 
-    fn compact_due(&self, refused: &mut Refused) {
-        while let Some((log, place, compaction)) = self.dirtiest(refused) {
-            let compact = AssertUnwindSafe(|| self.compact(&log, &place, compaction));
-            match std::panic::catch_unwind(compact) {
-                Ok(Outcome::Compacted) => self.directory.outdate_checkpoints(),
-                Ok(Outcome::Interrupted) => break,
-                Err(_) => {
-                    refused.insert((log.topic_id(), log.topic_partition().clone()));
+    /// Compacts the logs that are due, the dirtiest first, until none is left or makes progress.
+    fn compact_due(&self, refused: &mut Refused, deferred: &mut Deferred) {
+        let mut has_compacted = true;
+        while std::mem::take(&mut has_compacted) {
+            deferred.retain(|_, until| *until > Instant::now());
+            for log in self.due(refused, deferred) {
+                if self.directory.is_impaired.load(Ordering::Relaxed) {
+                    return;
                 }
+                let place = log.place();
+                let Some(compaction) = plan_if_due(&place) else { continue };
+                let began = Instant::now();
+                match std::panic::catch_unwind(AssertUnwindSafe(|| self.compact(&log, &place, compaction))) {
+                    Ok(Outcome::Compacted) => has_compacted = true,
+                    // A saturated directory tries at once, within its reserve.
+                    Ok(Outcome::Interrupted) if self.directory.state() != State::Online => return,
+                    Ok(Outcome::Interrupted) => reclamation::defer(deferred, &log, began),
+                    Err(_) => drop(refused.insert((log.topic_id(), log.topic_partition().clone()))),
+                }
+                self.directory.outdate_checkpoints();
             }
         }
     }
@@ -99,22 +113,19 @@ impl Compactor {
         self.mailbox.compaction_keys_bytes.lock().unwrap_or(DEFAULT_KEYS_BYTES)
     }
 
-    /// Picks the dirtiest log that is due for compaction, and returns it with its compaction plan.
-    fn dirtiest(&self, refused: &Refused) -> Option<(PartitionLog, Arc<Partition>, Compaction)> {
-        let logs = self.logs.current.within(&self.directory).into_iter().filter(PartitionLog::is_configured);
-        let plans = logs.filter_map(|log| {
-            let place = log.place();
-            let mut writer = place.log();
-            let is_refused = || refused.contains(&(log.topic_id(), log.topic_partition().clone()));
-            if !writer.as_ref()?.config().compact || is_refused() {
-                return None;
-            }
-            let plan = place.with(writer.as_mut(), Access::Append, |log| log.plan_compaction(now_ms()));
-            drop(writer);
-            Some((log, place, plan.ok()??))
+    /// The logs that are due for compaction, the dirtiest first.
+    fn due(&self, refused: &Refused, deferred: &Deferred) -> Vec<PartitionLog> {
+        let mut logs = self.logs.current.within(&self.directory);
+        logs.retain(|log| {
+            let partition = log.topic_partition();
+            log.is_configured()
+                && !deferred.contains_key(partition)
+                && !refused.contains(&(log.topic_id(), partition.clone()))
         });
-        let due = plans.filter(|(.., compaction)| compaction.is_due);
-        due.max_by(|(.., a), (.., b)| a.dirty_ratio.total_cmp(&b.dirty_ratio))
+        let rated = logs.into_iter().filter_map(|log| Some((plan_if_due(&log.place())?.dirty_ratio, log)));
+        let mut due: Vec<_> = rated.collect();
+        due.sort_by(|(a, _), (b, _)| b.total_cmp(a));
+        due.into_iter().map(|(_, log)| log).collect()
     }
 
     fn compact(&self, log: &PartitionLog, place: &Partition, compaction: Compaction) -> Outcome {
@@ -124,25 +135,45 @@ impl Compactor {
         if place.flush().is_err() {
             return Outcome::Interrupted;
         }
-        let write = || compaction.run(self.keys_bytes(), &self.directory.is_impaired);
-        let mut result = match place.beside_writer(Access::Append, write) {
-            Ok(written) => written,
-            Err(error) => {
-                tracing::error!(%partition, %error, "the log is not compacted until it is repaired");
-                place.announce_damage();
-                return Outcome::Interrupted;
-            }
+        let is_compacted = if compaction.size_bytes() <= self.directory.step_record_bytes() {
+            self.compact_at_once(log, place, compaction)
+        } else {
+            self.compact_in_steps(place, compaction).is_some()
         };
-        crate::simulation::pause();
-        let installed = place.with(place.log().as_mut(), Access::Append, |log| {
-            result.take().map_or(Ok(false), |compacted| log.install(compacted, now_ms()))
-        });
-        if !matches!(installed, Ok(true)) {
+        if !is_compacted {
             return Outcome::Interrupted;
         }
         tracing::info!(%partition, before_bytes, after_bytes = log.size_bytes(), "compacted a log");
         Outcome::Compacted
     }
+
+    /// Writes all new segments before it installs any. The old ones stay for `file.delete.delay.ms`.
+    fn compact_at_once(&self, log: &PartitionLog, place: &Partition, compaction: Compaction) -> bool {
+        let write = || compaction.run(self.keys_bytes(), &self.directory.is_impaired);
+        let mut result = match place.beside_writer(Access::Append, write) {
+            Ok(written) => written,
+            Err(error) => {
+                let partition = log.topic_partition();
+                tracing::error!(%partition, %error, "the log is not compacted until it is repaired");
+                place.announce_damage();
+                return false;
+            }
+        };
+        crate::simulation::pause();
+        // Also install if the directory has filled meanwhile, because the new segments already take their space.
+        let installed =
+            place.change(|log| result.take().map_or(Ok(false), |compacted| log.install(compacted, now_ms())));
+        installed == Some(true)
+    }
+}
+
+fn plan_if_due(place: &Partition) -> Option<Compaction> {
+    let mut writer = place.log();
+    if !writer.as_ref()?.config().compact {
+        return None;
+    }
+    let plan = place.with(writer.as_mut(), Access::Append, |log| log.plan_compaction(now_ms()));
+    plan.ok()?.filter(|compaction| compaction.is_due)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -196,7 +227,8 @@ mod tests {
             mailbox: Arc::default(),
             is_enabled: true,
         };
-        let (log, place, compaction) = compactor.dirtiest(&Refused::new()).unwrap();
+        let place = log.place();
+        let compaction = plan_if_due(&place).unwrap();
         manager.delete(log.topic_partition()).await.unwrap();
         assert_eq!(compactor.compact(&log, &place, compaction), Outcome::Interrupted);
         assert_eq!(manager.directories()[0].state, State::Online);

@@ -55,9 +55,6 @@ pub enum CreateError {
     Stopped,
 }
 
-/// The space that an empty log takes: its directory and `partition.metadata`.
-const NEW_LOG_BYTES: u64 = 8192;
-
 /// The reserved directory ids, which do not identify a real log directory.
 const RESERVED: [DirectoryId; 3] = [DirectoryId::UNASSIGNED, DirectoryId::LOST, DirectoryId::MIGRATING];
 
@@ -113,7 +110,7 @@ impl LogManager {
         // Let internal topics use the reserved space, so that `__consumer_offsets` can be created even if every
         // disk is full.
         let access = match name.topic.is_internal() {
-            true => Access::Reserve(ReserveUse::NewLog, NEW_LOG_BYTES),
+            true => Access::Reserve(ReserveUse::NewLog),
             false => Access::Append,
         };
         let directory = self.choose(name, access, placement)?;

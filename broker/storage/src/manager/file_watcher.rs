@@ -58,6 +58,7 @@ impl FileWatcher {
 
         while self.mailbox.rest(TICK) {
             let mut changed_paths = state.watches.changed_paths();
+            self.directory.unshare_ballast();
             let now = Instant::now();
             changed_paths.all |= now >= due;
             if now >= upkeep_due {

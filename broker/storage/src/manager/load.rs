@@ -47,19 +47,18 @@ pub(super) struct Unopened {
 
 /// The interval between progress messages.
 const PROGRESS: Duration = Duration::from_secs(10);
-/// The number of attempts to open a log on a full disk. The first failure releases the ballast file (space set aside
-/// for when the disk fills), so a retry may succeed.
-const TRIES: usize = 2;
-
 /// Opens all logs in a log directory. If the disk fails, the directory goes offline and no logs are returned.
 pub(super) fn load(directory: &Arc<LogDirectory>, defaults: &LogConfig, threads: usize) -> Loaded {
-    let survey = || directory.attempt(Access::Administer, || survey(directory));
-    let Ok((mut loaded, is_clean)) = survey().or_else(|_| survey()) else { return Loaded::default() };
+    let survey = directory.attempt(Access::Administer, || survey(directory));
+    let Ok((mut loaded, is_clean)) = survey else { return Loaded::default() };
     let found = std::mem::take(&mut loaded.unopened);
     let count = found.len();
     let started = Instant::now();
     let loaded = directory
         .keeping_reserve(|| open_all(found, loaded, defaults, threads), |loaded| loaded.unopened.is_empty());
+    if let Some(space) = directory.refresh_space() {
+        directory.measure_capacity(&space, || super::usage::in_topics(&loaded.logs));
+    }
     let path = directory.path.display();
     let opened = count - loaded.unopened.len();
     let elapsed_ms = started.elapsed().as_millis();
@@ -118,7 +117,7 @@ fn open_all(found: Vec<Unopened>, loaded: Loaded, defaults: &LogConfig, threads:
     let loaded = Mutex::new((loaded, Instant::now()));
     let work = || {
         while let Some(unopened) = found.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let log = (0..TRIES).find_map(|_| unopened.open(defaults));
+            let log = unopened.open(defaults);
             let mut guard = loaded.lock();
             let (loaded, last_report) = &mut *guard;
             // A log that ends before its recovery point may have lost records. Forget the previous broker epoch, so

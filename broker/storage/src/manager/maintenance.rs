@@ -18,7 +18,7 @@ use super::compactor::Compactor;
 use super::file_watcher::FileWatcher;
 use super::logs::Logs;
 use super::scrubber::Scrubber;
-use super::{checkpoints, delete, recover};
+use super::{checkpoints, delete, recover, usage};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, ReturnBackoff, State};
 use crate::log::Log;
@@ -211,6 +211,8 @@ struct Rounds {
     flush: Interval,
     checkpoint: Interval,
     seen: State,
+    /// Whether preallocated space was needed back in the previous round.
+    was_short: bool,
 }
 
 impl Work {
@@ -223,6 +225,7 @@ impl Work {
             flush: Interval::new(FLUSH_MS),
             checkpoint: Interval::new(self.config.checkpoint_interval_ms),
             seen: State::Online,
+            was_short: false,
         };
         while self.mailbox.wait(&mut rounds.deleted) {
             // Catch panics to keep this thread alive, because a full log directory depends on it to reclaim space.
@@ -237,10 +240,20 @@ impl Work {
         let has_just_filled =
             std::mem::replace(&mut rounds.seen, state) != state && state == State::Saturated;
         if state == State::Saturated {
+            self.directory.release_ballast();
             self.directory.publish_freed_space();
         }
         let Some(space) = self.directory.refresh_space().filter(|_| state != State::Offline) else { return };
         self.directory.follow_sharers(&space);
+        self.directory.extend_reserve(&space);
+        self.directory.measure_capacity(&space, || usage::in_topics(&self.current()));
+        let is_short = self.directory.needs_preallocated_space(&space);
+        if (is_short && !rounds.was_short) || has_just_filled {
+            for log in self.current() {
+                self.with(&log, |log| log.release_preallocation());
+            }
+        }
+        rounds.was_short = is_short;
 
         if state == State::Saturated || rounds.retention.has_passed() {
             self.retain(state);
@@ -296,7 +309,6 @@ impl Work {
             if let Some(reclaimed) = reclaimed.filter(|reclaimed| reclaimed.segments > 0) {
                 let partition = log.topic_partition();
                 let bytes = reclaimed.bytes;
-                self.directory.refund(bytes);
                 tracing::info!(%partition, segments = reclaimed.segments, bytes, "retention deleted segments");
             }
         }

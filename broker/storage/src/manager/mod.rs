@@ -141,6 +141,13 @@ impl LogManager {
         self.directories.iter().for_each(|directory| directory.scale_ballast(bytes_per_log));
     }
 
+    /// Tells a log directory the free bytes at its low disk watermark, so that preallocation stays away from it.
+    pub fn set_watermark_bytes(&self, directory: DirectoryId, free_bytes: u64) {
+        if let Some(directory) = self.directory(directory) {
+            directory.set_watermark_bytes(free_bytes);
+        }
+    }
+
     /// The free bytes that a saturated (full) log directory needs before it comes back online.
     #[must_use]
     pub fn return_bytes(&self, directory: DirectoryId) -> u64 {
@@ -167,6 +174,13 @@ impl LogManager {
         online
             .filter(|directory| directory.shares_space_with(path))
             .any(|directory| directory.saturate(cause))
+    }
+
+    /// Whether the free space at `path` is the reserve of a saturated log directory. Blocks on disk I/O.
+    #[must_use]
+    pub fn is_reserve_at(&self, path: &Path) -> bool {
+        let mut saturated = self.directories.iter().filter(|directory| directory.state() == State::Saturated);
+        saturated.any(|directory| directory.shares_space_with(path))
     }
 
     /// Whether full directories are kept from coming back online.

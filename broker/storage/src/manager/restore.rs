@@ -7,7 +7,7 @@ use wire::ids::TopicPartition;
 
 use super::{LogManager, parallel};
 use crate::clock::now_ms;
-use crate::directory::{LogDirectory, State};
+use crate::directory::{Access, LogDirectory, State};
 use crate::log::{OpenError, Restored};
 use crate::partition::Condition;
 use crate::{PartitionLog, RestoreError};
@@ -85,7 +85,7 @@ fn restore_log(log: &PartitionLog) -> Option<Result<Restored, OpenError>> {
     };
 
     let partition = log.topic_partition();
-    let restored = writer.restore(now_ms());
+    let restored = place.directory.charged(Access::Administer, || writer.restore(now_ms()));
     match &restored {
         Ok(restored) => {
             let bytes = restored.bytes;

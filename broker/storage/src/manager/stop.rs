@@ -10,7 +10,7 @@ use super::logs::Logs;
 use super::{LogManager, checkpoints, parallel};
 use crate::PartitionLog;
 use crate::directory::{Access, LogDirectory, clean_stop};
-use crate::log::Log;
+use crate::log::Closed;
 
 /// The timeout for closing a log directory. After a timeout, its logs are recovered at the next start.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -55,27 +55,26 @@ impl LogManager {
 /// syncs.
 const CLOSERS: usize = 32;
 
-/// Closes the logs in parallel, and returns whether all of them closed cleanly.
-fn close_all(logs: &[PartitionLog]) -> bool {
+/// Closes the logs in parallel. Returns the least that was done for any, or `None` if one could not be closed.
+fn close_all(logs: &[PartitionLog]) -> Option<Closed> {
     let next = AtomicUsize::new(0);
     let work = || {
-        let mut is_clean = true;
+        let mut all = Some(Closed::Complete);
         while let Some(partition) = logs.get(next.fetch_add(1, Ordering::Relaxed)) {
             let place = partition.place();
-            let mut log = place.close();
-            // `Log::close` consumes the log, so a failed close cannot be retried. If `attempt` calls the closure
-            // again, it returns `None`, which counts as an unclean close.
-            let close = || log.take().map(Log::close).transpose();
-            is_clean &= matches!(place.directory.attempt(Access::Administer, close), Ok(Some(_)));
+            let closed =
+                place.close().map(|mut log| place.directory.attempt(Access::Administer, || log.finish()));
+            all = all.min(closed.and_then(Result::ok));
         }
-        is_clean
+        all
     };
     if crate::simulation::is_active() {
         return work();
     }
     std::thread::scope(|scope| {
         let closers: Vec<_> = (0..CLOSERS.min(logs.len())).map(|_| scope.spawn(work)).collect();
-        closers.into_iter().fold(true, |is_clean, closer| is_clean & closer.join().unwrap_or(false))
+        let closed = closers.into_iter().map(|closer| closer.join().ok().flatten());
+        closed.min().unwrap_or(Some(Closed::Complete))
     })
 }
 
@@ -87,14 +86,14 @@ fn close(directory: &Arc<LogDirectory>, all: &Logs, epoch: Option<BrokerEpoch>) 
         io_pool.join();
     }
     let logs = [&all.current, &all.future].map(|logs| logs.within(directory)).concat();
-    let is_clean = close_all(&logs) && all.unopened_in(directory).is_empty();
+    let closed = close_all(&logs);
     let written = checkpoints::write(directory, all);
-    if !is_clean {
+    let Some(closed) = closed.filter(|_| all.unopened_in(directory).is_empty()) else {
         tracing::warn!(path = %directory.path.display(), "not all logs could be closed: they are recovered at the next start");
         return;
-    }
-    let marked = written
-        .and_then(|()| directory.attempt(Access::Administer, || clean_stop::mark(&directory.path, epoch)));
+    };
+    let mark = || clean_stop::mark(&directory.path, closed, epoch);
+    let marked = written.and_then(|()| directory.attempt(Access::Administer, mark));
     if let Err(error) = marked {
         tracing::warn!(%error, "cannot write the clean shutdown marker; the directory is recovered at the next start");
     }

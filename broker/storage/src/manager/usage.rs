@@ -6,7 +6,7 @@ use std::sync::Arc;
 use wire::ids::Offset;
 
 use crate::clock::now_ms;
-use crate::directory::Access;
+use crate::directory::{Access, Room};
 use crate::log::Log;
 use crate::{FileError, PartitionError, PartitionLog};
 
@@ -46,6 +46,17 @@ pub struct OldestSegment {
     pub next_offset: Offset,
     /// The latest timestamp of its records.
     pub latest_ms: i64,
+}
+
+/// A lower bound on the space that deleting the logs would free, without the internal topics. It needs no I/O.
+pub(super) fn in_topics(logs: &[PartitionLog]) -> Room {
+    let mut room = Room::default();
+    for log in logs.iter().filter(|log| !log.topic_partition().topic.is_internal()) {
+        room.bytes += log.size_bytes();
+        // Its directory and topic id, and each segment's records and two indexes.
+        room.inodes += 2 + 3 * log.segment_count() as u64;
+    }
+    room
 }
 
 impl PartitionLog {

@@ -12,7 +12,7 @@ use wire::ids::{LeaderEpoch, Offset};
 use super::{Partition, PartitionError, PartitionLog};
 use crate::FileError;
 use crate::clock::now_ms;
-use crate::directory::{Access, State};
+use crate::directory::{Access, ReserveUse, State};
 use crate::log::{Damage, Log, Patch, Truncated};
 use room::no_room;
 
@@ -225,7 +225,7 @@ impl Repair {
                 Err(_) if place.is_closed() => Ok(Err(PartitionError::Closed)),
                 done => done.map(Ok),
             };
-            place.directory.attempt(Access::Administer, attempt)?
+            place.directory.attempt(Access::Reserve(ReserveUse::Step), attempt)?
         })
         .await
     }

@@ -48,7 +48,7 @@ impl PartitionLog {
         } else {
             ReserveUse::CatchUp
         };
-        let access = Access::Reserve(purpose, batches.len() as u64);
+        let access = Access::Reserve(purpose);
         self.write(access, move |log| log.append_follower(batches.clone(), epoch, now_ms())).await
     }
 }
@@ -59,7 +59,7 @@ pub(super) fn leader_access(batches: &Incoming, origin: Origin) -> Access {
         Origin::Coordinator | Origin::NextEpoch => {
             let purpose =
                 if batches.frees_space() { ReserveUse::Completion } else { ReserveUse::Coordination };
-            Access::Reserve(purpose, batches.size_bytes() as u64)
+            Access::Reserve(purpose)
         }
         Origin::Client | Origin::Replication => Access::Append,
     }

@@ -4,7 +4,7 @@
 use super::Partition;
 use crate::FileError;
 use crate::clock::now_ms;
-use crate::directory::Access;
+use crate::directory::{Access, ReserveUse};
 use crate::log::{CompactionError, Log, Split};
 
 impl Partition {
@@ -29,10 +29,15 @@ impl Partition {
         self.with(self.log().as_mut(), Access::Administer, work).ok()
     }
 
+    /// Like [`change`](Self::change), for the preparation of a step, which leaves deletion its part of the reserve.
+    pub(crate) fn change_in_step<T>(&self, work: impl FnMut(&mut Log) -> Result<T, FileError>) -> Option<T> {
+        self.with(self.log().as_mut(), Access::Reserve(ReserveUse::Step), work).ok()
+    }
+
     /// Runs `work` concurrently with the log's writer. `None` after a failure, which has already been
     /// handled.
     pub(crate) fn prepare_step<T>(&self, work: impl FnOnce() -> Result<T, CompactionError>) -> Option<T> {
-        let result = self.beside_writer(Access::Administer, work);
+        let result = self.beside_writer(Access::Reserve(ReserveUse::Step), work);
         self.announce_damage();
         result.ok()?
     }
@@ -45,10 +50,8 @@ impl Partition {
         crate::simulation::pause();
         let mut install = Some(install);
         let installed = self.change(|log| {
-            let before_bytes = log.reader().size_bytes();
             let is_installed = install.take().map_or(Ok(false), |install| install(log))?;
             log.remove_deleted(i64::MAX)?;
-            self.directory.refund(before_bytes.saturating_sub(log.reader().size_bytes()));
             Ok(is_installed)
         });
         self.directory.publish_freed_space();

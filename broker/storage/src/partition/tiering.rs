@@ -46,7 +46,8 @@ impl PartitionLog {
         self.at().reader.local_segments()
     }
 
-    /// Skips the segments whose records are all older than `time_ms`, starting with the segment that holds `from`.
+    /// Skips the segments that were last written, or whose records are all stamped, before `time_ms`, starting with the
+    /// segment that holds `from`.
     /// Returns the end offset of the last segment skipped, or `from` if none was.
     ///
     /// # Errors

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quotafs::QuotaDir;
 use storage::{
     LogConfig, LogManager, OpenDirectoryError, Origin, PartitionError, PartitionLog, Placement, StartError,
     State, StorageConfig,
@@ -116,4 +117,29 @@ pub(crate) async fn wait_until(what: &str, done: impl Fn() -> bool) {
         }
     };
     assert!(tokio::time::timeout(DEADLINE, waiting).await.is_ok(), "not in time: {what}");
+}
+
+pub(crate) fn disk(quota_bytes: u64) -> QuotaDir {
+    QuotaDir::builder().quota(quota_bytes).build().unwrap()
+}
+
+pub(crate) fn free_bytes(disk: &QuotaDir) -> u64 {
+    disk.status().unwrap().mount.free_bytes
+}
+
+pub(crate) fn leave_free(disk: &QuotaDir, bytes: u64) {
+    disk.set_quota(disk.status().unwrap().mount.used_bytes + bytes).unwrap();
+}
+
+/// Appends a committed record of `size_bytes` under the key `key`.
+pub(crate) async fn append_keyed(log: &PartitionLog, key: u64, size_bytes: usize) {
+    let mut batch = BatchBuilder::new(Offset(0));
+    batch.append(storage::now_ms(), Some(&key.to_be_bytes()), Some(&vec![0; size_bytes]));
+    log.append_leader(batch.build(), LeaderEpoch(0), Origin::Client).await.unwrap();
+    log.set_high_watermark(log.end_offset());
+}
+
+/// Whether a coordinator's write of `size_bytes` is accepted.
+pub(crate) async fn commit(offsets: &PartitionLog, size_bytes: usize) -> bool {
+    offsets.append_leader(batch(0, size_bytes), LeaderEpoch(0), Origin::Coordinator).await.is_ok()
 }

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use super::Ballast;
 use crate::FileError;
-use crate::directory::space::Space;
 use crate::log::io::{self, DiskFile};
+use crate::space::Space;
 
 /// The number of inodes to reserve. A segment roll needs four, and so does a compaction step.
 const COUNT: u64 = 64;
@@ -24,22 +24,16 @@ impl Ballast {
         self.directory.join(format!(".plimsoll_ballast_inode_{index:02}"))
     }
 
-    /// Creates the empty files that reserve inodes. On failure, removes them all.
+    /// Creates the empty files that reserve inodes.
     pub(super) fn hold_inodes(&self) -> Result<(), FileError> {
         if self.inodes() == 0 || Space::of(&self.directory)?.free_inodes.is_none() {
             return self.release_inodes();
         }
         for file in (0..COUNT).map(|index| self.inode_file(index)).filter(|file| !file.exists()) {
             if let Err(error) = DiskFile::create(file) {
-                let space = Space::of(&self.directory)?;
-                // Ignore a cleanup failure: leftover files are removed when the ballast is next released.
-                let _ = self.release_inodes();
-                let operation = if space.lacks_inodes() { RESERVE_INODE } else { error.operation };
-                // An error counts as a full disk if the filesystem lacks room for `needed_bytes` when the caller
-                // checks. The inodes that were just released could make a full disk appear to have room, and so be
-                // taken for a failed disk. Report `u64::MAX` to prevent that.
-                let needed_bytes = if space.lacks(0) { u64::MAX } else { error.needed_bytes };
-                return Err(FileError { operation, needed_bytes, ..error });
+                let lacks_inodes = Space::of(&self.directory)?.lacks_inodes();
+                let operation = if lacks_inodes { RESERVE_INODE } else { error.operation };
+                return Err(FileError { operation, ..error });
             }
         }
         Ok(())

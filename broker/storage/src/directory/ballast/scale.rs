@@ -4,9 +4,10 @@
 use std::sync::atomic::Ordering;
 
 use crate::FileError;
-use crate::directory::space::{MARGIN_BYTES, Space};
+use crate::directory::health::{is_from_disk, retrying};
 use crate::directory::{LogDirectory, State};
 use crate::log::io::{self, DiskFile};
+use crate::space::{MARGIN_BYTES, Space};
 
 /// When the ballast is sized, the number of logs is rounded up to a multiple of this value, so that the ballast file
 /// is rarely resized.
@@ -33,12 +34,12 @@ impl LogDirectory {
         if self.state() != State::Online {
             return;
         }
-        let resized = self.stall.activity.track(|| self.resize_ballast());
+        let resized = self.stall.activity.track(|| retrying(|| self.resize_ballast()));
         drop(changing);
         if let Err(error) = resized
-            && !io::is_not_found(&error)
+            && is_from_disk(&error)
         {
-            self.handle_error(self.event_of(&error), &error);
+            self.handle_error(&error);
         }
     }
 

@@ -10,8 +10,8 @@ use std::sync::atomic::Ordering;
 
 use super::{Ballast, write};
 use crate::FileError;
-use crate::directory::space::Space;
 use crate::log::io::{self, DiskFile};
+use crate::space::Space;
 
 /// The file that reserves space in place of a ballast. It exists in addition to the saturation marker file.
 const FILE: &str = ".plimsoll_no_ballast";
@@ -31,6 +31,18 @@ impl Ballast {
         self.release()
     }
 
+    /// Notes that releasing the ballast has left only `free_bytes`, also for the next start.
+    pub(in crate::directory) fn limit_reserve(&self, free_bytes: u64) {
+        self.reserve_bytes_max.store(free_bytes, Ordering::Relaxed);
+        // Without the file, the next start takes the levels from the ballast's size.
+        let _ = DiskFile::create(self.substitute());
+    }
+
+    /// Lets a limited reserve grow to `free_bytes`.
+    pub(in crate::directory) fn extend_reserve(&self, free_bytes: u64) {
+        self.reserve_bytes_max.fetch_max(free_bytes, Ordering::Relaxed);
+    }
+
     pub(in crate::directory) fn has_substitute(&self) -> bool {
         self.substitute().exists()
     }
@@ -44,7 +56,7 @@ impl Ballast {
     /// the size of the reserve, and fills three quarters of it with a substitute ballast file.
     pub(in crate::directory) fn fill_substitute(&self) -> Result<(), FileError> {
         let file = DiskFile::create(self.substitute())?;
-        file.sync()?;
+        file.sync_new()?;
         let free_bytes = Space::of(&self.directory)?.writable_bytes;
         self.reserve_bytes_max.store(free_bytes, Ordering::Relaxed);
         io::unless_full(write(
@@ -54,7 +66,7 @@ impl Ballast {
         ))
     }
 
-    /// The free space that the directory had when it started without a ballast, if that is below the ballast size.
+    /// The most space that was free since the directory filled without a whole ballast, if that is below the ballast size.
     pub(in crate::directory) fn limited_reserve_bytes(&self) -> Option<u64> {
         Some(self.reserve_bytes_max.load(Ordering::Relaxed)).filter(|bytes| *bytes < self.size_bytes())
     }
@@ -69,7 +81,7 @@ impl Ballast {
         let file = DiskFile::open(self.substitute())?;
         file.truncate(file.size_bytes()?.min(kept_bytes / BLOCK_BYTES * BLOCK_BYTES))?;
         // Sync, because some filesystems free the truncated blocks only when their journal is committed.
-        file.sync()
+        file.sync_new()
     }
 
     /// Shrinks the substitute ballast file just enough for an append of `bytes` to fit.

@@ -3,7 +3,7 @@
 //!
 //! Compaction has three steps, so that appends and reads can continue while it runs: [`Log::plan_compaction`] selects
 //! the segments to compact, [`Compaction::run`] writes new segments next to the old ones, and [`Log::install`] swaps
-//! the new ones in. In a saturated (full) directory, writing and installing alternate, a few segments at a time.
+//! the new ones in. Without room for a whole copy, writing and installing alternate, a few segments at a time.
 
 mod filter;
 mod hold;
@@ -12,12 +12,14 @@ mod reclamation;
 mod split;
 mod steps;
 mod transactions;
+mod trial;
 
 pub(crate) use hold::TombstoneHold;
 pub(super) use keys::Keys;
 pub(crate) use reclamation::{Reclamation, ReclamationPolicy};
 pub(crate) use split::{Split, SplitBudget};
 pub(crate) use steps::Step;
+pub(crate) use trial::Trial;
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -37,7 +39,7 @@ use super::segment::tail::fits_index;
 use super::segment::transaction_index::AbortedTransaction;
 use super::segment::{Segment, swap};
 use super::state::damage::Damage;
-use super::{Log, LogConfig};
+use super::{Examined, Log, LogConfig};
 use crate::FileError;
 use filter::{Filter, LastOfProducers};
 use transactions::{Open, Transactions};
@@ -163,20 +165,32 @@ impl Log {
     }
 
     fn plan(&self, extent: Extent, now_ms: i64) -> Result<Option<Compaction>, FileError> {
+        self.plan_over(extent, false, now_ms)
+    }
+
+    /// A plan that `includes_active` cannot be run, but tells what compaction would do after a roll.
+    fn plan_over(
+        &self,
+        extent: Extent,
+        includes_active: bool,
+        now_ms: i64,
+    ) -> Result<Option<Compaction>, FileError> {
         let stable = self.compactable_end(extent);
-        let (older, all, first_dirty) = {
+        let (all, log_end, first_dirty) = {
             let view = self.shared.read();
             let all: Vec<_> = view.segments().cloned().collect();
-            (view.older.clone(), all, view.first_dirty.max(view.start_offset))
+            (all, view.end_offset, view.first_dirty.max(view.start_offset))
         };
+        let has_active = includes_active && all.last().is_some_and(|active| active.size_bytes() > 0);
 
         let mut segments = Vec::new();
         let mut end_offset = first_dirty;
         let mut clean_bytes = 0;
         let mut dirty_bytes = 0;
         let mut oldest_dirty_ms = None;
-        let next_offsets = all.iter().skip(1).map(|segment| segment.base_offset);
-        for (segment, next_offset) in older.into_iter().zip(next_offsets) {
+        let next_offsets =
+            all.iter().skip(1).map(|segment| segment.base_offset).chain(has_active.then_some(log_end));
+        for (segment, next_offset) in all.iter().cloned().zip(next_offsets) {
             let age_ms = now_ms.saturating_sub(segment.latest_ms()?);
             let is_young = age_ms < self.config.min_compaction_lag_ms;
             if next_offset > first_dirty && is_young {
@@ -283,7 +297,7 @@ impl Log {
         let mut view = self.shared.write();
         view.first_dirty = view.first_dirty.max(compacted.clean_end.min(view.end_offset));
         drop(view);
-        self.compacted_until = compacted.end_offset;
+        self.examined = Examined { decided_end: compacted.clean_end, end: compacted.end_offset };
         self.assert_invariants();
         Ok(true)
     }
@@ -312,6 +326,11 @@ impl Log {
 }
 
 impl Compaction {
+    /// The most space that [`run`](Self::run) takes.
+    pub(crate) fn size_bytes(&self) -> u64 {
+        self.segments.iter().map(|segment| segment.size_bytes()).sum()
+    }
+
     /// Writes the compacted segments, which needs enough free disk space for the whole output. The key map may use up
     /// to `memory_bytes`; records whose keys do not fit are left for the next compaction. Ends early if `stop` is
     /// set.

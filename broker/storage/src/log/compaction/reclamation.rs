@@ -3,9 +3,12 @@
 
 use std::sync::Arc;
 
-use super::{Compaction, Extent, Split, bytes_before};
+use wire::ids::Offset;
+
+use super::{Compaction, Extent, Split, Trial, bytes_before};
 use crate::FileError;
 use crate::log::Log;
+use crate::log::io::account::BLOCK_BYTES;
 use crate::log::segment::Segment;
 
 /// Compacting or splitting a log is always worthwhile if it frees at least this many bytes.
@@ -13,8 +16,9 @@ const LARGE_BYTES: u64 = 1 << 20;
 /// Compacting or splitting a log is worthwhile if it frees at least this many bytes, and also at least a quarter as
 /// many bytes as it has to rewrite.
 const SMALL_BYTES: u64 = 64 << 10;
-/// The smallest gain worth reclaiming: removing less than one filesystem block frees no space.
-const BLOCK_BYTES: u64 = 4096;
+/// The most blocks that a roll takes: the last of two indexes, a small producer snapshot, and the unused rest of the
+/// segment's last block.
+const ROLL_BLOCKS: u64 = 4;
 /// The most bytes that are copied to free one byte of deleted records.
 const COPY_RATIO_MAX: u64 = 16;
 
@@ -23,7 +27,8 @@ const COPY_RATIO_MAX: u64 = 16;
 pub(crate) enum Reclamation {
     /// Splits a segment at the log start offset, so that the part holding only deleted records can be removed.
     Split(Split),
-    Compact(Compaction),
+    /// Compacts the log if a trial shows a gain.
+    Compact(Trial),
 }
 
 /// The inputs for deciding whether compacting or splitting a log on a full disk frees enough space to be
@@ -36,6 +41,8 @@ pub(crate) struct ReclamationPolicy {
     pub(crate) is_urgent: bool,
     /// Whether the log belongs to an internal topic, such as `__consumer_offsets`.
     pub(crate) is_internal: bool,
+    /// The filesystem's unit of allocation.
+    pub(crate) block_bytes: u64,
 }
 
 impl ReclamationPolicy {
@@ -50,7 +57,7 @@ impl ReclamationPolicy {
 
 impl Log {
     /// Plans a segment split or a compaction to free space on a full disk, or returns `None` if neither is
-    /// worthwhile. If the records to remove are in the active segment, it is rolled first.
+    /// worthwhile. If the segment to split is the active one, it is rolled first.
     pub(crate) fn plan_reclamation(
         &mut self,
         policy: ReclamationPolicy,
@@ -63,7 +70,7 @@ impl Log {
             return Ok(Some(Reclamation::Split(split)));
         }
         if self.config.compact && policy.may_compact {
-            self.plan_urgent_compaction(policy, now_ms)
+            Ok(self.plan_trial(policy, now_ms)?.map(Reclamation::Compact))
         } else {
             Ok(None)
         }
@@ -92,8 +99,10 @@ impl Log {
         };
         let deleted_bytes = bytes_before(&segment, start_offset)?;
         let kept_bytes = segment.size_bytes() - deleted_bytes;
-        let is_worthwhile =
-            policy.is_worthwhile(deleted_bytes, kept_bytes) && deleted_bytes >= kept_bytes / COPY_RATIO_MAX;
+        let is_active = Arc::ptr_eq(&segment, &self.shared.read().active);
+        let cost_blocks = if is_active { ROLL_BLOCKS } else { 0 };
+        let is_worthwhile = policy.is_worthwhile(deleted_bytes, kept_bytes)
+            && deleted_bytes >= (kept_bytes / COPY_RATIO_MAX).max((cost_blocks + 1) * policy.block_bytes);
         Ok(is_worthwhile.then_some((segment, deleted_bytes)))
     }
 
@@ -103,49 +112,60 @@ impl Log {
         if !self.reader().damage().is_empty() {
             return Ok(0);
         }
-        let policy = ReclamationPolicy { may_compact: false, is_urgent: false, is_internal: false };
+        let policy = ReclamationPolicy {
+            may_compact: false,
+            is_urgent: false,
+            is_internal: false,
+            block_bytes: BLOCK_BYTES,
+        };
         Ok(match self.worthwhile_trim(policy)? {
             Some((segment, bytes)) if segment.size_bytes() - bytes <= moved_bytes_max => bytes,
             _ => 0,
         })
     }
 
-    fn plan_urgent_compaction(
-        &mut self,
-        policy: ReclamationPolicy,
-        now_ms: i64,
-    ) -> Result<Option<Reclamation>, FileError> {
+    /// Plans a trial if the records that compaction has not read yet could free enough.
+    fn plan_trial(&self, policy: ReclamationPolicy, now_ms: i64) -> Result<Option<Trial>, FileError> {
         // Compact partly committed segments too. Waiting for the whole segment to be committed could take forever,
         // because a replica that stopped fetching on a full disk gets no more high watermark updates.
         let extent = if policy.is_internal { Extent::PastOpenTransactions } else { Extent::UpToStable };
-        let end_offset = self.compactable_end(extent);
-        let plan = self.plan(extent, now_ms)?;
-        let active = self.shared.read().active.clone();
-        let active_bytes =
-            if end_offset > active.base_offset { bytes_before(&active, end_offset)? } else { 0 };
-
-        let new_bytes = plan.as_ref().map_or(Ok(0), |plan| self.new_bytes(plan))?;
-        let gain_bytes = new_bytes + active_bytes;
-        if !policy.is_worthwhile(gain_bytes, self.reader().size_bytes().saturating_sub(gain_bytes)) {
+        if self.compactable_end(extent) == self.examined.decided_end {
             return Ok(None);
         }
-        if active_bytes == 0 {
-            return Ok(plan.map(Reclamation::Compact));
+        let Some(plan) = self.plan_over(extent, true, now_ms)? else { return Ok(None) };
+        let new_bytes = self.new_bytes(&plan)?;
+        if !policy.is_worthwhile(new_bytes, self.reader().size_bytes().saturating_sub(new_bytes)) {
+            return Ok(None);
         }
-        self.roll_to_free_space(now_ms)?;
-        Ok(self.plan(extent, now_ms)?.map(Reclamation::Compact))
+        let gain_bytes_min = (self.cost_blocks(&plan) + 1) * policy.block_bytes;
+        Ok(Some(Trial { plan, extent, gain_bytes_min }))
     }
 
-    /// The size of the records in `plan` that no earlier compaction has read. This can be less than the dirty
-    /// size, because records after an open transaction stay dirty.
+    /// The blocks of the files that the log has after this compaction, and does not have now.
+    fn cost_blocks(&self, plan: &Compaction) -> u64 {
+        let lacks_epochs = self.lacks_epochs_file();
+        let view = self.shared.read();
+        let rolls = plan.end_offset > view.active.base_offset;
+        // The rolled segment is merged into a small one before it, and takes the place of that one's files.
+        let is_merged = view.older.last().is_some_and(|last| last.size_bytes() <= SMALL_BYTES);
+        let roll_blocks = if rolls && !is_merged { ROLL_BLOCKS } else { 0 };
+        let lacks_holes = view.gaps_until == Offset(0);
+        roll_blocks + u64::from(lacks_epochs) + u64::from(lacks_holes)
+    }
+
+    /// The size of the records in `plan` that no earlier compaction or trial has read. This can be less than the
+    /// dirty size, because records after an open transaction stay dirty, as do those that a trial has read.
     fn new_bytes(&self, plan: &Compaction) -> Result<u64, FileError> {
-        if plan.open.is_empty() || self.compacted_until <= plan.first_dirty {
+        let from = if plan.open.is_empty() { self.examined.decided_end } else { self.examined.end };
+        // A truncation may have removed what was read.
+        if from <= plan.first_dirty || from > self.shared.read().end_offset {
             return Ok(plan.dirty_bytes);
         }
         let between = |segment: &Arc<Segment>| {
-            let seen_bytes = bytes_before(segment, self.compacted_until)?;
+            let seen_bytes = bytes_before(segment, from)?;
             Ok(bytes_before(segment, plan.end_offset)?.saturating_sub(seen_bytes))
         };
-        plan.segments.iter().map(between).sum()
+        let first = plan.segments.partition_point(|segment| segment.base_offset <= from).saturating_sub(1);
+        plan.segments.iter().skip(first).map(between).sum()
     }
 }

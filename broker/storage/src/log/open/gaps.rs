@@ -65,7 +65,11 @@ impl Log {
             }
             (view.active.base_offset, view.gaps_until)
         };
-        let saved = if has_foreign_gaps { self.save_gaps_until(gaps_until) } else { Ok(()) };
-        io::unless_full(saved.and_then(|()| self.note_roll(base_offset)))
+        io::unless_full(io::account::optional(|| {
+            if has_foreign_gaps {
+                self.save_gaps_until(gaps_until)?;
+            }
+            self.note_roll(base_offset)
+        }))
     }
 }

@@ -83,7 +83,7 @@ impl Log {
             if !is_renamed && (!segment.log.is_in_place(&names)? || segment.is_shorter_on_disk()?) {
                 missing.records.push(segment.log.path());
             }
-            for index in segment.indexes() {
+            for index in segment.written_indexes() {
                 if !index.is_in_place(&names)? {
                     missing.others.push(index.path());
                 }

@@ -24,7 +24,7 @@ use super::segment::{Segment, indexer};
 use super::state::damage::{Damage, DamageList};
 use super::state::epoch_rebuild;
 use super::state::producers::Producers;
-use super::{Log, LogConfig, partition_metadata};
+use super::{Examined, Log, LogConfig, partition_metadata};
 use crate::FileError;
 use evidence::EndEvidence;
 use recovery::{Found, Recovery};
@@ -193,7 +193,8 @@ impl Log {
             has_forgotten_producers,
             rolled,
             recovered,
-            compacted_until: Offset(0),
+            examined: Examined::default(),
+            has_deferred_indexes: io::account::is_saturated(),
             poisoned: None,
         };
 

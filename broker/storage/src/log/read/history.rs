@@ -7,6 +7,7 @@ use bytes::Bytes;
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::{LogReader, ReadError, aborted};
+use crate::log::io::DiskFile;
 
 /// The offsets of a log and the leader epochs that wrote them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -81,13 +82,19 @@ impl LogReader {
         segments
     }
 
-    /// Skips the segments whose records are all older than `time_ms`, starting with the segment that holds `from`.
+    /// Skips the segments that were last written, or whose records are all stamped, before `time_ms`, starting with the
+    /// segment that holds `from`.
     /// Returns the end offset of the last segment skipped, or `from` if none was.
     pub(crate) fn older_until(&self, from: Offset, time_ms: i64) -> Result<Offset, ReadError> {
         let mut end = from;
         for view in self.0.views_from(from) {
             let is_old = |latest_ms| latest_ms < time_ms;
-            if !is_old(view.segment.latest_ms()?) || view.segment.has_young_untimed(is_old)? {
+            // A timestamp that is ahead of the file's last write says nothing about the segment's age.
+            let is_written_long_ago =
+                || view.segment.log.with(DiskFile::modified_ms).map(|ms| is_old(ms + 999));
+            if !(is_old(view.segment.latest_ms()?) || is_written_long_ago()?)
+                || view.segment.has_young_untimed(is_old)?
+            {
                 break;
             }
             end = view.bounds.offsets.end;

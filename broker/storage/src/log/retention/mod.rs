@@ -6,6 +6,7 @@ mod usage;
 
 use wire::ids::Offset;
 
+use super::io::account::{self, BLOCK_BYTES, in_blocks};
 use super::segment::Segment;
 use super::{Log, io};
 use crate::FileError;
@@ -78,12 +79,7 @@ impl Log {
                 self.drop_segments(end_offset, now_ms)?;
                 self.shared.write().trim_epochs();
                 self.epochs_changed = true;
-                let saved = self.save_producers(end_offset).and_then(|()| self.sync_local_start());
-                if let Err(error) = saved.and_then(|()| self.save_epochs()) {
-                    // Only log the error, because the next roll retries the write. Producer sequence numbers are lost
-                    // only if the broker crashes before that roll.
-                    tracing::warn!(%error, "cannot write the producer snapshot or the leader epoch checkpoint");
-                }
+                self.save_state_of_emptied(end_offset, reclaimed.bytes);
                 return Ok(reclaimed);
             }
             self.roll(now_ms)?;
@@ -95,6 +91,25 @@ impl Log {
         }
         self.assert_invariants();
         Ok(reclaimed)
+    }
+
+    /// Writes the producer snapshot and the leader epochs of a log that has lost all its records, `freed_bytes` in
+    /// all. The next roll retries after an error, so producers' sequence numbers are lost only in a crash before it.
+    fn save_state_of_emptied(&mut self, end_offset: Offset, freed_bytes: u64) {
+        let is_tiered = self.shared.read().offloaded_end().is_some();
+        let has_snapshot = !account::is_saturated() || is_tiered || self.producers.len() > 0;
+        let snapshot_bytes = if has_snapshot { in_blocks(self.producers.snapshot_bytes()) } else { 0 };
+        let epochs_bytes = if self.lacks_epochs_file() { BLOCK_BYTES } else { 0 };
+        let mut save = || {
+            if has_snapshot {
+                self.save_producers(end_offset)?;
+            }
+            self.sync_local_start().and_then(|()| self.save_epochs())
+        };
+        let is_gain = in_blocks(freed_bytes) >= snapshot_bytes + epochs_bytes;
+        if let Err(error) = if is_gain { save() } else { account::optional(save) } {
+            tracing::warn!(%error, "cannot write the producer snapshot or the leader epoch checkpoint");
+        }
     }
 
     /// The number of leading segments that are deletable and end at or before `upto`.

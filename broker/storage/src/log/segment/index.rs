@@ -3,7 +3,7 @@
 use std::io::IoSlice;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use bytes::Buf as _;
 use parking_lot::{RwLock, RwLockReadGuard};
@@ -11,7 +11,7 @@ use wire::ids::Offset;
 
 use super::file::SegmentFile;
 use crate::FileError;
-use crate::log::io::{DiskFile, is_full, is_not_found};
+use crate::log::io::{DiskFile, account, is_full, is_not_found};
 use crate::log::names::Kind;
 
 /// One entry of an index.
@@ -90,6 +90,10 @@ const UNKNOWN: u32 = u32::MAX;
 /// much as a 16 KiB one.
 const PENDING_MAX: usize = 128;
 
+/// The most entries of a rebuilt index that are kept in memory while its directory is saturated. Omitting the others
+/// only slows lookups.
+const DEFERRED_MAX: usize = 1024;
+
 /// An index file. The active segment's newest entries are buffered in memory.
 #[derive(Debug)]
 pub(crate) struct Index<E> {
@@ -97,23 +101,45 @@ pub(crate) struct Index<E> {
     /// The number of entries in the file. Changes together with `pending`.
     written: AtomicU32,
     pending: RwLock<Vec<E>>,
+    /// Whether the file is yet to be created, because the index was rebuilt in a saturated directory.
+    is_absent: AtomicBool,
 }
 
 impl<E: Entry> Index<E> {
     /// Creates a handle to an existing index file, without opening it.
     pub(crate) const fn new(dir: Arc<Path>, base_offset: Offset) -> Self {
         let file = SegmentFile::new(dir, base_offset, E::KIND);
-        Self { file, written: AtomicU32::new(UNKNOWN), pending: RwLock::new(Vec::new()) }
+        Self {
+            file,
+            written: AtomicU32::new(UNKNOWN),
+            pending: RwLock::new(Vec::new()),
+            is_absent: AtomicBool::new(false),
+        }
     }
 
     /// Creates an empty index.
     pub(crate) fn create(dir: Arc<Path>, base_offset: Offset) -> Result<Self, FileError> {
         let file = SegmentFile::create(dir, base_offset, E::KIND)?;
-        Ok(Self { file, written: AtomicU32::new(0), pending: RwLock::new(Vec::new()) })
+        Ok(Self {
+            file,
+            written: AtomicU32::new(0),
+            pending: RwLock::new(Vec::new()),
+            is_absent: AtomicBool::new(false),
+        })
     }
 
     pub(crate) const fn file(&self) -> &SegmentFile {
         &self.file
+    }
+
+    /// The file, unless it is yet to be created.
+    pub(crate) fn written_file(&self) -> Option<&SegmentFile> {
+        if self.is_absent.load(Ordering::Acquire) { None } else { Some(&self.file) }
+    }
+
+    /// Whether [`write_pending`](Self::write_pending) has anything to do.
+    pub(crate) fn is_unwritten(&self) -> bool {
+        self.is_absent.load(Ordering::Acquire) || !self.pending.read().is_empty()
     }
 
     /// Returns the number of entries in the file, and a read lock on the entries buffered in memory. Only the log's
@@ -168,25 +194,26 @@ impl<E: Entry> Index<E> {
         pending.extend_from_slice(entries);
         let is_enough = pending.len() >= PENDING_MAX;
         drop(pending);
-        if is_enough { self.write_pending() } else { Ok(()) }
+        if is_enough && !account::is_saturated() { self.write_pending() } else { Ok(()) }
     }
 
     /// Writes the buffered entries. They stay buffered after an error.
     pub(crate) fn write_pending(&self) -> Result<(), FileError> {
-        let (written, pending) = self.pending()?;
-        if pending.is_empty() {
+        if !self.is_unwritten() {
             return Ok(());
         }
+        let (written, pending) = self.pending()?;
         let position = u64::from(written) * E::SIZE_BYTES as u64;
         let written = written + pending.len() as u32;
         self.file.get_or_create()?.write_at(&mut [IoSlice::new(&encode(&pending))], position)?;
         drop(pending);
         self.settle(written, Vec::new());
+        self.is_absent.store(false, Ordering::Release);
         Ok(())
     }
 
-    /// Replaces all entries, writing only those that differ. Entries that do not fit on a full disk are
-    /// omitted, which only slows lookups.
+    /// Replaces all entries, writing only those that differ. In a saturated directory they stay in memory. Entries
+    /// that do not fit on the disk are omitted, which only slows lookups.
     pub(crate) fn rewrite(&self, entries: &[E]) -> Result<(), FileError> {
         let written = self.pending()?.0;
         // Read only as many entries as are compared, because Kafka preallocates the active segment's indexes with
@@ -194,6 +221,10 @@ impl<E: Entry> Index<E> {
         let present = self.read(0, written.min(u32::try_from(entries.len()).unwrap_or(u32::MAX)))?;
         let same = present.iter().zip(entries).take_while(|(a, b)| a == b).count();
         self.truncate(same as u32)?;
+        if account::is_saturated() {
+            self.defer(same as u32, entries.get(same..).unwrap_or_default());
+            return Ok(());
+        }
         // Create the index file even if it has no entries, because Kafka expects it to exist.
         let created = self.file.get_or_create().map(drop);
         let append = || {
@@ -207,6 +238,14 @@ impl<E: Entry> Index<E> {
             }
             result => result,
         }
+    }
+
+    /// Keeps `rest`, or evenly spaced entries up to its last, in memory after the `written` entries.
+    fn defer(&self, written: u32, rest: &[E]) {
+        let spacing = rest.len().div_ceil(DEFERRED_MAX).max(1);
+        self.settle(written, rest.iter().rev().step_by(spacing).rev().copied().collect());
+        self.is_absent
+            .store(self.file.size_bytes().is_err_and(|error| is_not_found(&error)), Ordering::Release);
     }
 
     /// Keeps the first `entries`.

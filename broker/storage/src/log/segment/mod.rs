@@ -273,6 +273,18 @@ impl Segment {
         [self.offsets.file(), self.times.file()].into_iter().chain(self.transactions.file())
     }
 
+    /// Like [`indexes`](Self::indexes), without those that a saturated directory has not created yet.
+    pub(super) fn written_indexes(&self) -> impl Iterator<Item = &SegmentFile> {
+        [self.offsets.written_file(), self.times.written_file(), self.transactions.file()]
+            .into_iter()
+            .flatten()
+    }
+
+    /// Whether index entries or files are only in memory.
+    pub(super) fn has_unwritten_indexes(&self) -> bool {
+        self.offsets.is_unwritten() || self.times.is_unwritten()
+    }
+
     /// Opens every file before any is renamed, so that current readers can continue.
     pub(super) fn hold_open(&self) -> Result<(), FileError> {
         self.log.hold_open()?;

@@ -88,7 +88,7 @@ impl Output {
     /// Writes out and syncs the segment and its indexes. Returns true if the segment has aborted transactions.
     pub(crate) fn finish(mut self) -> Result<bool, FileError> {
         self.write_pending()?;
-        self.log.sync()?;
+        self.log.sync_new()?;
         self.times.extend(self.tail.time_entry());
         self.write(Kind::OffsetIndex, &index::encode(&self.offsets))?;
         self.write(Kind::TimeIndex, &index::encode(&self.times))?;
@@ -101,6 +101,6 @@ impl Output {
     fn write(&self, kind: Kind, content: &[u8]) -> Result<(), FileError> {
         let file = DiskFile::create(kind.path_with(&self.dir, self.base_offset, CLEANED))?;
         file.write_at(&mut [IoSlice::new(content)], 0)?;
-        file.sync()
+        file.sync_new()
     }
 }

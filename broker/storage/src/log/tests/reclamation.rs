@@ -14,7 +14,7 @@ use crate::log::io::fault::{self, Fault};
 
 const STEP_BYTES: u64 = 1200;
 const POLICY: ReclamationPolicy =
-    ReclamationPolicy { may_compact: true, is_urgent: true, is_internal: false };
+    ReclamationPolicy { may_compact: true, is_urgent: true, is_internal: false, block_bytes: 0 };
 pub(super) const BUDGET: SplitBudget =
     SplitBudget { piece_bytes: STEP_BYTES, pieces_max: u64::MAX, overhead_bytes: u64::MAX, block_bytes: 0 };
 static RUN: AtomicBool = AtomicBool::new(false);
@@ -57,6 +57,11 @@ fn split(log: &mut Log, mut split: Split) -> Result<(), CompactionError> {
     Ok(())
 }
 
+fn try_and_compact(log: &mut Log, trial: Trial) -> Result<(), CompactionError> {
+    let verdict = trial.run(1 << 20, &RUN)?;
+    log.plan_after_trial(verdict, NOW_MS)?.map_or(Ok(()), |plan| compact(log, plan))
+}
+
 fn compact(log: &mut Log, plan: Compaction) -> Result<(), CompactionError> {
     let mut steps = plan.into_steps(1 << 20, &RUN)?;
     loop {
@@ -78,7 +83,7 @@ fn reclaim_space(log: &mut Log) -> Result<(), CompactionError> {
     for _ in 0..3 {
         match log.plan_reclamation(POLICY, NOW_MS)? {
             Some(Reclamation::Split(plan)) => split(log, plan)?,
-            Some(Reclamation::Compact(plan)) => compact(log, plan)?,
+            Some(Reclamation::Compact(trial)) => try_and_compact(log, trial)?,
             None => {}
         }
     }
@@ -310,7 +315,7 @@ proptest! {
         let dirs = [in_memory(), in_memory()];
         let mut logs = dirs.each_ref().map(|dir| with_open_transaction(dir, &earlier, &later));
         let Some(Reclamation::Compact(plan)) = logs[0].plan_reclamation(policy, NOW_MS).unwrap() else { panic!("no plan") };
-        compact(&mut logs[0], plan).unwrap();
+        try_and_compact(&mut logs[0], plan).unwrap();
         prop_assert!(logs[0].reader().size_bytes() < logs[1].reader().size_bytes());
         prop_assert!(logs[0].plan_reclamation(policy, NOW_MS).unwrap().is_none(), "the same records are compacted again");
 

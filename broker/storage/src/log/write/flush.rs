@@ -5,10 +5,19 @@ use std::sync::Arc;
 use wire::ids::Offset;
 
 use crate::FileError;
-use crate::log::io::{self, DiskFile};
+use crate::log::io::{self, DiskFile, account};
 use crate::log::names::{self, Kind};
 use crate::log::segment::Segment;
 use crate::log::{Log, partition_metadata};
+
+/// What a closed log has on disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Closed {
+    /// Its records. Opening it derives the rest.
+    Synced,
+    /// Also its indexes, leader epochs and producer snapshot.
+    Complete,
+}
 
 impl Log {
     /// Whether `flush.messages` or `flush.ms` requires a flush.
@@ -45,7 +54,7 @@ impl Log {
         };
         if end_offset > recovery_point {
             // Save the leader epochs first, because recovery rebuilds only those after the recovery point.
-            self.save_epochs()?;
+            self.update_epochs()?;
             self.save_unsynced_damage()?;
             if self.is_new {
                 partition_metadata::sync(&self.dir).inspect_err(|error| self.poison_after(error))?;
@@ -57,7 +66,24 @@ impl Log {
         }
         self.forget_truncation()?;
         self.save_damage()?;
+        self.write_deferred_indexes()?;
         Ok(end_offset)
+    }
+
+    /// Writes the indexes of closed segments that stayed in memory while the directory was saturated.
+    fn write_deferred_indexes(&mut self) -> Result<(), FileError> {
+        if account::is_saturated() {
+            self.has_deferred_indexes = true;
+        } else if self.has_deferred_indexes {
+            let older = self.shared.read().older.clone();
+            for segment in older.iter().filter(|segment| segment.has_unwritten_indexes()) {
+                segment.offsets.write_pending()?;
+                segment.times.write_pending()?;
+                segment.sync_indexes()?;
+            }
+            self.has_deferred_indexes = false;
+        }
+        Ok(())
     }
 
     fn sync(&self, segments: &[Arc<Segment>], recovery_point: Offset) -> Result<(), FileError> {
@@ -83,25 +109,45 @@ impl Log {
     /// # Errors
     /// When something cannot be written; the log is still consistent, and is recovered when it is opened.
     pub fn close(mut self) -> Result<Offset, FileError> {
+        self.finish()?;
+        Ok(self.shared.read().end_offset)
+    }
+
+    /// Does the work of [`close`](Self::close), and can be repeated after an error. A saturated directory gets only
+    /// what cannot be derived from the records.
+    pub(crate) fn finish(&mut self) -> Result<Closed, FileError> {
         let end_offset = self.flush()?;
         self.save_local_start()?;
         if self.is_new {
-            return Ok(end_offset);
+            return Ok(Closed::Complete);
         }
-        self.save_epochs()?;
-        // Skip the writes if the time index is complete and a producer snapshot exists at the end offset: nothing
-        // has changed since the last clean shutdown.
-        let is_indexed =
-            self.tail.latest.is_none_or(|latest| latest.timestamp_ms <= self.tail.indexed_timestamp_ms);
+        self.update_epochs()?;
+        let active = self.shared.read().active.clone();
+        let is_indexed = !active.has_unwritten_indexes()
+            && self.tail.latest.is_none_or(|latest| latest.timestamp_ms <= self.tail.indexed_timestamp_ms);
+        if account::is_saturated() {
+            return Ok(Closed::Synced);
+        }
+        // With complete indexes and a producer snapshot at the end, nothing has changed since the last clean shutdown.
         if self.snapshot != Some(end_offset) || !is_indexed {
             self.finish_indexes()?;
-            let active = self.shared.read().active.clone();
             active.sync_indexes()?;
             self.save_producers(end_offset)?;
             self.sync_snapshot(end_offset)?;
             io::sync_dir(&self.dir)?;
         }
-        Ok(end_offset)
+        Ok(Closed::Complete)
+    }
+
+    /// Whether `leader-epoch-checkpoint` is yet to be created.
+    pub(in crate::log) fn lacks_epochs_file(&self) -> bool {
+        self.epochs_changed && !self.dir.join(names::EPOCHS).exists()
+    }
+
+    /// Like [`save_epochs`](Self::save_epochs), but a saturated directory only replaces an outdated file. Opening the
+    /// log rebuilds a missing one from the batches.
+    fn update_epochs(&mut self) -> Result<(), FileError> {
+        if account::is_saturated() && self.lacks_epochs_file() { Ok(()) } else { self.save_epochs() }
     }
 
     /// Writes `leader-epoch-checkpoint` if the leader epochs have changed.
@@ -117,7 +163,9 @@ impl Log {
     /// Like [`save_epochs`](Self::save_epochs), but if the disk is full, deletes the outdated checkpoint file
     /// instead. Opening the log rebuilds a missing checkpoint from the batches.
     pub(in crate::log) fn save_or_remove_epochs(&mut self) -> Result<(), FileError> {
-        if let Err(error) = self.save_epochs() {
+        let is_optional = account::is_saturated() && self.lacks_epochs_file();
+        let saved = if is_optional { account::optional(|| self.save_epochs()) } else { self.save_epochs() };
+        if let Err(error) = saved {
             io::unless_full(Err(error))?;
             io::remove(&self.dir.join(names::EPOCHS))?;
         }

@@ -4,7 +4,7 @@ pub(super) mod append;
 mod duplicate;
 mod evidence;
 pub(super) mod filler;
-mod flush;
+pub(super) mod flush;
 pub(super) mod incoming;
 mod invariants;
 mod roll;

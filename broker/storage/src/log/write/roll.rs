@@ -7,6 +7,7 @@ use wire::ids::Offset;
 
 use crate::FileError;
 use crate::log::Log;
+use crate::log::io::{self, account};
 use crate::log::segment::Segment;
 use crate::log::segment::tail::Tail;
 use crate::log::state::producers::SMALL_SNAPSHOT_BYTES;
@@ -27,8 +28,10 @@ impl Log {
         }
         let age_max_ms = self.config.segment_ms_max() - self.tail.jitter_ms;
         let index_bytes = active.offsets.size_bytes()?.max(active.times.size_bytes()?);
+        let is_old = self.tail.age_ms(now_ms, last.max_timestamp_ms) > age_max_ms;
+        // In a saturated directory, a transaction marker would otherwise cost each old segment a roll.
         Ok(present_bytes + size_bytes > self.config.segment_bytes
-            || self.tail.age_ms(now_ms, last.max_timestamp_ms) > age_max_ms
+            || (is_old && !account::is_saturated())
             || index_bytes + 12 > self.config.segment_index_bytes)
     }
 
@@ -92,6 +95,12 @@ impl Log {
         self.tail = Tail::new(&self.config, now_ms);
         self.assert_invariants();
         Ok(())
+    }
+
+    /// Frees the space that the active segment has allocated in advance.
+    pub(crate) fn release_preallocation(&self) -> Result<(), FileError> {
+        let path = self.shared.read().active.log.path();
+        io::release_preallocation(&path)
     }
 
     /// Appends the segment's largest timestamp to the time index, for retention and lookups, and writes the

@@ -11,14 +11,23 @@ use super::Compactor;
 use crate::PartitionLog;
 use crate::clock::now_ms;
 use crate::directory::State;
-use crate::log::{Compaction, Reclamation, ReclamationPolicy, Step};
+use crate::log::io::account::BLOCK_BYTES;
+use crate::log::{Compaction, Reclamation, ReclamationPolicy, Step, Trial};
 use crate::partition::Partition;
 
 /// The minimum backoff before an interrupted split or compaction of a log is retried.
 const RETRY: Duration = Duration::from_secs(2);
 
+/// NFS and ZFS report a much larger block size than a small file takes there.
+const BLOCK_BYTES_MAX: u64 = 64 << 10;
+
 /// The logs to skip when freeing space, each with the time at which its backoff ends.
 pub(super) type Deferred = HashMap<TopicPartition, Instant>;
+
+/// Backs off in proportion to the time spent since `began`, so that retries on a large log do not monopolize the disk.
+pub(super) fn defer(deferred: &mut Deferred, log: &PartitionLog, began: Instant) {
+    deferred.insert(log.topic_partition().clone(), Instant::now() + RETRY.max(4 * began.elapsed()));
+}
 
 impl Compactor {
     /// Splits or compacts each log to free space. Internal topics go first, because offset and transaction commits
@@ -45,21 +54,21 @@ impl Compactor {
         only_one: bool,
     ) -> bool {
         let is_urgent = self.directory.is_reserve_low();
+        let block_bytes = self.directory.last_space().block_bytes.clamp(BLOCK_BYTES, BLOCK_BYTES_MAX);
         for log in logs.take_while(|_| self.directory.state() == State::Saturated) {
             let place = log.place();
             let began = Instant::now();
             let is_internal = log.topic_partition().topic.is_internal();
-            let policy = ReclamationPolicy { may_compact: self.is_enabled, is_urgent, is_internal };
-            let Some(Some(reclamation)) = place.change(|log| log.plan_reclamation(policy, now_ms())) else {
+            let policy =
+                ReclamationPolicy { may_compact: self.is_enabled, is_urgent, is_internal, block_bytes };
+            let Some(Some(reclamation)) = place.change_in_step(|log| log.plan_reclamation(policy, now_ms()))
+            else {
                 continue;
             };
 
             let work = AssertUnwindSafe(|| self.run_reclamation(log, &place, reclamation));
             if !matches!(std::panic::catch_unwind(work), Ok(Some(()))) {
-                // Back off in proportion to the time spent, so that retries on a large log do not monopolize the
-                // disk.
-                deferred
-                    .insert(log.topic_partition().clone(), Instant::now() + RETRY.max(4 * began.elapsed()));
+                defer(deferred, log, began);
             }
             if only_one {
                 return true;
@@ -70,12 +79,18 @@ impl Compactor {
 
     /// Runs a split or compaction to free space. `None` if it did not finish; completed steps are kept.
     fn run_reclamation(&self, log: &PartitionLog, place: &Partition, reclamation: Reclamation) -> Option<()> {
-        // Flush first: the newer record of a key must be durable before compaction removes the older ones.
-        place.flush().ok()?;
         let before_bytes = log.size_bytes();
+        // Flush before each: the newer record of a key must be durable before compaction removes the older ones.
         let done = match reclamation {
-            Reclamation::Split(split) => place.split(split).filter(|is_split| *is_split).map(drop),
-            Reclamation::Compact(compaction) => self.compact_in_steps(place, compaction),
+            Reclamation::Split(split) => {
+                place.flush().ok()?;
+                place.split(split).filter(|is_split| *is_split).map(drop)
+            }
+            Reclamation::Compact(trial) => {
+                let Some(compaction) = self.run_trial(place, trial)? else { return Some(()) };
+                place.flush().ok()?;
+                self.compact_in_steps(place, compaction)
+            }
         };
         self.directory.outdate_checkpoints();
         let partition = log.topic_partition();
@@ -86,7 +101,14 @@ impl Compactor {
         done
     }
 
-    fn compact_in_steps(&self, place: &Partition, compaction: Compaction) -> Option<()> {
+    /// Returns the compaction to run, if it frees space.
+    fn run_trial(&self, place: &Partition, trial: Trial) -> Option<Option<Compaction>> {
+        let verdict = place.prepare_step(|| trial.run(self.keys_bytes(), &self.directory.is_closing))?;
+        place.change_in_step(|log| log.plan_after_trial(verdict, now_ms()))
+    }
+
+    /// Compacts a few segments at a time. `None` if it did not finish; completed steps are kept.
+    pub(super) fn compact_in_steps(&self, place: &Partition, compaction: Compaction) -> Option<()> {
         let stop = &self.directory.is_closing;
         let mut steps = place.prepare_step(|| compaction.into_steps(self.keys_bytes(), stop))?;
         let mut is_complete = true;

@@ -55,6 +55,7 @@ impl Stepped {
             flush: due_in(Task::Maintenance),
             checkpoint: due_in(Task::Checkpoint),
             seen: *seen,
+            was_short: false,
         };
         self.work.round(&mut rounds);
         *between_rounds = (rounds.deleted, rounds.seen);

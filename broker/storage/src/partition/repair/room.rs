@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::DirectoryUnavailable;
 use crate::directory::{Access, LogDirectory, ReserveUse, State};
 use crate::log::Patch;
+use crate::log::io::account::{Allocation, in_blocks};
 use crate::partition::{Partition, PartitionError};
 
 /// The number of bytes by which a repair may grow a segment without checking for free space. This allows for the
@@ -36,8 +37,12 @@ impl Partition {
         if !patch.is_installable() {
             return Ok(true);
         }
-        if patch.growth_bytes() > GROWTH_BYTES_MAX {
-            self.directory.attempt(Access::Reserve(ReserveUse::CatchUp, patch.growth_bytes()), || Ok(()))?;
+        let growth = Allocation { bytes: in_blocks(patch.growth_bytes()), inodes: 0 };
+        if growth.bytes > GROWTH_BYTES_MAX
+            && self.directory.state() == State::Saturated
+            && !self.directory.has_room_for(ReserveUse::CatchUp, growth)
+        {
+            return Err(no_room(&self.directory, growth.bytes).into());
         }
         if !patch.repairs() {
             return Ok(true);

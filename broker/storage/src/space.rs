@@ -3,25 +3,25 @@
 use std::path::Path;
 use std::sync::LazyLock;
 
-use rustix::fs::{FsWord, Mode, OFlags, StatFs};
+use rustix::fs::{FsWord, StatFs};
 use rustix::io::Errno;
 
-use super::Event;
 use crate::FileError;
-use crate::log::io;
+use crate::file::SYNC;
 
 /// The safety margin for deciding that a disk is full. A disk counts as full if it has less free space than the
 /// operation needs plus this margin, because filesystems reject writes before they report zero free bytes: ext4
 /// rejects a large write entirely, and XFS reserves blocks for its own metadata.
-pub(super) const MARGIN_BYTES: u64 = 1024 * 1024;
+pub(crate) const MARGIN_BYTES: u64 = 1024 * 1024;
 
 /// A filesystem with fewer free inodes than this counts as out of inodes. The count may not read zero after a
 /// failure, because the failed operation frees the inodes that it had already allocated.
-pub(super) const INODES_MIN: u64 = 16;
+pub(crate) const INODES_MIN: u64 = 16;
 
 const EXT4_SUPER_MAGIC: FsWord = 0xEF53;
 const FUSE_SUPER_MAGIC: FsWord = 0x6573_5546;
 const BTRFS_SUPER_MAGIC: FsWord = 0x9123_683E;
+const XFS_SUPER_MAGIC: FsWord = 0x5846_5342;
 const ZFS_SUPER_MAGIC: FsWord = 0x2FC1_2FC1;
 /// The cap on the blocks that ext4 keeps for internal use (2% of all blocks), which not even root can allocate.
 const EXT4_INTERNAL_BLOCKS_MAX: u64 = 4096;
@@ -53,7 +53,7 @@ pub(crate) struct Space {
 
 impl Space {
     /// Queries the filesystem that holds `path`.
-    pub(super) fn of(path: &Path) -> Result<Self, FileError> {
+    pub(crate) fn of(path: &Path) -> Result<Self, FileError> {
         if let Some(environment) = crate::simulation::current() {
             let (usable_bytes, free_inodes) = environment.free_space(path);
             return Ok(Self {
@@ -92,35 +92,54 @@ impl Space {
     }
 
     /// Whether an operation that needs `needed_bytes` may fail for lack of space.
-    pub(super) fn lacks(&self, needed_bytes: u64) -> bool {
+    pub(crate) fn lacks(&self, needed_bytes: u64) -> bool {
         self.lacks_inodes() || self.writable_bytes < needed_bytes.saturating_add(MARGIN_BYTES)
     }
 
-    pub(super) fn lacks_inodes(&self) -> bool {
+    pub(crate) fn lacks_inodes(&self) -> bool {
         self.free_inodes.is_some_and(|free| free < INODES_MIN)
     }
 
     /// Whether truncating a file frees the truncated blocks. This is false on Btrfs, which keeps a whole extent (up
     /// to 128 MiB) allocated while any part of it is in use.
-    pub(super) fn frees_on_truncation(&self) -> bool {
+    pub(crate) fn frees_on_truncation(&self) -> bool {
         self.kind != BTRFS_SUPER_MAGIC
     }
 
     /// Whether `self` and `other` may share free space despite different device numbers, as Btrfs subvolumes and ZFS
     /// datasets can.
-    pub(super) fn may_share_pool_with(&self, other: &Self) -> bool {
+    pub(crate) fn may_share_pool_with(&self, other: &Self) -> bool {
         self.kind == other.kind && [BTRFS_SUPER_MAGIC, ZFS_SUPER_MAGIC].contains(&self.kind)
     }
 
-    /// Syncs the filesystem if it is Btrfs, so that `statfs` reflects recently freed space. Btrfs updates its figures
-    /// only when it commits a transaction.
-    pub(super) fn publish_freed(&self, path: &Path) {
-        if self.kind == BTRFS_SUPER_MAGIC
-            && let Ok(directory) = rustix::fs::open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())
-        {
-            // Ignore `syncfs` errors, which may concern any file on the filesystem. Each log sees its own errors
-            // at its next fsync.
-            let _ = rustix::fs::syncfs(directory);
+    /// Whether a snapshot or a reflink can share a file's blocks, and the filesystem reports that.
+    pub(crate) fn reports_shared_extents(&self) -> bool {
+        [BTRFS_SUPER_MAGIC, XFS_SUPER_MAGIC].contains(&self.kind)
+    }
+
+    /// Whether `statfs` shows no freed space before the filesystem is synced. Btrfs updates its figures only when it
+    /// commits a transaction.
+    pub(crate) fn counts_at_commit(&self) -> bool {
+        self.kind == BTRFS_SUPER_MAGIC
+    }
+
+    /// Whether removed files may keep their blocks until the filesystem is synced. XFS frees them in the background.
+    pub(crate) fn frees_in_background(&self) -> bool {
+        self.kind == XFS_SUPER_MAGIC
+    }
+
+    /// Whether this free space explains why an operation failed. Otherwise the disk has failed.
+    ///
+    /// Only an operation that allocates space can fail for lack of it, so a failed read or removal indicates a broken
+    /// disk even if that disk is also full. So does a failed sync, because the kernel may have discarded the data that
+    /// it could not write.
+    pub(crate) fn explains(&self, error: &FileError) -> bool {
+        match Errno::from_io_error(&error.source) {
+            _ if error.operation == SYNC => false,
+            Some(Errno::DQUOT) => true,
+            Some(Errno::ROFS | Errno::FBIG | Errno::MFILE | Errno::NFILE | Errno::NOENT) => false,
+            Some(Errno::NOSPC) => self.explains_enospc(error.needed_bytes) || self.lacks(error.needed_bytes),
+            _ => error.needed_bytes > 0 && self.lacks(error.needed_bytes),
         }
     }
 
@@ -132,46 +151,26 @@ impl Space {
     }
 }
 
-/// Classifies a failed operation as a full disk or a disk failure, based on the filesystem's current free space.
-///
-/// Only an operation that allocates space can fail for lack of space, so a failed read or removal indicates a broken
-/// disk even if that disk is also full. A failed sync always counts as a disk failure, because the kernel may have
-/// discarded the data that it could not write.
-pub(super) fn event_of(error: &FileError, space: Result<Space, FileError>) -> Event {
-    let errno = Errno::from_io_error(&error.source);
-    let takes_space = error.needed_bytes > 0 || errno == Some(Errno::NOSPC);
-    match (errno, space) {
-        _ if error.operation == io::SYNC => Event::Failed,
-        (Some(Errno::DQUOT), _) => Event::NoSpace,
-        (Some(Errno::ROFS), _) => Event::Failed,
-        (Some(Errno::NOSPC), Ok(space)) if space.explains_enospc(error.needed_bytes) => Event::NoSpace,
-        (_, Ok(space)) if takes_space && space.lacks(error.needed_bytes) => Event::NoSpace,
-        _ => Event::Failed,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn event(
+    fn is_full(
         operation: &'static str,
         errno: Errno,
         needed_bytes: u64,
         usable_bytes: u64,
         inodes: u64,
-    ) -> Event {
+    ) -> bool {
         let error = FileError { operation, path: "log".into(), source: errno.into(), needed_bytes };
-        event_of(
-            &error,
-            Ok(Space {
-                total_bytes: 1 << 30,
-                usable_bytes,
-                writable_bytes: usable_bytes,
-                free_inodes: Some(inodes),
-                ..Space::default()
-            }),
-        )
+        let space = Space {
+            total_bytes: 1 << 30,
+            usable_bytes,
+            writable_bytes: usable_bytes,
+            free_inodes: Some(inodes),
+            ..Space::default()
+        };
+        space.explains(&error)
     }
 
     #[test]
@@ -179,21 +178,22 @@ mod tests {
         const MIB: u64 = 1024 * 1024;
         let roomy = 100 * MIB;
         for (operation, errno, needed_bytes, usable_bytes, inodes, expected) in [
-            ("write to", Errno::NOSPC, 4096, 0, 9, Event::NoSpace),
+            ("write to", Errno::NOSPC, 4096, 0, 9, true),
             // This counts as a full disk: ext4 rejects an entire 1 MiB write when only 0.7 MiB are free.
-            ("write to", Errno::NOSPC, MIB, 7 * MIB / 10, 9, Event::NoSpace),
-            ("write to", Errno::NOSPC, 4096, roomy, 99, Event::Failed),
-            ("create", Errno::NOSPC, 4096, roomy, 0, Event::NoSpace),
-            ("create", Errno::NOSPC, 4096, roomy, 2, Event::NoSpace),
-            ("write to", Errno::DQUOT, 4096, roomy, 9, Event::NoSpace),
-            ("write to", Errno::IO, 4096, 0, 9, Event::NoSpace),
-            ("write to", Errno::IO, 4096, roomy, 99, Event::Failed),
-            ("read", Errno::IO, 0, 0, 9, Event::Failed),
-            ("sync", Errno::IO, 0, 0, 9, Event::Failed),
-            ("sync", Errno::NOSPC, 0, 0, 9, Event::Failed),
-            ("write to", Errno::ROFS, 4096, 0, 9, Event::Failed),
+            ("write to", Errno::NOSPC, MIB, 7 * MIB / 10, 9, true),
+            ("write to", Errno::NOSPC, 4096, roomy, 99, false),
+            ("create", Errno::NOSPC, 4096, roomy, 0, true),
+            ("create", Errno::NOSPC, 4096, roomy, 2, true),
+            ("write to", Errno::DQUOT, 4096, roomy, 9, true),
+            ("write to", Errno::IO, 4096, 0, 9, true),
+            ("write to", Errno::IO, 4096, roomy, 99, false),
+            ("read", Errno::IO, 0, 0, 9, false),
+            ("sync", Errno::IO, 0, 0, 9, false),
+            ("sync", Errno::NOSPC, 0, 0, 9, false),
+            ("write to", Errno::ROFS, 4096, 0, 9, false),
+            ("write to", Errno::FBIG, 4096, 0, 9, false),
         ] {
-            let found = event(operation, errno, needed_bytes, usable_bytes, inodes);
+            let found = is_full(operation, errno, needed_bytes, usable_bytes, inodes);
             assert_eq!(
                 found, expected,
                 "{operation} {errno:?}, {usable_bytes} bytes and {inodes} inodes free"

@@ -1,0 +1,208 @@
+//! Tests that nothing but coordinators' writes and steps that free space takes a saturated directory's reserve.
+
+use std::sync::Arc;
+
+use quotafs::QuotaDir;
+use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
+use rustix::io::Errno;
+use storage::{LogConfig, LogManager, Origin, PartitionLog, State};
+use wire::batch::{BatchBuilder, Marker};
+use wire::ids::{BrokerEpoch, LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+
+use crate::support::*;
+
+const LOGS: u64 = 64;
+/// The checkpoints and markers of a directory. One block for each log would be much more.
+const OWN_FILES_BYTES: u64 = 48 << 10;
+
+fn compacted() -> LogConfig {
+    LogConfig { compact: true, delete: false, ..LogConfig::default() }
+}
+
+/// Creates logs of 69 kB in which no key repeats.
+async fn create_many(manager: &LogManager, config: &LogConfig) -> Vec<PartitionLog> {
+    let mut logs = Vec::new();
+    for number in 0..LOGS {
+        let log = create(manager, &format!("t{number}"), config.clone()).await;
+        for key in 0..3 {
+            append_keyed(&log, key, 23_000).await;
+        }
+        logs.push(log);
+    }
+    logs
+}
+
+async fn saturate(disk: &QuotaDir, manager: &LogManager) {
+    let log = create(manager, "refused", LogConfig::default()).await;
+    leave_free(disk, 0);
+    append(&log, 0, 100_000).await.unwrap_err();
+    assert_eq!(manager.directories()[0].state, State::Saturated);
+}
+
+fn assert_reserve_is_whole(disk: &QuotaDir, after: &str) {
+    assert!(
+        free_bytes(disk) + OWN_FILES_BYTES >= 4 * MIB,
+        "{} bytes are free after {after}",
+        free_bytes(disk)
+    );
+}
+
+async fn restart_and_read(disk: &QuotaDir) -> Arc<LogManager> {
+    let manager = start(&[disk.path()]).await;
+    for log in manager.partitions().iter().filter(|log| log.topic_partition().topic.as_str() != "refused") {
+        assert_eq!(numbers(log).await.len(), 3);
+        assert_eq!(log.latest_epoch(), Some(LeaderEpoch(0)));
+        assert_eq!(log.offset_for_timestamp(0).await.unwrap().unwrap().offset, Offset(0));
+    }
+    manager
+}
+
+#[tokio::test]
+async fn flushes_shutdown_and_recovery_write_no_file_that_can_be_derived() {
+    let disk = disk(64 * MIB);
+    let manager = start(&[disk.path()]).await;
+    let logs = create_many(&manager, &LogConfig::default()).await;
+    saturate(&disk, &manager).await;
+    for log in &logs {
+        log.flush().await.unwrap();
+    }
+    assert_reserve_is_whole(&disk, "a flush");
+
+    manager.stop(Some(BrokerEpoch(7))).await;
+    assert_reserve_is_whole(&disk, "a shutdown");
+    assert!(!disk.path().join(".kafka_cleanshutdown").exists(), "Apache Kafka would trust the indexes");
+    let manager = restart_and_read(&disk).await;
+    assert_eq!(manager.last_epoch(), Some(BrokerEpoch(7)));
+
+    drop(manager);
+    std::fs::remove_file(disk.path().join("recovery-point-offset-checkpoint")).unwrap();
+    let index = disk.path().join("t0-0/00000000000000000000.index");
+    std::fs::remove_file(&index).unwrap();
+    let manager = restart_and_read(&disk).await;
+    assert_reserve_is_whole(&disk, "a recovery");
+
+    disk.set_quota(64 * MIB).unwrap();
+    wait_for(&manager, 0, State::Online).await;
+    manager.stop(None).await;
+    assert!(disk.path().join(".kafka_cleanshutdown").exists());
+    assert_eq!(index.metadata().unwrap().len(), 16);
+}
+
+#[tokio::test]
+async fn a_shutdown_that_fills_the_disk_is_clean() {
+    let disk = disk(64 * MIB);
+    let manager = start(&[disk.path()]).await;
+    create_many(&manager, &LogConfig::default()).await;
+    leave_free(&disk, 100 << 10);
+    manager.stop(Some(BrokerEpoch(7))).await;
+
+    let manager = restart_and_read(&disk).await;
+    assert_eq!(manager.last_epoch(), Some(BrokerEpoch(7)));
+    assert!(free_bytes(&disk) > 7 * MIB / 2);
+    manager.stop(None).await;
+}
+
+#[tokio::test]
+async fn only_a_compaction_that_frees_space_is_run() {
+    let disk = disk(64 * MIB);
+    let manager = start(&[disk.path()]).await;
+    manager.hold_return(true);
+    let logs = create_many(&manager, &compacted()).await;
+    let lagging = LogConfig { min_compaction_lag_ms: i64::MAX, ..compacted() };
+    let obsolete = [create(&manager, "a", lagging.clone()).await, create(&manager, "b", lagging).await];
+    for log in &obsolete {
+        for _ in 0..5 {
+            append_keyed(log, 0, 23_000).await;
+        }
+    }
+    saturate(&disk, &manager).await;
+
+    // The second of these is compacted in a later round than the first, so one round has seen all logs.
+    for log in &obsolete {
+        assert_eq!(log.segment_count(), 1);
+        log.configure(compacted()).await.unwrap();
+        wait_until("the obsolete records are gone", || log.size_bytes() < 24_000).await;
+    }
+    assert!(logs.iter().all(|log| log.segment_count() == 1));
+    wait_until("space is gained", || free_bytes(&disk) > 4 * MIB).await;
+    manager.stop(None).await;
+}
+
+#[tokio::test]
+async fn a_marker_does_not_roll_an_old_segment() {
+    let disk = disk(32 * MIB);
+    let manager = start(&[disk.path()]).await;
+    let log = create(&manager, "topic", LogConfig::default()).await;
+    append(&log, 0, 100).await.unwrap();
+    saturate(&disk, &manager).await;
+
+    let next_month = storage::now_ms() + 30 * 86_400_000;
+    let marker = Marker { committed: true, coordinator_epoch: 0 };
+    let marker = BatchBuilder::marker(ProducerId(1), ProducerEpoch(0), marker, next_month);
+    log.append_leader(marker, LeaderEpoch(0), Origin::Coordinator).await.unwrap();
+    assert_eq!(log.segment_count(), 1);
+    manager.stop(None).await;
+}
+
+#[tokio::test]
+async fn the_rolls_of_a_coordinators_log_leave_the_rest_of_the_reserve() {
+    let disk = disk(32 * MIB);
+    let manager = start(&[disk.path()]).await;
+    let config = LogConfig { segment_bytes: 1500, ..LogConfig::default() };
+    let offsets = create(&manager, "__consumer_offsets", config).await;
+    saturate(&disk, &manager).await;
+    while commit(&offsets, 1000).await {}
+    let floor_bytes = 4 * MIB / 16 * 7;
+    assert!((floor_bytes - OWN_FILES_BYTES..floor_bytes + OWN_FILES_BYTES).contains(&free_bytes(&disk)));
+    manager.stop(None).await;
+}
+
+#[tokio::test]
+async fn the_commit_that_fills_the_disk_succeeds() {
+    let disk = disk(32 * MIB);
+    let manager = start(&[disk.path()]).await;
+    let offsets = create(&manager, "__consumer_offsets", LogConfig::default()).await;
+    leave_free(&disk, 0);
+    assert!(commit(&offsets, 10_000).await);
+    assert_eq!((manager.directories()[0].state, offsets.end_offset()), (State::Saturated, Offset(1)));
+    manager.stop(None).await;
+}
+
+#[tokio::test]
+async fn a_release_of_the_ballast_that_fails_is_repeated() {
+    let disk = disk(32 * MIB);
+    let manager = start(&[disk.path()]).await;
+    let offsets = create(&manager, "__consumer_offsets", LogConfig::default()).await;
+    let log = create(&manager, "topic", LogConfig::default()).await;
+    append(&log, 0, 100).await.unwrap();
+    let failing = |errno, operation| Rule::new("short", Effect::Errno(ErrorNumber(errno))).on([operation]);
+
+    disk.faults().replace(vec![failing(Errno::NOSPC, Operation::Truncate).at(".plimsoll_*")]).unwrap();
+    leave_free(&disk, 0);
+    append(&log, 1, 100_000).await.unwrap_err();
+    assert_eq!((manager.directories()[0].state, free_bytes(&disk)), (State::Saturated, 0));
+    disk.faults().replace(vec![failing(Errno::MFILE, Operation::Open)]).unwrap();
+    wait_until("the ballast is released without a descriptor", || free_bytes(&disk) > 3 * MIB).await;
+    disk.faults().clear();
+    assert!(commit(&offsets, 10_000).await);
+    manager.stop(None).await;
+}
+
+#[tokio::test]
+async fn commits_use_what_a_ballast_that_could_not_grow_has_freed() {
+    let disk = disk(32 * MIB);
+    let mut manager = start(&[disk.path()]).await;
+    create(&manager, "__consumer_offsets", LogConfig::default()).await;
+    leave_free(&disk, MIB);
+    manager.scale_ballast(MIB);
+    saturate(&disk, &manager).await;
+    for _ in 0..2 {
+        assert!(
+            commit(&manager.get(&partition("__consumer_offsets").topic_partition).unwrap(), 10_000).await
+        );
+        manager.stop(None).await;
+        manager = start(&[disk.path()]).await;
+        manager.scale_ballast(MIB);
+    }
+    manager.stop(None).await;
+}
