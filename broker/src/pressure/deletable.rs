@@ -44,12 +44,9 @@ impl Pressure {
             // The report is of the last sample, and the directory may have filled since.
             directory.is_saturated |=
                 statuses.iter().any(|it| it.id == Some(directory.id) && it.state == State::Saturated);
-            let has_excess = directory.excess_bytes > 0 || directory.inodes.is_some_and(|it| it.excess > 0);
-            if directory.is_saturated || has_excess {
+            if directory.is_short() {
                 // A directory that cannot be measured has just stalled or failed, so no deletion would help it.
                 directory.shortage = Some(self.shortage(directory).await.unwrap_or_default());
-            } else {
-                self.reliefs.lock().forget(directory.id);
             }
         }
     }
@@ -76,13 +73,7 @@ impl Pressure {
                 )
             }
         };
-        let mut reliefs = self.reliefs.lock();
-        let is_relieved = if status.state == State::Saturated {
-            reliefs.note_saturated(last.id, Instant::now());
-            false
-        } else {
-            reliefs.is_relieved(last.id, status.usable_bytes + pending.bytes, Instant::now())
-        };
+        let is_relieved = self.reliefs.lock().observe(last.id, &status, Instant::now());
         Some(Shortage { needed_bytes, needed_inodes, deleted_bytes: pending.bytes, is_relieved })
     }
 }

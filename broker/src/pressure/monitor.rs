@@ -51,13 +51,14 @@ impl Pressure {
             let topic_bytes = || {
                 by_directory.get_or_insert_with(|| topic_bytes(&self.logs)).remove(&id).unwrap_or_default()
             };
-            directories.push(histories.entry(id).or_default().observe(
-                config,
-                &self.logs,
-                id,
-                status,
-                topic_bytes,
-            ));
+            self.reliefs.lock().observe(id, &status, Instant::now());
+            let directory =
+                histories.entry(id).or_default().observe(config, &self.logs, id, status, topic_bytes);
+            if !directory.is_short() {
+                self.reliefs.lock().forget(id);
+            }
+            self.logs.set_watermark_bytes(id, directory.watermarks.low_free_bytes);
+            directories.push(directory);
         }
         let image = self.image();
         let reserved = self.reserve_space(config, &image, &mut directories);

@@ -4,35 +4,45 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
+use storage::{DirectoryStatus, State};
 use wire::ids::DirectoryId;
 
 /// A directory counts as relieved for at most this long after it was seen saturated.
 const RELIEF_MAX: Duration = Duration::from_secs(3600);
 
-/// For each directory, when it was last seen saturated, and its free bytes when it was first seen online after that.
 #[derive(Debug, Default)]
-pub(super) struct Reliefs(HashMap<DirectoryId, (Instant, Option<u64>)>);
+pub(super) struct Reliefs(HashMap<DirectoryId, Relief>);
+
+#[derive(Debug, Default)]
+struct Relief {
+    /// How often the directory had been saturated when it was last observed.
+    saturated_count: u64,
+    /// When it was last seen saturated; `None` once it is no longer relieved.
+    saturated_at: Option<Instant>,
+    /// Its free bytes when it was first seen online after that.
+    returned_bytes: Option<u64>,
+}
 
 impl Reliefs {
-    pub(super) fn note_saturated(&mut self, id: DirectoryId, now: Instant) {
-        self.0.insert(id, (now, None));
-    }
-
+    /// Ends the relief of a directory that is no longer short of space.
     pub(super) fn forget(&mut self, id: DirectoryId) {
-        self.0.remove(&id);
+        self.0.entry(id).or_default().saturated_at = None;
     }
 
-    /// Notes an online directory, and returns whether it still has half of the space that it came back with. One that
-    /// has used more is short for a lasting reason.
-    pub(super) fn is_relieved(&mut self, id: DirectoryId, free_bytes: u64, now: Instant) -> bool {
-        let is_relieved = self.0.get_mut(&id).is_some_and(|(saturated_at, returned_bytes)| {
-            now.duration_since(*saturated_at) < RELIEF_MAX
-                && free_bytes >= *returned_bytes.get_or_insert(free_bytes) / 2
-        });
-        if !is_relieved {
-            self.forget(id);
+    /// Returns whether the directory has come back online, and still has half of the space that it came back with.
+    /// One that has used more is short for a lasting reason.
+    pub(super) fn observe(&mut self, id: DirectoryId, status: &DirectoryStatus, now: Instant) -> bool {
+        let relief = self.0.entry(id).or_default();
+        let DirectoryStatus { state, saturated_count, usable_bytes, .. } = *status;
+        if state == State::Saturated || saturated_count > relief.saturated_count {
+            *relief = Relief { saturated_count, saturated_at: Some(now), returned_bytes: None };
         }
-        is_relieved
+        if state == State::Saturated {
+            return false;
+        }
+        let has_half = usable_bytes >= *relief.returned_bytes.get_or_insert(usable_bytes) / 2;
+        relief.saturated_at.take_if(|at| !has_half || now.duration_since(*at) >= RELIEF_MAX);
+        relief.saturated_at.is_some()
     }
 }
 
@@ -40,16 +50,39 @@ impl Reliefs {
 mod tests {
     use super::*;
 
+    fn status(state: State, saturated_count: u64, usable_bytes: u64) -> DirectoryStatus {
+        DirectoryStatus {
+            id: None,
+            path: "/data".into(),
+            state,
+            reason: None,
+            total_bytes: 1000,
+            usable_bytes,
+            ballast_bytes: 0,
+            saturated_count,
+            relieved_count: 0,
+            detached_logs: 0,
+            cordoned: None,
+            stalled: false,
+        }
+    }
+
     #[test]
     fn relief_ends_with_half_of_the_space_or_after_an_hour() {
         let (mut reliefs, id, now) = (Reliefs::default(), DirectoryId::random(), Instant::now());
-        assert!(!reliefs.is_relieved(id, 100, now));
-        reliefs.note_saturated(id, now);
+        assert!(!reliefs.observe(id, &status(State::Online, 0, 100), now));
+        assert!(!reliefs.observe(id, &status(State::Saturated, 0, 40), now));
         assert_eq!(
-            [100, 50, 49, 100].map(|free| reliefs.is_relieved(id, free, now)),
+            [100, 50, 49, 100].map(|free| reliefs.observe(id, &status(State::Online, 0, free), now)),
             [true, true, false, false]
         );
-        reliefs.note_saturated(id, now);
-        assert!(!reliefs.is_relieved(id, 100, now + RELIEF_MAX));
+        reliefs.observe(id, &status(State::Saturated, 1, 40), now);
+        assert!(!reliefs.observe(id, &status(State::Online, 1, 100), now + RELIEF_MAX));
+    }
+
+    #[test]
+    fn a_directory_is_relieved_even_if_nobody_saw_it_saturated() {
+        let (mut reliefs, id, now) = (Reliefs::default(), DirectoryId::random(), Instant::now());
+        assert!(reliefs.observe(id, &status(State::Online, 1, 100), now));
     }
 }

@@ -132,6 +132,11 @@ impl PressureReport {
 }
 
 impl DirectoryPressure {
+    /// Whether it is saturated, or past its high watermark.
+    pub(super) fn is_short(&self) -> bool {
+        self.is_saturated || self.excess_bytes > 0 || self.inodes.is_some_and(|it| it.excess > 0)
+    }
+
     pub(crate) fn is_short_of_inodes(&self) -> bool {
         self.inodes.is_some_and(|inodes| inodes.is_short)
     }
