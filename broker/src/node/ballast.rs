@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use storage::LogManager;
 
-use crate::api::controller::ReleaseBallast;
+use crate::api::controller::LogDirectories;
 
 #[derive(Debug)]
 enum Directories {
@@ -33,13 +33,18 @@ impl SharedBallast {
     pub(super) fn opened(&self, logs: &Arc<LogManager>) {
         *self.0.lock() = Directories::Open(Arc::downgrade(logs));
     }
+}
 
-    pub(super) fn for_quorum(&self) -> ReleaseBallast {
-        let ballast = self.clone();
-        Arc::new(move |path, cause| ballast.release(path, cause))
+impl LogDirectories for SharedBallast {
+    fn is_reserve_at(&self, path: &Path) -> bool {
+        let logs = match &*self.0.lock() {
+            Directories::Open(logs) => logs.upgrade(),
+            Directories::Closed(_) | Directories::Opening => None,
+        };
+        logs.is_some_and(|logs| logs.is_reserve_at(path))
     }
 
-    fn release(&self, path: &Path, cause: &str) -> bool {
+    fn release_ballast(&self, path: &Path, cause: &str) -> bool {
         let logs = match &*self.0.lock() {
             Directories::Closed(log_dirs) => {
                 // The broker has not opened its log directories yet. Release the ballast (reserved disk space) of all

@@ -160,7 +160,7 @@ impl RunningController {
         };
         let services = NodeServices {
             security: Some(Arc::clone(security)),
-            release_ballast: Some(ballast.for_quorum()),
+            log_directories: Some(Arc::new(ballast.clone())),
             addresses: address_book(node),
             static_voter: static_voter(config, node, &addresses, identity.0),
         };

@@ -13,17 +13,22 @@ use wire::batch::BatchBuilder;
 use wire::ids::{BrokerEpoch, BrokerId, Offset};
 use wire::records::metadata::{MetadataRecord, ProducerIdsRecord};
 
-use super::draft::{Draft, Rules};
+use super::draft::{ApiError, Draft, Rules};
 use super::features::bootstrap_with;
+use super::growth::{Growth, Share, surely_fits};
 use super::sessions::Sessions;
+use crate::image::MetadataImage;
 use crate::long_work;
-use crate::quorum::{Leadership, Member, Proposal, ProposeError};
+use crate::quorum::{Leadership, Member, Proposal};
 
 /// The capacity of the request queue. Senders wait while it is full.
 const QUEUE_CAPACITY: usize = 1024;
 /// The soft limit on the size of a metadata batch. No more requests are added to a batch once it has this many
 /// records.
 const BATCH_RECORDS: usize = 4096;
+
+/// The most bytes that a record takes in a batch, besides its value.
+const RECORD_OVERHEAD_BYTES: u64 = 16;
 
 /// This controller is not the leader, or lost leadership before the records were committed. Retry on the
 /// leader.
@@ -40,9 +45,25 @@ pub struct ControllerConfig {
     pub balance_interval: Option<Duration>,
 }
 
+/// The response to a request, or the reason why there is no room for its records.
+type Outcome<A> = Result<Result<A, ApiError>, NotController>;
 /// Completes a request once the outcome of its commit is known.
-type Reply = Box<dyn FnOnce(Result<(), ProposeError>) + Send>;
-type Request = Box<dyn FnOnce(&mut Draft<'_>) -> Reply + Send>;
+type Reply = Box<dyn FnOnce(Outcome<()>) + Send>;
+
+struct Request {
+    decide: Box<dyn FnOnce(&mut Draft<'_>) -> Reply + Send>,
+    /// Whether it is refused if the metadata would outgrow the quorum's files.
+    must_fit: bool,
+}
+
+/// The requests that are committed together.
+#[derive(Default)]
+struct Batch {
+    records: Vec<Vec<u8>>,
+    replies: Vec<Reply>,
+    /// If the last request may not fit: the number of records before it, and what it adds.
+    doubtful: Option<(usize, Growth)>,
+}
 
 /// The metadata offsets that brokers have applied, according to their fetches.
 type AppliedOffsets = Arc<Mutex<BTreeMap<BrokerId, Offset>>>;
@@ -107,14 +128,35 @@ impl Controller {
         &self,
         decide: impl FnOnce(&mut Draft<'_>) -> A + Send + 'static,
     ) -> Result<A, NotController> {
+        // Only a request that must fit is refused.
+        self.request(decide, false).await?.map_err(|_| NotController)
+    }
+
+    /// Like [`decide`](Self::decide), for a request that may add to the metadata. The inner error refuses it as a
+    /// whole, because a controller's disk has no room for that.
+    ///
+    /// # Errors
+    /// As [`decide`](Self::decide).
+    pub async fn decide_if_it_fits<A: Send + 'static>(
+        &self,
+        decide: impl FnOnce(&mut Draft<'_>) -> A + Send + 'static,
+    ) -> Result<Result<A, ApiError>, NotController> {
+        self.request(decide, true).await
+    }
+
+    async fn request<A: Send + 'static>(
+        &self,
+        decide: impl FnOnce(&mut Draft<'_>) -> A + Send + 'static,
+        must_fit: bool,
+    ) -> Outcome<A> {
         let (reply, response) = oneshot::channel();
-        let request: Request = Box::new(move |draft| {
+        let decide = Box::new(move |draft: &mut Draft<'_>| -> Reply {
             let response = decide(draft);
             // Ignore a failed send, because the caller may have been cancelled.
-            Box::new(move |committed| drop(reply.send(committed.map(|()| response))))
+            Box::new(move |outcome| drop(reply.send(outcome.map(|fitted| fitted.map(|()| response)))))
         });
-        self.requests.send(request).await.map_err(|_| NotController)?;
-        wire::reply::receive(response, &self.requests).await.ok_or(NotController)?.map_err(|_| NotController)
+        self.requests.send(Request { decide, must_fit }).await.map_err(|_| NotController)?;
+        wire::reply::receive(response, &self.requests).await.ok_or(NotController)?
     }
 
     /// Stops processing requests. Waiting callers get NOT_CONTROLLER.
@@ -223,40 +265,79 @@ impl Active {
             let followed = std::mem::take(&mut *self.followed.lock());
             followed.into_iter().for_each(|(broker, applied)| self.sessions.note_applied(broker, applied));
 
-            let mut replies = Vec::new();
-            let now = self.began.elapsed();
-            let (proposal, end) = long_work::over_partitions(&image, || {
-                let mut draft =
-                    Draft::new(image.as_ref().clone(), base, &mut self.sessions, &*self.rules, now);
-                while draft.records().len() < BATCH_RECORDS
-                    && let Some(request) = requests.next()
-                {
-                    replies.push(request(&mut draft));
-                }
-                (proposal(base, draft.records()), draft.next_offset())
-            });
+            let Batch { mut records, mut replies, doubtful } =
+                long_work::over_partitions(&image, || self.draft(&image, base, &mut requests));
 
-            let committed = match proposal {
+            if let Some((earlier, growth)) = doubtful
+                && let Err(refusal) = growth.make_room(&self.member).await
+                && let Some(reply) = replies.pop()
+            {
+                tracing::debug!(reason = refusal.message, "refused to add to the metadata");
+                records.truncate(earlier);
+                reply(Ok(Err(refusal)));
+            }
+
+            let size_bytes = records.iter().map(Vec::len).sum();
+            let committed = match long_work::over_records(size_bytes, || proposal(base, &records)) {
                 Some(proposal) => self.member.propose(proposal).await.map(|committed_end| {
                     // The records must land at the predicted offsets, because broker epochs are derived from them.
                     debug_assert_eq!(
-                        committed_end, end,
+                        committed_end,
+                        base.plus(records.len() as i64),
                         "records are committed at the offsets of their draft"
                     );
                 }),
                 None => Ok(()),
             };
-            replies.into_iter().for_each(|reply| reply(committed));
+            replies.into_iter().for_each(|reply| reply(committed.map(Ok).map_err(|_| NotController)));
         }
+    }
+
+    /// Handles requests until the batch is large, or may not fit into the quorum's files.
+    fn draft(
+        &mut self,
+        image: &MetadataImage,
+        base: Offset,
+        requests: &mut impl Iterator<Item = Request>,
+    ) -> Batch {
+        let now = self.began.elapsed();
+        let mut draft = Draft::new(image.clone(), base, &mut self.sessions, &*self.rules, now);
+        let mut batch = Batch::default();
+        let mut batch_bytes = 0;
+        while batch.records.len() < BATCH_RECORDS
+            && batch.doubtful.is_none()
+            && let Some(Request { decide, must_fit }) = requests.next()
+        {
+            let before = if must_fit { Some(draft.image().clone()) } else { None };
+            batch.replies.push(decide(&mut draft));
+
+            let earlier = batch.records.len();
+            let added = draft.records().get(earlier..).unwrap_or_default();
+            for record in added.iter().map(MetadataRecord::encode) {
+                batch_bytes += record.len() as u64 + RECORD_OVERHEAD_BYTES;
+                batch.records.push(record);
+            }
+            if let Some(before) = before
+                && !added.is_empty()
+            {
+                let share = Share::of(added, draft.image());
+                if !surely_fits(&self.member, batch_bytes, share) {
+                    let after = draft.image().clone();
+                    batch.doubtful = Some((earlier, Growth { before, after, batch_bytes, share }));
+                }
+            }
+        }
+        batch
     }
 }
 
 /// Wraps an action that the controller starts itself as a request that sends no response.
 fn internal_event(action: impl FnOnce(&mut Draft<'_>) + Send + 'static) -> Request {
-    Box::new(|draft| {
+    let decide = Box::new(|draft: &mut Draft<'_>| -> Reply {
         action(draft);
         Box::new(|_| {})
-    })
+    });
+    Request { decide, must_fit: false }
 }
 
 async fn sleep_until(time: Option<Instant>) {
@@ -266,10 +347,10 @@ async fn sleep_until(time: Option<Instant>) {
     }
 }
 
-fn proposal(base: Offset, records: &[MetadataRecord]) -> Option<Proposal> {
+fn proposal(base: Offset, records: &[Vec<u8>]) -> Option<Proposal> {
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis());
     let now_ms = i64::try_from(now_ms).unwrap_or_default();
     let mut batch = BatchBuilder::new(base);
-    records.iter().for_each(|record| batch.append(now_ms, None, Some(&record.encode())));
+    records.iter().for_each(|record| batch.append(now_ms, None, Some(record)));
     (!records.is_empty()).then(|| Proposal { base_offset: base.0, batch: batch.build() })
 }

@@ -166,7 +166,7 @@ pub fn heartbeat(
     let is_caught_up = applied.0 >= epoch.0;
     let broker = |draft: &Draft<'_>| draft.image().broker(id).cloned();
     let Some(registered) = broker(draft) else { return Err(unregistered(id)) };
-    // A broker whose disks are all full registers the placeholder directory `none_usable`, so that clients can still
+    // A broker without a working directory registers the placeholder directory `none_usable`, so that clients can still
     // reach it and learn why their writes fail. The controller replaces the placeholder with `LOST` when the broker's
     // session expires. This heartbeat shows that the broker is alive, so restore the placeholder.
     if registered.directories == [DirectoryId::LOST] {

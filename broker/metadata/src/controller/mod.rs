@@ -14,6 +14,7 @@ mod duplicates;
 mod elect_leaders;
 mod eligibility;
 mod features;
+mod growth;
 mod incarnation;
 mod log_report;
 mod min_isr;

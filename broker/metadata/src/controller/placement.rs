@@ -11,6 +11,13 @@ use crate::hold::{Holds, Movement};
 use crate::image::BrokerImage;
 use crate::pressure::{DirectoryLevels, Level};
 
+/// Whether any of the broker's directories is neither saturated nor cordoned.
+fn has_open_directory(broker: &BrokerImage) -> bool {
+    let cordoned = broker.cordoned.as_deref().unwrap_or_default();
+    broker.directories.is_empty()
+        || broker.directories.iter().any(|directory| !directory.is_reserve() && !cordoned.contains(directory))
+}
+
 impl Draft<'_> {
     /// Chooses the replicas of `count` new partitions, across racks where possible, and spreads leaders and
     /// followers evenly. Brokers whose directories are all full or cordoned (KIP-1066) are excluded.
@@ -27,7 +34,9 @@ impl Draft<'_> {
         let down = self.stripe(|broker| !broker.is_active());
         let available = if up.is_empty() { 0 } else { up.len() + down.len() };
         if replicas == 0 || available < replicas {
-            let message = format!("replication factor {replicas} exceeds the {available} available brokers");
+            let excluded = self.excluded_brokers();
+            let message =
+                format!("replication factor {replicas} exceeds the {available} available brokers{excluded}");
             return Err(ApiError::new(ResponseError::InvalidReplicationFactor, message));
         }
 
@@ -47,6 +56,28 @@ impl Draft<'_> {
             "each partition has {replicas} different brokers"
         );
         Ok(placed)
+    }
+
+    /// Names the brokers that take no new replicas because of their disks, as the end of a sentence.
+    fn excluded_brokers(&self) -> String {
+        let mut by_cause: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for broker in self.image().brokers().filter(|broker| !broker.directories.is_empty()) {
+            let cause = if broker.is_full() {
+                "have failed"
+            } else if broker.directories.iter().all(|directory| directory.is_reserve()) {
+                "are full (saturated); `plimsoll free` lists ways to free space"
+            } else if !has_open_directory(broker) {
+                "are cordoned or full"
+            } else {
+                continue;
+            };
+            by_cause.entry(cause).or_default().push(broker.id.to_string());
+        }
+        let sentence = |(cause, ids): (&str, Vec<String>)| {
+            let noun = if ids.len() == 1 { "broker" } else { "brokers" };
+            format!(". The log directories of {noun} {} {cause}", ids.join(", "))
+        };
+        by_cause.into_iter().map(sentence).collect()
     }
 
     /// Leaves out the brokers at the worst levels of disk pressure, as long as enough brokers and racks
@@ -92,13 +123,10 @@ impl Draft<'_> {
         let holds = Holds::of(self.image());
         let now = self.rules.time();
         let takes = |broker: &&BrokerImage| {
-            let cordoned = broker.cordoned.as_deref().unwrap_or_default();
-            let all_cordoned = !broker.directories.is_empty()
-                && broker
-                    .directories
-                    .iter()
-                    .all(|directory| directory.is_reserve() || cordoned.contains(directory));
-            is_included(broker) && !broker.is_full() && !all_cordoned && !holds.keeps_from(broker.id, now)
+            is_included(broker)
+                && !broker.is_full()
+                && has_open_directory(broker)
+                && !holds.keeps_from(broker.id, now)
         };
         let mut racks: BTreeMap<Option<&str>, Vec<BrokerId>> = BTreeMap::new();
         for broker in self.image().brokers().filter(takes) {

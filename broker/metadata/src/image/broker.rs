@@ -38,8 +38,8 @@ impl BrokerImage {
         !self.fenced && !self.in_controlled_shutdown
     }
 
-    /// Whether the broker is fenced because none of its directories accepts records. It serves no partition,
-    /// but handles admin requests and tells producers the cause.
+    /// Whether the broker is fenced because all its directories have failed, stalled or been detached. It serves no
+    /// partition, but handles admin requests and tells producers the cause. A saturated directory does not count.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.directories == [DirectoryId::none_usable(self.id)]

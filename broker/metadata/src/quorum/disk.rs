@@ -70,6 +70,10 @@ pub trait DiskFile: Send {
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()>;
     /// Waits until everything written is on the disk, the file's length included.
     fn sync(&self) -> io::Result<()>;
+    /// The space by which the quorum's files may grow before they have to.
+    fn spare_bytes(&self) -> u64 {
+        u64::MAX
+    }
 }
 
 /// A [`Disk`] backed by an existing directory.

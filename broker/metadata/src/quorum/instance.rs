@@ -23,6 +23,15 @@ const SNAPSHOT_CHUNK_BYTES: u64 = 1 << 20;
 const SNAPSHOT_CHUNK_TIMEOUT_MS: u64 = 10_000;
 const PROBES_PER_STALL_TIMEOUT: u32 = 4;
 
+/// The size of the log and snapshot files, and how much of it is in use.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FileUsage {
+    /// The capacity of the smallest of the four files.
+    pub(crate) file_bytes: u64,
+    pub(crate) snapshot_bytes: u64,
+    pub(crate) log_bytes: u64,
+}
+
 pub(super) struct Instance {
     pub(super) raft: Raft<Types>,
     pub(super) store: LogStore,
@@ -178,7 +187,7 @@ impl Instance {
             Ok(Ok(snapshot_bytes)) => {
                 // Reserve log space in proportion to the metadata, because fencing a broker writes a record for
                 // each of its partitions at once.
-                self.store.reserve(2 * snapshot_bytes).await;
+                drop(self.store.reserve(2 * snapshot_bytes).await);
                 // Ignore the error: it means that openraft has stopped, which the caller's loop detects.
                 drop(self.raft.trigger().snapshot().await);
             }
@@ -192,7 +201,16 @@ impl Instance {
         if let Ok(Err(error)) = unblock(is_disk_slow, move || machine.extend_files(file_bytes)).await {
             tracing::debug!(%error, "no room for longer snapshot files");
         }
-        self.store.reserve(file_bytes).await;
+        // Ignore the error: it only means that the log writer has shut down.
+        let _ = self.store.reserve(file_bytes).await.await;
+    }
+
+    pub(super) fn file_usage(&self) -> FileUsage {
+        FileUsage {
+            file_bytes: self.machine.capacity_bytes().min(self.store.capacity_bytes()),
+            snapshot_bytes: self.machine.stored_bytes(),
+            log_bytes: self.store.used_bytes(),
+        }
     }
 
     /// Writes to the disk periodically, so that a disk stall is detected even on an idle cluster. Never returns.

@@ -72,7 +72,7 @@ impl Journal {
 
     /// Preallocates space for this many bytes of entries, in case the disk fills later.
     pub(super) fn reserve(&mut self, capacity_bytes: u64) -> Result<(), SlotError> {
-        self.log.reserve(capacity_bytes)
+        self.log.reserve_ahead(capacity_bytes)
     }
 
     /// The bytes that entries occupy in the preallocated log file.

@@ -36,7 +36,7 @@ enum Job {
     Append(Vec<Entry>, LogFlushed<Types>),
     Rewrite(Option<LogId<u64>>, Vec<Entry>, Done),
     Vote(Vote, Done),
-    Reserve(u64),
+    Reserve(u64, oneshot::Sender<()>),
     Probe,
 }
 
@@ -148,13 +148,21 @@ impl LogStore {
 
     /// Whether the log is long enough for a snapshot to be due.
     pub(super) fn is_long(&self) -> bool {
-        self.used_bytes() > self.size.capacity_bytes.load(Ordering::Relaxed) / 4
+        self.used_bytes() > self.capacity_bytes() / 4
     }
 
-    /// Preallocates space for this many bytes of entries, in case the disk fills later.
-    pub(super) async fn reserve(&self, capacity_bytes: u64) {
+    /// The bytes that the log can use without extending its files.
+    pub(super) fn capacity_bytes(&self) -> u64 {
+        self.size.capacity_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Queues the preallocation of space for this many bytes of entries, in case the disk fills later. The result
+    /// completes when that has been tried.
+    pub(super) async fn reserve(&self, capacity_bytes: u64) -> oneshot::Receiver<()> {
+        let (done, tried) = oneshot::channel();
         // Ignore the error: it only means that the log writer has shut down.
-        let _ = self.write(Job::Reserve(capacity_bytes)).await;
+        let _ = self.write(Job::Reserve(capacity_bytes, done)).await;
+        tried
     }
 
     /// Queues a write that changes nothing, so that an idle member notices a stalled disk.
@@ -236,10 +244,13 @@ impl Worker {
                     journal.rewrite(purged.map(Into::into), entries.iter().map(Into::into))
                 }),
                 Job::Vote(vote, done) => self.finish(done, |journal| journal.vote(&vote)),
-                Job::Reserve(capacity_bytes) => {
+                Job::Reserve(capacity_bytes, done) => {
                     if let Err(error) = self.journal.reserve(capacity_bytes) {
                         tracing::debug!(%error, "no room for a longer log: the present one must do");
                     }
+                    self.size.measure(&self.journal);
+                    // Ignore a send error: the caller need not wait.
+                    let _ = done.send(());
                     more()
                 }
             };

@@ -14,7 +14,7 @@ use wire::ids::{BrokerId, LeaderEpoch, Offset, ProducerId};
 use super::config::{QuorumConfig, RPC_TIMEOUT_HEARTBEATS, StartOptions};
 use super::disk::Disk as _;
 use super::format::records::LogId;
-use super::instance::Instance;
+use super::instance::{FileUsage, Instance};
 use super::metadata_log::MetadataLog;
 use super::stall::MonitoredDisk;
 use super::{ApplyResult, Proposal, Types, Voter};
@@ -80,6 +80,8 @@ pub struct Member {
     pub(super) is_history_confirmed: AtomicBool,
     /// The running Raft instance; `None` while the member is out of the quorum.
     instance: Mutex<Option<Arc<Instance>>>,
+    /// The other voter whose files can grow the least, and their size then.
+    voters_file_bytes_max: Mutex<Option<(BrokerId, u64)>>,
     /// Serializes changes to the voter set, because each change spans several log entries.
     pub(super) changing: tokio::sync::Mutex<()>,
     /// Signals the member to resign as leader and not to run in the next election.
@@ -102,6 +104,7 @@ impl Member {
             may_be_restored: AtomicBool::new(true),
             is_history_confirmed: AtomicBool::new(false),
             instance: Mutex::default(),
+            voters_file_bytes_max: Mutex::default(),
             changing: tokio::sync::Mutex::default(),
             resign: Notify::new(),
             stop: CancellationToken::new(),
@@ -187,6 +190,26 @@ impl Member {
         }
     }
 
+    /// The present capacity of each log and snapshot file; `None` while the member is out of the quorum.
+    #[must_use]
+    pub fn file_bytes(&self) -> Option<u64> {
+        self.file_usage().map(|usage| usage.file_bytes)
+    }
+
+    pub(crate) fn file_usage(&self) -> Option<FileUsage> {
+        self.instance().map(|instance| instance.file_usage())
+    }
+
+    /// Names the other voter whose disk has the least room, and the size to which its log and snapshot files can
+    /// grow. The metadata is [kept](crate::controller::Controller::decide_if_it_fits) within that too.
+    pub fn set_voters_file_bytes_max(&self, least: Option<(BrokerId, u64)>) {
+        *self.voters_file_bytes_max.lock() = least;
+    }
+
+    pub(crate) fn voters_file_bytes_max(&self) -> Option<(BrokerId, u64)> {
+        *self.voters_file_bytes_max.lock()
+    }
+
     /// Stops the member and waits for its task to end.
     pub async fn stop(&self) {
         self.stop.cancel();
@@ -194,7 +217,7 @@ impl Member {
         self.task.wait().await;
     }
 
-    pub(super) const fn id(&self) -> BrokerId {
+    pub(crate) const fn id(&self) -> BrokerId {
         self.config.id
     }
 

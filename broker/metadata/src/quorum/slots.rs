@@ -70,7 +70,16 @@ impl Slots {
         self.current.capacity_bytes.min(self.other.capacity_bytes)
     }
 
-    /// Preallocates both files to this capacity, in case the disk fills later.
+    /// Preallocates both files to this capacity in case the disk fills later, if the disk can spare that.
+    pub(super) fn reserve_ahead(&mut self, capacity_bytes: u64) -> Result<(), SlotError> {
+        let growth_bytes = 2 * capacity_bytes.saturating_sub(self.room_bytes());
+        if growth_bytes > 0 && growth_bytes > self.current.file.spare_bytes() {
+            return self.current.on("extend", Err(io::ErrorKind::StorageFull.into()));
+        }
+        self.reserve(capacity_bytes)
+    }
+
+    /// Extends both files to this capacity.
     pub(super) fn reserve(&mut self, capacity_bytes: u64) -> Result<(), SlotError> {
         self.current.ensure(capacity_bytes)?;
         self.other.ensure(capacity_bytes)

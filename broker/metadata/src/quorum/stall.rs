@@ -154,4 +154,8 @@ impl DiskFile for MonitoredFile {
     fn sync(&self) -> io::Result<()> {
         self.disk.track(self.epoch, || self.file.sync())
     }
+
+    fn spare_bytes(&self) -> u64 {
+        self.disk.track(self.epoch, || Ok(self.file.spare_bytes())).unwrap_or(0)
+    }
 }

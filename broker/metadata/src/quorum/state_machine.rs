@@ -2,6 +2,7 @@
 
 use std::io::Cursor;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use openraft::storage::RaftStateMachine;
@@ -38,6 +39,8 @@ pub struct StateMachine {
     log: MetadataLog,
     /// The snapshot files. The lock is held during disk I/O, so async tasks must not take it.
     slots: Arc<Mutex<Slots>>,
+    /// The capacity of `slots`, for async tasks.
+    capacity_bytes: Arc<AtomicU64>,
     /// The newest snapshot on disk.
     newest: Arc<Mutex<Option<StoredSnapshot>>>,
     is_disk_slow: bool,
@@ -66,6 +69,7 @@ impl StateMachine {
         let mut machine = Self {
             state: AppliedState::default(),
             log,
+            capacity_bytes: Arc::new(slots.room_bytes().into()),
             slots: Arc::new(Mutex::new(slots)),
             newest: Arc::new(Mutex::new(stored.clone())),
             is_disk_slow: disk.is_slow(),
@@ -92,8 +96,24 @@ impl StateMachine {
         self.log.reset(snapshot, Arc::clone(&self.state.image));
     }
 
+    pub(super) fn capacity_bytes(&self) -> u64 {
+        self.capacity_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The size of the newest snapshot.
+    pub(super) fn stored_bytes(&self) -> u64 {
+        self.newest.lock().as_ref().map_or(0, |stored| stored.bytes.len() as u64)
+    }
+
+    fn extend(&self, extend: impl FnOnce(&mut Slots) -> Result<(), SlotError>) -> Result<(), SlotError> {
+        let mut slots = self.slots.lock();
+        let extended = extend(&mut slots);
+        self.capacity_bytes.store(slots.room_bytes(), Ordering::Relaxed);
+        extended
+    }
+
     pub(super) fn extend_files(&self, capacity_bytes: u64) -> Result<(), SlotError> {
-        self.slots.lock().reserve(capacity_bytes)
+        self.extend(|slots| slots.reserve_ahead(capacity_bytes))
     }
 
     /// Preallocates space for the next snapshot, and returns its expected maximum size.
@@ -102,17 +122,13 @@ impl StateMachine {
     /// just the sum if the disk is nearly full. If even that fails, it encodes a snapshot to find the actual size.
     /// That usually fits into the space already allocated, because many log records only replace older ones.
     pub(super) fn reserve(&self, logged_bytes: u64) -> Result<u64, SlotError> {
-        let mut slots = self.slots.lock();
-        let needed = self.newest().map_or(0, |stored| stored.bytes.len() as u64) + logged_bytes;
-        let reserved = slots.reserve(2 * needed).or_else(|_| slots.reserve(needed));
-        let room_bytes = slots.room_bytes();
-        drop(slots);
-        reserved.map(|()| needed).or_else(|error| {
-            let snapshot_bytes = self.snapshot_bytes();
-            // Require an eighth of the space to stay free, because the metadata may grow before the snapshot is
-            // taken.
-            if snapshot_bytes <= room_bytes - room_bytes / 8 { Ok(snapshot_bytes) } else { Err(error) }
-        })
+        let needed = self.stored_bytes() + logged_bytes;
+        if self.extend_files(2 * needed).or_else(|_| self.extend_files(needed)).is_ok() {
+            return Ok(needed);
+        }
+        let snapshot_bytes = self.snapshot_bytes();
+        // Require an eighth of the space to stay free, because the metadata may grow before the snapshot is taken.
+        self.extend(|slots| slots.reserve(snapshot_bytes + snapshot_bytes / 7)).map(|()| snapshot_bytes)
     }
 
     /// The size that a snapshot would have now. The image comes from the shared log, because `self` may be a stale

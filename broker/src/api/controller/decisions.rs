@@ -9,11 +9,17 @@ use kafka_protocol::protocol::Request;
 use metadata::controller::{self, ApiError, Draft};
 use wire::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 
-use super::{ControllerNode, not_controller};
+use super::ControllerNode;
+use super::refusals::{self, not_controller};
 use crate::network::{Answer, RequestContext};
 
+pub(super) type Refuse<R> = fn(&R, &ApiError) -> <R as Request>::Response;
+
 /// A request that the active controller handles by generating metadata records.
-pub(super) trait Decision: Request + Send + 'static {
+pub(super) trait Decision: Request + Clone + Send + 'static {
+    /// For a request that may add to the metadata: its response if a controller's disk has no room for that.
+    const WITHOUT_ROOM: Option<Refuse<Self>> = None;
+
     /// Adds the request's records to `draft`, the pending batch of metadata records, and returns the response.
     fn decide(self, draft: &mut Draft<'_>) -> Self::Response;
 
@@ -50,7 +56,15 @@ where
     if !node.member.leadership().borrow().active {
         return Answer::Now(request.elsewhere());
     }
-    match node.controller.decide(|draft| decide(request, draft)).await {
+    let decided = match R::WITHOUT_ROOM {
+        Some(refuse) => {
+            let copy = request.clone();
+            let decided = node.controller.decide_if_it_fits(|draft| decide(request, draft)).await;
+            decided.map(|fitted| fitted.unwrap_or_else(|refusal| refuse(&copy, &refusal)))
+        }
+        None => node.controller.decide(|draft| decide(request, draft)).await,
+    };
+    match decided {
         Ok(response) => Answer::Now(response),
         Err(error) => R::interrupted().map_or_else(|| Answer::Disconnect(error.to_string()), Answer::Now),
     }
@@ -72,6 +86,24 @@ macro_rules! by_part {
 
             fn elsewhere(&self) -> $response {
                 $elsewhere(self)
+            }
+        }
+    )*};
+}
+
+/// Implements `Decision` for requests that may add to the metadata, from the functions of one name in `controller` and
+/// in `refusals`.
+macro_rules! growing {
+    ($($request:ident -> $response:ident: $function:ident;)*) => {$(
+        impl Decision for $request {
+            const WITHOUT_ROOM: Option<Refuse<Self>> = Some(refusals::$function);
+
+            fn decide(self, draft: &mut Draft<'_>) -> $response {
+                controller::$function(draft, self)
+            }
+
+            fn elsewhere(&self) -> $response {
+                refusals::$function(self, &not_controller())
             }
         }
     )*};
@@ -99,19 +131,17 @@ macro_rules! as_a_whole {
     )*};
 }
 
+growing! {
+    CreateTopicsRequest -> CreateTopicsResponse: create_topics;
+    CreatePartitionsRequest -> CreatePartitionsResponse: create_partitions;
+    AlterConfigsRequest -> AlterConfigsResponse: alter_configs;
+    IncrementalAlterConfigsRequest -> IncrementalAlterConfigsResponse: incremental_alter_configs;
+    AlterClientQuotasRequest -> AlterClientQuotasResponse: alter_client_quotas;
+}
+
 by_part! {
-    CreateTopicsRequest -> CreateTopicsResponse:
-        controller::create_topics, not_controller::create_topics;
     DeleteTopicsRequest -> DeleteTopicsResponse:
-        controller::delete_topics, not_controller::delete_topics;
-    CreatePartitionsRequest -> CreatePartitionsResponse:
-        controller::create_partitions, not_controller::create_partitions;
-    AlterConfigsRequest -> AlterConfigsResponse:
-        controller::alter_configs, not_controller::alter_configs;
-    IncrementalAlterConfigsRequest -> IncrementalAlterConfigsResponse:
-        controller::incremental_alter_configs, not_controller::incremental_alter_configs;
-    AlterClientQuotasRequest -> AlterClientQuotasResponse:
-        controller::alter_client_quotas, not_controller::alter_client_quotas;
+        controller::delete_topics, refusals::delete_topics;
     ElectLeadersRequest -> ElectLeadersResponse:
         controller::elect_leaders, |_| refused!(ElectLeadersResponse);
     AlterPartitionReassignmentsRequest -> AlterPartitionReassignmentsResponse:

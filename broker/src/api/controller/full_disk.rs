@@ -27,28 +27,39 @@ const SPARE_BYTES: u64 = 1 << 20;
 const OVERWRITES_IN_PLACE: [FsWord; 3] = [0xEF53, 0x5846_5342, 0x0102_1994];
 const BTRFS_SUPER_MAGIC: FsWord = 0x9123_683E;
 
-/// Releases the ballast (space reserved for a full disk) on a path's filesystem, and logs the given cause. Returns
-/// whether there was any to release.
-pub(crate) type ReleaseBallast = Arc<dyn Fn(&Path, &str) -> bool + Send + Sync>;
+/// The free space that the quorum's files leave when they grow ahead of their need.
+const MARGIN_BYTES: u64 = 1 << 20;
+
+/// The log directories of a node that is also a broker. They may share a filesystem with the quorum.
+pub(crate) trait LogDirectories: Send + Sync {
+    /// Releases the ballast on the filesystem of `path`, and logs `cause`. Returns whether there was any.
+    fn release_ballast(&self, path: &Path, cause: &str) -> bool;
+    /// Whether the free space at `path` is a saturated directory's reserve.
+    fn is_reserve_at(&self, path: &Path) -> bool;
+}
 
 /// The quorum's directory, wrapped so that reserved space is released when a write fails on a full disk.
 #[derive(Clone)]
 pub(super) struct ReclaimingDisk {
     folder: Folder,
     directory: PathBuf,
-    release_ballast: Option<ReleaseBallast>,
+    log_directories: Option<Arc<dyn LogDirectories>>,
     /// Serializes resizing of the reserve file.
     resizing: Arc<Mutex<()>>,
 }
 
 impl ReclaimingDisk {
-    pub(super) fn new(folder: Folder, directory: &Path, release_ballast: Option<ReleaseBallast>) -> Self {
+    pub(super) fn new(
+        folder: Folder,
+        directory: &Path,
+        log_directories: Option<Arc<dyn LogDirectories>>,
+    ) -> Self {
         if filesystem_type(directory) == Some(BTRFS_SUPER_MAGIC)
             && let Err(error) = overwrite_in_place(directory)
         {
             tracing::debug!(%error, "cannot turn off copy-on-write for the quorum's files");
         }
-        Self { folder, directory: directory.to_owned(), release_ballast, resizing: Arc::default() }
+        Self { folder, directory: directory.to_owned(), log_directories, resizing: Arc::default() }
     }
 
     /// Extends the reserve file to its full size, if the filesystem may be copy-on-write and has ample space. Does
@@ -68,10 +79,18 @@ impl ReclaimingDisk {
         }
     }
 
+    /// The space by which the quorum's files may grow before they have to. Does blocking I/O.
+    pub(super) fn spare_bytes(&self) -> u64 {
+        if self.log_directories.as_ref().is_some_and(|logs| logs.is_reserve_at(&self.directory)) {
+            return 0;
+        }
+        free_bytes(&self.directory).saturating_sub(MARGIN_BYTES)
+    }
+
     /// Frees some space after a write to `file` has failed. False if there is none left to free.
     fn reclaim(&self, file: &Path, error: &io::Error) -> bool {
         let cause = format!("cannot overwrite {}: {error}", file.display());
-        self.release_ballast.as_ref().is_some_and(|release| release(&self.directory, &cause))
+        self.log_directories.as_ref().is_some_and(|logs| logs.release_ballast(&self.directory, &cause))
             || self.shrink_reserve().unwrap_or(false)
     }
 
@@ -166,6 +185,10 @@ impl DiskFile for ReclaimingFile {
                 result => return result,
             }
         }
+    }
+
+    fn spare_bytes(&self) -> u64 {
+        self.disk.spare_bytes()
     }
 
     /// Syncs the file. If the disk is full, this releases reserved space but still returns the error, because a

@@ -52,6 +52,9 @@ pub(super) struct Process {
     pub(super) address: String,
     /// Whether the process has left the quorum after finding that it duplicates a running controller.
     pub(super) is_withdrawn: bool,
+    /// The size to which its disk lets the quorum's files grow. Earlier releases do not report it.
+    #[serde(default)]
+    pub(super) file_bytes_max: Option<u64>,
 }
 
 impl Process {
@@ -103,9 +106,14 @@ pub(super) async fn handle(
     let decision = match sender.filter(|sender| sender.cluster_id == node.cluster_id) {
         Some(sender) => {
             let stored = node.member.voters().into_iter().find(|state| state.id.0 == sender.id);
-            node.controller_claims
-                .decide(&node.peers, &sender, stored.map(|state| state.voter).as_ref())
-                .await
+            let stored = stored.map(|state| state.voter);
+            let decision = node.controller_claims.decide(&node.peers, &sender, stored.as_ref()).await;
+            if let Some(bytes) = sender.file_bytes_max
+                && decision == Decision::Accepted
+            {
+                node.voters_room.report(&node.member, BrokerId(sender.id), bytes);
+            }
+            decision
         }
         None => Decision::Accepted,
     };
@@ -120,10 +128,14 @@ pub(super) async fn handle(
 /// Periodically sends Identify requests to the other controllers, and learns their addresses from the responses.
 pub(super) async fn repeat_claims(node: Arc<ControllerNode>) {
     let mut claimed_at = Instant::now();
+    let mut claimed_room = None;
     loop {
         let voters = node.member.voters();
         let is_settled = node.member.has_leader() && node.peers.address_differences(&voters).is_empty();
-        if !is_settled || claimed_at.elapsed() >= SETTLED_CLAIM_INTERVAL {
+        // Only a change of magnitude is news, because the free space changes all the time.
+        let room = node.peers.own().file_bytes_max.and_then(u64::checked_ilog2);
+        if !is_settled || room != claimed_room || claimed_at.elapsed() >= SETTLED_CLAIM_INTERVAL {
+            claimed_room = room;
             node.peers.claim_everywhere(&voters).await;
             claimed_at = Instant::now();
         }

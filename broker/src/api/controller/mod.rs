@@ -25,13 +25,14 @@ mod health;
 mod identify;
 mod incremental_alter_configs;
 mod mutations;
-mod not_controller;
 mod own_address;
 mod own_registration;
 mod peers;
 mod policy;
 mod prior_state;
 mod quorum_call;
+mod refusals;
+mod room;
 mod rules;
 mod scram;
 mod tokens;
@@ -66,7 +67,7 @@ use contacts::Contacts;
 use controller_claims::ControllerClaims;
 use describe_quorum::Observer;
 use full_disk::ReclaimingDisk;
-pub(crate) use full_disk::{RESERVE_FILE, ReleaseBallast};
+pub(crate) use full_disk::{LogDirectories, RESERVE_FILE};
 use identify::{IdentifyRequest, Process};
 use peers::{Peers, address_of};
 pub(crate) use prior_state::PriorState;
@@ -147,6 +148,7 @@ pub struct ControllerNode {
     /// The brokers that fetch the metadata log from this controller.
     observers: Mutex<BTreeMap<NodeId, Observer>>,
     contacts: Arc<Contacts>,
+    voters_room: room::VotersRoom,
     pub(crate) request_errors: Arc<RequestErrors>,
     stop: CancellationToken,
 }
@@ -170,7 +172,7 @@ pub struct ControllerSettings {
 #[derive(Default)]
 pub(crate) struct NodeServices {
     pub(crate) security: Option<Arc<NodeSecurity>>,
-    pub(crate) release_ballast: Option<ReleaseBallast>,
+    pub(crate) log_directories: Option<Arc<dyn LogDirectories>>,
     pub(crate) addresses: AddressBook,
     /// This controller's directory id and address if the quorum is static (`controller.quorum.voters`). In a dynamic
     /// quorum they are in [`ControllerSettings::own`] instead.
@@ -204,7 +206,7 @@ impl ControllerNode {
         mut options: StartOptions,
         services: NodeServices,
     ) -> Result<Arc<Self>, StartError> {
-        let NodeServices { security, release_ballast, addresses, static_voter } = services;
+        let NodeServices { security, log_directories, addresses, static_voter } = services;
         let connector = security.as_ref().map(|security| security.to_controllers()).unwrap_or_default();
 
         let checkpoint = Checkpoint::beside(&settings.folder);
@@ -214,7 +216,7 @@ impl ControllerNode {
 
         let election = milliseconds(config.controller_quorum_election_timeout_ms.into());
         let folder = Folder::new(&settings.folder);
-        let disk = ReclaimingDisk::new(folder.clone(), &settings.folder, release_ballast);
+        let disk = ReclaimingDisk::new(folder.clone(), &settings.folder, log_directories);
         let quorum = QuorumConfig {
             id: NodeId(config.node_id),
             disk: Arc::new(disk.clone()),
@@ -233,6 +235,7 @@ impl ControllerNode {
             incarnation,
             address: own.as_ref().map(address_of).unwrap_or_default(),
             is_withdrawn: false,
+            file_bytes_max: None,
         };
 
         let peers = Peers::new(process, connector.clone(), addresses);
@@ -263,7 +266,7 @@ impl ControllerNode {
         let cluster_id = settings.cluster_id;
         let observers = Mutex::default();
         let stop = CancellationToken::new();
-        tokio::spawn(stop.clone().run_until_cancelled_owned(guard(folder, disk)));
+        tokio::spawn(stop.clone().run_until_cancelled_owned(guard(folder, disk.clone())));
         tokio::spawn(
             stop.clone().run_until_cancelled_owned(checkpoint::maintain(Arc::clone(&member), checkpoint)),
         );
@@ -278,6 +281,7 @@ impl ControllerNode {
         let node = Arc::new(Self {
             request_errors: RequestErrors::new(Self::APIS, move || Arc::clone(&committed.borrow().image)),
             contacts,
+            voters_room: room::VotersRoom::default(),
             authorization: policy::authorization(config, &member, incarnation),
             id: NodeId(config.node_id),
             cluster_id,
@@ -311,6 +315,7 @@ impl ControllerNode {
         }
 
         tokio::spawn(stop.clone().run_until_cancelled_owned(identify::repeat_claims(Arc::clone(&node))));
+        tokio::spawn(stop.clone().run_until_cancelled_owned(room::watch(Arc::clone(&node), disk)));
         tokio::spawn(stop.clone().run_until_cancelled_owned(tokens::sweep(Arc::clone(&node))));
         tokio::spawn(stop.run_until_cancelled_owned(failure_detector::watch(Arc::clone(&node))));
         Ok(node)

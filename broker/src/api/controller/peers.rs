@@ -54,6 +54,7 @@ pub(super) struct Peers {
     /// The connections, by controller id and stored address. A bootstrap server has the id [`BrokerId::NONE`].
     slots: Mutex<HashMap<(BrokerId, String), Arc<Slot>>>,
     is_withdrawn: AtomicBool,
+    file_bytes_max: Mutex<Option<u64>>,
 }
 
 pub(super) fn address_of(voter: &Voter) -> String {
@@ -69,11 +70,17 @@ impl Peers {
             addresses: Mutex::new(addresses),
             slots: Mutex::default(),
             is_withdrawn: AtomicBool::new(false),
+            file_bytes_max: Mutex::default(),
         })
     }
 
     pub(super) fn own(&self) -> Process {
-        Process { is_withdrawn: self.is_withdrawn(), ..self.own.clone() }
+        let file_bytes_max = *self.file_bytes_max.lock();
+        Process { is_withdrawn: self.is_withdrawn(), file_bytes_max, ..self.own.clone() }
+    }
+
+    pub(super) fn set_file_bytes_max(&self, bytes: u64) {
+        *self.file_bytes_max.lock() = Some(bytes);
     }
 
     /// Whether this process is a copy of a running controller, and stays out of the quorum.

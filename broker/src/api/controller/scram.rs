@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use kafka_protocol::ResponseError;
 use kafka_protocol::messages::*;
-use metadata::controller::{ApiError, Draft, NotController};
+use metadata::controller::Draft;
 
 use super::ControllerNode;
-use super::decisions::Decision;
+use super::decisions::{Decision, Refuse};
+use super::refusals::not_controller;
 use crate::credentials::users;
 use crate::network::RequestContext;
 
@@ -20,11 +20,13 @@ pub(super) async fn handle(
 }
 
 impl Decision for AlterUserScramCredentialsRequest {
+    const WITHOUT_ROOM: Option<Refuse<Self>> = Some(users::refuse_alter);
+
     fn decide(self, draft: &mut Draft<'_>) -> AlterUserScramCredentialsResponse {
         users::alter(draft, &self)
     }
 
     fn elsewhere(&self) -> AlterUserScramCredentialsResponse {
-        users::refuse_alter(self, &ApiError::new(ResponseError::NotController, NotController.to_string()))
+        users::refuse_alter(self, &not_controller())
     }
 }

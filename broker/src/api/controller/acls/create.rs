@@ -16,7 +16,7 @@ use wire::records::metadata::AccessControlEntryRecord;
 use super::{CHANGES_MAX, not_controller, too_many};
 use crate::api::acls::security_disabled;
 use crate::api::controller::ControllerNode;
-use crate::api::controller::decisions::{self, Decision};
+use crate::api::controller::decisions::{self, Decision, Refuse};
 use crate::network::{Answer, RequestContext};
 
 /// The level of `metadata.version` from which every node supports CIDR ranges as ACL hosts: 4.4-IV1.
@@ -45,6 +45,8 @@ pub(in crate::api::controller) fn refused(
 }
 
 impl Decision for CreateAclsRequest {
+    const WITHOUT_ROOM: Option<Refuse<Self>> = Some(refused);
+
     fn decide(self, draft: &mut Draft<'_>) -> CreateAclsResponse {
         let checked: Vec<_> = self.creations.iter().map(|creation| check(draft.image(), creation)).collect();
         let new = new_ones(draft.image(), checked.iter().flatten());

@@ -40,9 +40,11 @@ async fn create(
     });
     let (renewers, lifetime_ms): (Vec<_>, _) = (renewers.collect(), request.max_lifetime_ms);
     let response = created_for(&owner, context);
-    let created =
-        node.controller.decide(move |draft| operation.create(draft, &owner, &renewers, lifetime_ms));
-    let token = created.await.map_err(|_| ResponseError::NotController)??;
+    let created = node
+        .controller
+        .decide_if_it_fits(move |draft| operation.create(draft, &owner, &renewers, lifetime_ms));
+    let token =
+        created.await.map_err(|_| ResponseError::NotController)?.map_err(|refusal| refusal.error)??;
     Ok(response
         .with_issue_timestamp_ms(token.issue_timestamp)
         .with_expiry_timestamp_ms(token.expiration_timestamp)
