@@ -198,7 +198,11 @@ fn describe(error: &anyhow::Error) -> String {
 fn block_on(work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
     raise_file_limit();
     wire::guard::share_heaps();
-    tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(work)
+    tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(async {
+        // With a handler, a write beyond `ulimit -f` fails with EFBIG. Without one, it ends the process silently.
+        let _file_size = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?;
+        work.await
+    })
 }
 
 /// Raises `RLIMIT_NOFILE` to its hard limit. Logs and connections soon use up the usual 1,024 descriptors,

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use storage::{DirectoryStatus, DirectoryUnavailable};
+
 use super::{RunningBroker, RunningController};
 use crate::metrics::{Health, Problems};
 
-/// Returns the node's health check. The check fails while a disk is stalled, the controller is out of its quorum, or
+/// Returns the node's health check. The check fails while a disk is stalled, no log directory works, the controller is out of its quorum, or
 /// the broker cannot serve clients.
 pub(super) fn probe(controller: Option<&RunningController>, broker: Option<&RunningBroker>) -> Health {
     let controller = controller.map(|running| Arc::clone(&running.controller));
@@ -16,9 +18,20 @@ pub(super) fn probe(controller: Option<&RunningController>, broker: Option<&Runn
         if let Some(directory) = directories.borrow().iter().find(|directory| directory.stalled) {
             return Err(format!("log directory {} is stalled", directory.path.display()));
         }
+        if let Some(failure) = failure_of_all(&directories.borrow()) {
+            return Err(format!("no log directory works: {failure}"));
+        }
         let status = *status.borrow();
         if status.can_serve() { Ok(()) } else { Err(format!("the broker is {:?}", status.state)) }
     })
+}
+
+/// What is wrong with the first directory, if none is online or saturated.
+fn failure_of_all(directories: &[DirectoryStatus]) -> Option<DirectoryUnavailable> {
+    if directories.iter().any(|directory| directory.state.accepts_administration()) {
+        return None;
+    }
+    directories.first()?.unavailable()
 }
 
 /// Returns a health check that fails while the controller has no contact with a quorum leader.

@@ -15,9 +15,8 @@ use super::remedies::execute;
 use super::support::*;
 use crate::cluster::{Cluster, until};
 
-/// The size of the ballast file, which the broker releases when the disk fills. The freed space must suffice to split
-/// the largest segment.
-const BALLAST_BYTES: u64 = 4 * MIB;
+/// With so small a ballast, the larger segments cannot be split.
+const BALLAST_BYTES: u64 = MIB;
 /// The free space that the directory needs to come back online: the ballast plus a margin.
 const RETURN_BYTES: u64 = BALLAST_BYTES + 4 * MIB;
 const RETURN_INODES: u64 = 96;

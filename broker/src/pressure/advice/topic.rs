@@ -228,10 +228,22 @@ pub(crate) const fn middle(log: &Range<i64>) -> i64 {
     log.start + (log.end - log.start) / 2
 }
 
+/// Whether the broker can split each damaged segment, as it must to change it without room for a copy.
+fn has_room_to_drop_damaged(replica: &ReplicaUsage) -> bool {
+    let Some(bytes_max) = replica.split_bytes_max else { return true };
+    replica.damage.iter().all(|damage| {
+        let segment = replica.segments.iter().find(|segment| segment.next_offset > damage.first_offset);
+        segment.is_none_or(|segment| segment.size_bytes <= bytes_max)
+    })
+}
+
 /// Suggests dropping damaged records that no replica can repair. A damaged log cannot be compacted, so the estimated
 /// gain is the space that compaction would free afterwards.
 pub(super) fn drop_damaged(replica: &ReplicaUsage) -> Option<Remedy> {
     let gain = replica.compaction.filter(|_| replica.damage.iter().any(|damage| damage.is_unrepairable))?;
+    if !has_room_to_drop_damaged(replica) {
+        return None;
+    }
     let offsets = replica.damage.iter().map(|damage| (damage.first_offset, damage.end_offset - 1)).collect();
     let action = Action::DropDamaged { partition: replica.partition, offsets };
     let remedy = Remedy::new(Risk::DamagedRecords, &replica.topic, action, Freed::bytes(gain.bytes));
