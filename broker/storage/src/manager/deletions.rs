@@ -43,8 +43,8 @@ impl LogManager {
             let is_configured = log.is_configured();
             let measured = log.administer(move |log| {
                 let is_saturated = directory.state() == State::Saturated;
-                let split_bytes_max = is_saturated.then(|| directory.split_budget().moved_bytes_max());
-                log.pending_deletions(is_configured.then(now_ms), split_bytes_max)
+                let split_budget = is_saturated.then(|| directory.split_budget());
+                log.pending_deletions(is_configured.then(now_ms), split_budget)
             });
             // A log that has been closed meanwhile is deleted or moved, and is counted below.
             pending += measured.await.unwrap_or_default();

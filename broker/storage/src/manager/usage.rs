@@ -75,7 +75,7 @@ impl PartitionLog {
     /// When its directory is offline or stalled.
     pub async fn split_bytes_max(&self) -> Result<u64, PartitionError> {
         let directory = Arc::clone(&self.place().directory);
-        self.administer(move |_| Ok(directory.split_budget().moved_bytes_max())).await
+        self.administer(move |log| log.split_bytes_max(directory.split_budget())).await
     }
 
     /// The size of the batches that precede `offset` in its segment.

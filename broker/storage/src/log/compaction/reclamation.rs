@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use wire::ids::Offset;
 
-use super::{Compaction, Extent, Split, Trial, bytes_before};
+use super::{Compaction, Extent, Split, SplitBudget, Trial, bytes_before};
 use crate::FileError;
 use crate::log::Log;
 use crate::log::io::account::BLOCK_BYTES;
@@ -106,9 +106,8 @@ impl Log {
         Ok(is_worthwhile.then_some((segment, deleted_bytes)))
     }
 
-    /// The bytes that a saturated directory will free by a split at the log start offset, if it can copy
-    /// `moved_bytes_max`.
-    pub(in crate::log) fn trimmable_bytes(&self, moved_bytes_max: u64) -> Result<u64, FileError> {
+    /// The bytes that a saturated directory will free by a split at the log start offset.
+    pub(in crate::log) fn trimmable_bytes(&self, budget: SplitBudget) -> Result<u64, FileError> {
         if !self.reader().damage().is_empty() {
             return Ok(0);
         }
@@ -119,7 +118,7 @@ impl Log {
             block_bytes: BLOCK_BYTES,
         };
         Ok(match self.worthwhile_trim(policy)? {
-            Some((segment, bytes)) if segment.size_bytes() - bytes <= moved_bytes_max => bytes,
+            Some((segment, bytes)) if segment.size_bytes() - bytes <= self.split_bytes_max(budget)? => bytes,
             _ => 0,
         })
     }

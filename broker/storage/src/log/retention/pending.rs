@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt as _;
 
 use crate::FileError;
 use crate::log::Log;
+use crate::log::compaction::SplitBudget;
 
 /// The files of a segment: its records and two indexes.
 const SEGMENT_INODES: u64 = 3;
@@ -35,12 +36,12 @@ impl AddAssign for PendingDeletions {
 }
 
 impl Log {
-    /// `retention_at_ms` is absent if retention does not run for this log, and `split_bytes_max` if its directory
+    /// `retention_at_ms` is absent if retention does not run for this log, and `split_budget` if its directory
     /// splits no segments.
     pub(crate) fn pending_deletions(
         &self,
         retention_at_ms: Option<i64>,
-        split_bytes_max: Option<u64>,
+        split_budget: Option<SplitBudget>,
     ) -> Result<PendingDeletions, FileError> {
         let mut pending = PendingDeletions::default();
         let files = self.deleted.iter().filter_map(|(path, _)| path.symlink_metadata().ok());
@@ -53,8 +54,8 @@ impl Log {
                 pending += PendingDeletions { bytes: segment.size_bytes(), inodes: SEGMENT_INODES };
             }
         }
-        if let Some(bytes_max) = split_bytes_max {
-            pending.bytes += self.trimmable_bytes(bytes_max)?;
+        if let Some(budget) = split_budget {
+            pending.bytes += self.trimmable_bytes(budget)?;
         }
         Ok(pending)
     }
