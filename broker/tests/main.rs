@@ -24,6 +24,7 @@ mod environment;
 mod every_version;
 mod fenced_broker;
 mod full_directory;
+mod full_disk;
 mod group_apis;
 mod layers;
 mod librdkafka;

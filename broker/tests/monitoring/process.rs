@@ -77,6 +77,10 @@ impl Process {
             .extend(variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
     }
 
+    pub(crate) fn unset(&mut self, name: &str) {
+        self.variables.retain(|(other, _)| other != name);
+    }
+
     pub(crate) fn data(&self) -> PathBuf {
         self.disk.path().join("data")
     }
@@ -131,8 +135,13 @@ impl Process {
 
     pub(crate) async fn stop(&mut self, signal: Signal) {
         self.signal(signal);
-        until("the process exits", async || self.child.as_mut().unwrap().try_wait().unwrap().is_some()).await;
-        self.child = None;
+        until("the process exits", async || self.has_exited()).await;
+    }
+
+    /// Whether the process has ended. If so, another can be started.
+    pub(crate) fn has_exited(&mut self) -> bool {
+        self.child.take_if(|child| child.try_wait().unwrap().is_some());
+        self.child.is_none()
     }
 
     pub(crate) fn log(&self) -> String {
