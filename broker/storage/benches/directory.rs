@@ -1,6 +1,7 @@
 //! Benchmarks a log directory against plain system calls. Run it with `cargo bench -p storage`; it writes to the
 //! directory in `BENCH_DIR`. To reduce noise, each measurement alternates with its baseline, and the fastest run of
 //! each is reported.
+#![allow(clippy::disallowed_methods, reason = "the baseline writes to the disk directly")]
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -2,6 +2,7 @@
 //!
 //! Each result is a ratio between the log and the baseline. Their runs alternate, so that machine noise affects both
 //! equally.
+#![allow(clippy::disallowed_methods, reason = "the baseline writes to the disk directly")]
 #![expect(clippy::unwrap_used, reason = "a benchmark may panic")]
 
 use std::os::unix::fs::FileExt as _;

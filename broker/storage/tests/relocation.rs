@@ -170,3 +170,21 @@ async fn a_log_moves_whose_leader_has_written_nothing_yet() {
     assert_eq!(log.latest_epoch(), Some(LeaderEpoch(5)));
     manager.stop(None).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_that_does_not_fit_ends_before_the_target_is_full() {
+    let (roomy, small) = (tempfile::tempdir().unwrap(), disk(16 * MIB));
+    let manager = start(&[roomy.path(), small.path()]).await;
+    manager.hold_return(true);
+    let [from, to] = [0, 1].map(|index| manager.directories()[index].id.unwrap());
+    let log =
+        manager.create(&partition("topic"), Placement::Directory(from), LogConfig::default()).await.unwrap();
+    for number in 0..200 {
+        append(&log, number, 100_000).await.unwrap();
+    }
+    manager.relocate(log.topic_partition(), to).unwrap();
+    let is_over = || !manager.pace_relocation(log.topic_partition(), storage::Pace::Unlimited);
+    wait_until("the move has ended", is_over).await;
+    assert_eq!((log.directory(), manager.directories()[1].state), (from, State::Online));
+    manager.stop(None).await;
+}

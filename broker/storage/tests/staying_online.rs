@@ -117,3 +117,48 @@ async fn a_timestamp_in_the_future_does_not_make_a_segment_young() {
     assert_eq!(log.older_until(Offset(0), minute_ago).await.unwrap(), Offset(1));
     manager.stop(None).await;
 }
+
+#[tokio::test]
+async fn a_small_gain_is_compacted_online_without_room_for_a_copy() {
+    // With the first, the segment can be copied, though not within one step.
+    for free_mib in [20, 8] {
+        let disk = disk(64 * MIB);
+        let manager = start_with(StorageConfig { compaction_backoff_ms: 50, ..config(&[disk.path()]) }).await;
+        let config = LogConfig { compact: true, segment_bytes: 10 * MIB, ..LogConfig::default() };
+        let log =
+            create(&manager, "topic", LogConfig { min_compaction_lag_ms: i64::MAX, ..config.clone() }).await;
+        append_keyed(&log, 0, 2000).await;
+        for key in 0..110 {
+            append_keyed(&log, key, 100_000).await;
+        }
+        let size_bytes = log.size_bytes();
+        leave_free(&disk, free_mib * MIB);
+        log.configure(config).await.unwrap();
+        wait_until("the first record is gone", || log.size_bytes() < size_bytes).await;
+        assert_eq!(manager.directories()[0].saturated_count, 0);
+        manager.stop(None).await;
+    }
+}
+
+#[tokio::test]
+async fn the_old_segments_of_many_compactions_do_not_fill_the_disk() {
+    let disk = disk(64 * MIB);
+    let manager = start_with(StorageConfig { compaction_backoff_ms: 50, ..config(&[disk.path()]) }).await;
+    let config = LogConfig { compact: true, segment_bytes: 450_000, ..LogConfig::default() };
+    let mut logs = Vec::new();
+    for number in 0..50 {
+        let lagging = LogConfig { min_compaction_lag_ms: i64::MAX, ..config.clone() };
+        let log = create(&manager, &format!("t{number}"), lagging).await;
+        for key in [0, 0, 1, 2, 3] {
+            append_keyed(&log, key, 100_000).await;
+        }
+        logs.push(log);
+    }
+    leave_free(&disk, 10 * MIB);
+    for log in &logs {
+        log.configure(config.clone()).await.unwrap();
+    }
+    wait_until("all are compacted", || logs.iter().all(|log| log.size_bytes() < 450_000)).await;
+    assert!(free_bytes(&disk) > 7 * MIB, "{}", free_bytes(&disk));
+    manager.stop(None).await;
+}

@@ -107,7 +107,8 @@ impl TopicAdvisor<'_> {
 
     fn compact(&self, advice: &mut Advice, has_lag: bool) {
         let intact = self.here.iter().filter(|replica| replica.damage.is_empty());
-        let gains: Vec<_> = intact.filter_map(|replica| replica.compaction).collect();
+        let possible = intact.filter(|replica| !self.need.is_saturated || has_room_to_compact(replica));
+        let gains: Vec<_> = possible.filter_map(|replica| replica.compaction).collect();
         if has_lag {
             advice.notes.push(Note::CompactionLag(self.topic.to_owned()));
         }
@@ -226,6 +227,17 @@ impl TopicAdvisor<'_> {
 /// The offset that leaves the newer half of a log's records.
 pub(crate) const fn middle(log: &Range<i64>) -> i64 {
     log.start + (log.end - log.start) / 2
+}
+
+/// Whether a saturated directory can copy what compaction keeps of any segment, if each has an equal part of the gain.
+fn has_room_to_compact(replica: &ReplicaUsage) -> bool {
+    // A limit of 0 says only that no segment can be split.
+    let (Some(bytes_max @ 1..), Some(gain)) = (replica.split_bytes_max, replica.compaction) else {
+        return true;
+    };
+    let kept_part = 1.0 - gain.bytes as f64 / replica.size_bytes().max(1) as f64;
+    let sizes = replica.segments.iter().map(|segment| segment.size_bytes).filter(|bytes| *bytes > 0);
+    sizes.min().is_none_or(|bytes| bytes as f64 * kept_part <= bytes_max as f64)
 }
 
 /// Whether the broker can split each damaged segment, as it must to change it without room for a copy.

@@ -50,7 +50,7 @@ impl Levels {
             ReserveUse::Completion => 3 * self.share_bytes + self.share_bytes / 4,
             ReserveUse::Replication => 3 * self.share_bytes,
             ReserveUse::Step => self.share_bytes,
-            ReserveUse::Administration => 0,
+            ReserveUse::Replacement | ReserveUse::Administration => 0,
         }
     }
 
@@ -124,7 +124,7 @@ impl Account for LogDirectory {
 
     fn preallocate(&self, bytes: u64, allocate: &dyn Fn() -> Result<(), FileError>) -> Result<(), FileError> {
         let _preallocating = self.preallocating.lock();
-        if self.has_room_to_preallocate(bytes) { allocate() } else { Ok(()) }
+        if bytes <= self.spare_bytes() { allocate() } else { Ok(()) }
     }
 }
 
@@ -185,6 +185,7 @@ impl LogDirectory {
             ReserveUse::Administration => return true,
             // A step may be larger than the ballast if more space is free.
             ReserveUse::Step => return self.free_bytes(0) >= wanted_bytes,
+            ReserveUse::Replacement => return inodes == 0 || self.free_bytes(STEP_INODES + inodes) > 0,
             _ if inodes == 0 => 0,
             ReserveUse::CatchUp | ReserveUse::Optional => STEP_INODES,
             _ if is_limited => 0,

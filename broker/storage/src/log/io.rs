@@ -28,6 +28,7 @@ pub(crate) mod account;
 mod cached_appends;
 mod open_watch;
 pub(super) mod page_cache;
+mod sharing;
 
 #[cfg(test)]
 pub(crate) mod fault;

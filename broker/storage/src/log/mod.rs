@@ -25,7 +25,9 @@ mod state;
 mod write;
 
 pub use compaction::{Compacted, Compaction, CompactionError};
-pub(crate) use compaction::{Reclamation, ReclamationPolicy, Split, SplitBudget, Step, TombstoneHold, Trial};
+pub(crate) use compaction::{
+    Reclamation, ReclamationPolicy, Split, SplitBudget, Step, StepRoom, TombstoneHold, Trial,
+};
 pub use config::{ConfigError, LogConfig};
 pub(crate) use identity::Identity;
 pub(crate) use names::ROLLED;

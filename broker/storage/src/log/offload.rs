@@ -48,6 +48,7 @@ impl Log {
             return Ok(());
         }
         // Save the leader epochs first, because they cannot be rebuilt once the local records are gone.
+        io::unless_full(self.save_epochs())?;
         self.save_or_remove_epochs()?;
         // Make sure that the first remaining segment has a producer snapshot. Once the earlier records are only in
         // remote storage, the producer state can no longer be rebuilt by replaying them.

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use wire::ids::{TopicId, TopicPartition};
 
-use reclamation::Deferred;
+use reclamation::{Deferred, RETRY, defer};
 
 use super::LogManager;
 use super::logs::Logs;
@@ -27,6 +27,9 @@ const DEFAULT_KEYS_BYTES: usize = 128 << 20;
 
 /// How often a saturated (full) log directory is searched for space to free.
 const RECLAIM_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The minimum backoff after an online directory had no room to compact a segment.
+const WITHOUT_ROOM_RETRY: Duration = Duration::from_mins(1);
 
 pub(super) struct Compactor {
     pub(super) directory: Arc<LogDirectory>,
@@ -101,7 +104,8 @@ impl Compactor {
                     Ok(Outcome::Compacted) => has_compacted = true,
                     // A saturated directory tries at once, within its reserve.
                     Ok(Outcome::Interrupted) if self.directory.state() != State::Online => return,
-                    Ok(Outcome::Interrupted) => reclamation::defer(deferred, &log, began),
+                    Ok(Outcome::Interrupted) => defer(deferred, &log, began, RETRY),
+                    Ok(Outcome::LacksRoom) => defer(deferred, &log, began, WITHOUT_ROOM_RETRY),
                     Err(_) => drop(refused.insert((log.topic_id(), log.topic_partition().clone()))),
                 }
                 self.directory.outdate_checkpoints();
@@ -135,16 +139,23 @@ impl Compactor {
         if place.flush().is_err() {
             return Outcome::Interrupted;
         }
-        let is_compacted = if compaction.size_bytes() <= self.directory.step_record_bytes() {
-            self.compact_at_once(log, place, compaction)
+        let whole_bytes_max = self.directory.step_record_bytes().min(self.directory.spare_bytes());
+        let is_complete = if compaction.size_bytes() <= whole_bytes_max {
+            self.compact_at_once(log, place, compaction).then_some(true)
         } else {
-            self.compact_in_steps(place, compaction).is_some()
+            self.compact_in_steps(place, compaction)
         };
-        if !is_compacted {
-            return Outcome::Interrupted;
+        match is_complete {
+            Some(true) => {
+                tracing::info!(%partition, before_bytes, after_bytes = log.size_bytes(), "compacted a log");
+                Outcome::Compacted
+            }
+            Some(false) if self.directory.state() == State::Online => {
+                tracing::warn!(%partition, "the log directory has too little free space to compact all of a log");
+                Outcome::LacksRoom
+            }
+            _ => Outcome::Interrupted,
         }
-        tracing::info!(%partition, before_bytes, after_bytes = log.size_bytes(), "compacted a log");
-        Outcome::Compacted
     }
 
     /// Writes all new segments before it installs any. The old ones stay for `file.delete.delay.ms`.
@@ -181,6 +192,8 @@ enum Outcome {
     Compacted,
     /// The compaction did not complete, and may be retried.
     Interrupted,
+    /// A segment could be neither copied nor split.
+    LacksRoom,
 }
 
 #[cfg(test)]

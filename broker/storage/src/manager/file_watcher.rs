@@ -178,8 +178,8 @@ impl FileWatcher {
         if missing.others.is_empty() {
             state.given_up.remove(log.topic_partition());
         } else if state.given_up.get(log.topic_partition()) != Some(&missing.others) {
-            let files = missing.others.len();
-            tracing::warn!(partition = %log.topic_partition(), files, "rebuilding a log's deleted indexes or checkpoints");
+            let (files, first) = (missing.others.len(), missing.others.first());
+            tracing::warn!(partition = %log.topic_partition(), files, ?first, "rebuilding a log's deleted indexes or checkpoints");
             let repaired = self.directory.attempt(Access::Administer, || writer.repair_files(&missing));
             if repaired.is_err() || writer.missing().is_ok_and(|left| !left.others.is_empty()) {
                 state.given_up.insert(log.topic_partition().clone(), missing.others);

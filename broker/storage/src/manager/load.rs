@@ -13,7 +13,7 @@ use super::delete::remove_dir;
 use super::directory_kind::{Content, DirectoryKind};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, checkpoint, clean_stop};
-use crate::log::{LastStop, Log};
+use crate::log::{Closed, LastStop, Log};
 use crate::{FileError, LogConfig, PartitionLog};
 
 /// The logs found in a directory.
@@ -72,11 +72,12 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
     let mut loaded = Loaded::default();
     let stop = clean_stop::take(path)?;
     loaded.broker_epoch = stop.and_then(|stop| stop.broker_epoch);
+    let clean = stop.is_some_and(|stop| stop.closed == Closed::Complete);
 
     let mut checkpointed = checkpoint::read(path)?;
     let mut found = |partition, dir| {
         let offsets = checkpointed.remove(&partition).unwrap_or_default();
-        Unopened::new(partition, Arc::clone(directory), dir, LastStop { clean: stop.is_some(), offsets })
+        Unopened::new(partition, Arc::clone(directory), dir, LastStop { clean, offsets })
     };
     for dir in dirs(path)? {
         match DirectoryKind::of(&dir) {
@@ -96,7 +97,7 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
         directory.outdate_checkpoints();
     }
     loaded.vanished = checkpointed;
-    Ok((loaded, stop.is_some()))
+    Ok((loaded, clean))
 }
 
 fn dirs(path: &Path) -> Result<Vec<PathBuf>, FileError> {

@@ -65,6 +65,8 @@ enum MoveError {
     NameTaken,
     #[error("the log has no record at its end; it can move once it is written again")]
     NoLastRecord,
+    #[error("the target has too little free space for the {0} bytes that are left to copy")]
+    TargetFull(u64),
     #[error("it was cancelled")]
     Cancelled,
     /// The broker is shutting down. The move resumes after the restart.
@@ -340,6 +342,10 @@ impl Relocation {
                 return Ok(begin_copy(source, copy, from)?);
             }
 
+            let left_bytes = source.reader().size_bytes().saturating_sub(copy.reader().size_bytes());
+            if self.target.state() == State::Online && self.target.is_filled_by_move(left_bytes) {
+                return Err(MoveError::TargetFull(left_bytes));
+            }
             let batches = source.read(|reader| Ok(reader.read(from, CHUNK_BYTES, end)?.read()?))?;
             if batches.is_empty() && source.reader().end_offset() == end {
                 return Err(MoveError::NoLastRecord);

@@ -413,7 +413,8 @@ impl PartitionLog {
     }
 
     /// Durably advances the log start offset, at most to the high watermark, and returns the new value.
-    /// Earlier records become unreadable, and the next retention run deletes them.
+    /// Earlier records become unreadable, and the next retention run deletes them. On a disk without any free
+    /// block, the new value is durable only from the next checkpoint that fits.
     ///
     /// # Errors
     /// When its directory is offline.

@@ -18,7 +18,7 @@ pub(crate) use hold::TombstoneHold;
 pub(super) use keys::Keys;
 pub(crate) use reclamation::{Reclamation, ReclamationPolicy};
 pub(crate) use split::{Split, SplitBudget};
-pub(crate) use steps::Step;
+pub(crate) use steps::{Step, StepRoom};
 pub(crate) use trial::Trial;
 
 use std::collections::BTreeSet;

@@ -118,7 +118,9 @@ impl Log {
             block_bytes: BLOCK_BYTES,
         };
         Ok(match self.worthwhile_trim(policy)? {
-            Some((segment, bytes)) if segment.size_bytes() - bytes <= self.split_bytes_max(budget)? => bytes,
+            Some((segment, bytes)) if segment.size_bytes() - bytes <= self.split_bytes_max(budget)? => {
+                bytes.saturating_sub(segment.shared_bytes()?)
+            }
             _ => 0,
         })
     }
@@ -133,7 +135,11 @@ impl Log {
         }
         let Some(plan) = self.plan_over(extent, true, now_ms)? else { return Ok(None) };
         let new_bytes = self.new_bytes(&plan)?;
-        if !policy.is_worthwhile(new_bytes, self.reader().size_bytes().saturating_sub(new_bytes)) {
+        let size_bytes = self.reader().size_bytes();
+        // A few tombstones can make a whole log obsolete. A coordinator's records are of similar sizes, and its log is
+        // not read again after each of them.
+        let gain_bytes_max = if policy.is_internal || new_bytes == 0 { new_bytes } else { size_bytes };
+        if !policy.is_worthwhile(gain_bytes_max, size_bytes.saturating_sub(gain_bytes_max)) {
             return Ok(None);
         }
         let gain_bytes_min = (self.cost_blocks(&plan) + 1) * policy.block_bytes;

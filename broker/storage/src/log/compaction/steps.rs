@@ -33,6 +33,17 @@ pub(crate) struct Steps {
     generation: u64,
 }
 
+/// The space that one step may take.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StepRoom {
+    /// The most record bytes that a step merges into one segment.
+    pub(crate) bytes_max: u64,
+    /// The most record bytes that a step writes for a single segment, which would otherwise have to be split.
+    pub(crate) segment_bytes_max: u64,
+    /// The most by which a step may write more than it frees, as it does when a backup shares the old segment.
+    pub(crate) growth_bytes_max: u64,
+}
+
 /// The result of one step.
 #[derive(Debug)]
 pub(crate) enum Step {
@@ -40,6 +51,8 @@ pub(crate) enum Step {
     Written(Compacted),
     /// The next segment must be split first, or [skipped](Steps::skip).
     TooLarge(Oversized),
+    /// The next segment must be [skipped](Steps::skip), because a backup shares it and there is no room for both.
+    Shared(Oversized),
     Done,
 }
 
@@ -47,6 +60,7 @@ pub(crate) enum Step {
 #[derive(Debug)]
 pub(crate) struct Oversized {
     pub(crate) base_offset: Offset,
+    pub(crate) size_bytes: u64,
     /// The size of the records that compaction would remove from the segment.
     pub(crate) gain_bytes: u64,
     next_offset: Offset,
@@ -89,26 +103,37 @@ impl Compaction {
 }
 
 impl Steps {
-    /// Compacts the next few segments into a single segment of at most `bytes_max` bytes.
-    pub(crate) fn next(&mut self, bytes_max: u64, stop: &AtomicBool) -> Result<Step, CompactionError> {
+    /// Compacts the next few segments into a single segment.
+    pub(crate) fn next(&mut self, room: StepRoom, stop: &AtomicBool) -> Result<Step, CompactionError> {
         let base_offset = self.next_offset;
         if base_offset >= self.plan.end_offset {
             return Ok(Step::Done);
         }
         let (first, next_offset) = self.segment_at(base_offset)?;
-        if first.size_bytes() > bytes_max {
+        let excess_bytes = first.shared_bytes()?.saturating_sub(room.growth_bytes_max);
+        if first.size_bytes() > room.bytes_max || excess_bytes > 0 {
             let Estimate { size_bytes, is_changed, transactions } = self.estimate(&first, u64::MAX, stop)?;
             if !is_changed {
                 self.transactions = transactions;
                 self.next_offset = next_offset;
                 return Ok(self.written(Vec::new()));
             }
-            if size_bytes > bytes_max {
-                let gain_bytes = first.size_bytes().saturating_sub(size_bytes);
-                return Ok(Step::TooLarge(Oversized { base_offset, gain_bytes, next_offset, transactions }));
+            let gain_bytes = first.size_bytes().saturating_sub(size_bytes);
+            let segment = Oversized {
+                base_offset,
+                size_bytes: first.size_bytes(),
+                gain_bytes,
+                next_offset,
+                transactions,
+            };
+            if excess_bytes > gain_bytes {
+                return Ok(Step::Shared(segment));
+            }
+            if size_bytes > room.segment_bytes_max {
+                return Ok(Step::TooLarge(segment));
             }
         }
-        let group = self.write_group(bytes_max, stop).inspect_err(|_| {
+        let group = self.write_group(room, stop).inspect_err(|_| {
             // Ignore a cleanup failure: leftover files are removed when the log is next opened.
             let _ = swap::discard(&self.plan.dir, [base_offset]);
         })?;
@@ -130,9 +155,9 @@ impl Steps {
         Step::Written(self.plan.result(groups, self.next_offset.min(self.plan.end_offset)))
     }
 
-    fn write_group(&mut self, bytes_max: u64, stop: &AtomicBool) -> Result<Group, CompactionError> {
+    fn write_group(&mut self, room: StepRoom, stop: &AtomicBool) -> Result<Group, CompactionError> {
         let base_offset = self.next_offset;
-        let bytes_max = bytes_max.min(self.plan.config.segment_bytes);
+        let bytes_max = room.bytes_max.min(self.plan.config.segment_bytes);
         let mut output = Output::create(&self.plan.dir, base_offset, &self.plan.config)?;
         let mut replaced = Vec::new();
         while self.next_offset < self.plan.end_offset {
@@ -140,6 +165,7 @@ impl Steps {
             let left_bytes = bytes_max.saturating_sub(output.size_bytes());
             let fits = replaced.is_empty()
                 || fits_index(base_offset, next_offset)
+                    && (bytes_max <= room.growth_bytes_max || segment.shared_bytes()? == 0)
                     && (segment.size_bytes() <= left_bytes
                         || self.estimate(&segment, left_bytes, stop)?.size_bytes <= left_bytes);
             if !fits {

@@ -39,16 +39,20 @@ impl Trial {
         }
 
         let mut filter = plan.filter(&keys, Transactions::new(&plan.aborted, &plan.open));
-        let mut read_bytes = 0;
-        let mut kept_bytes = 0;
+        let mut gain_bytes = 0;
         for segment in &plan.segments {
+            let earlier_bytes = gain_bytes;
+            let mut read_bytes = 0;
+            // What a backup shares is not freed.
+            let mut kept_bytes = segment.shared_bytes()?;
             let found = for_each_batch(&plan.shared, segment, stop, |batch| {
                 if batch.header.base_offset >= plan.end_offset {
                     return Ok(ControlFlow::Break(false));
                 }
                 read_bytes += batch.bytes.len() as u64;
                 kept_bytes += filter.apply(batch).0.map_or(0, |kept| kept.len() as u64);
-                let is_gain = read_bytes >= kept_bytes + gain_bytes_min;
+                gain_bytes = earlier_bytes + read_bytes.saturating_sub(kept_bytes);
+                let is_gain = gain_bytes >= gain_bytes_min;
                 Ok(if is_gain { ControlFlow::Break(true) } else { ControlFlow::Continue(()) })
             })?;
             if let ControlFlow::Break(is_gain) = found {

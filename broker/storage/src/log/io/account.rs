@@ -33,6 +33,8 @@ pub(crate) enum ReserveUse {
     Replication,
     /// One step of a compaction, a split or a repair.
     Step,
+    /// A new file that is no larger than what the operation has just deleted.
+    Replacement,
     /// Deletion, truncation, checkpoints, recovery and shutdown.
     Administration,
 }
@@ -80,8 +82,13 @@ pub(crate) fn charging<T>(account: Arc<dyn Account>, purpose: ReserveUse, work: 
 
 /// Runs `work` as [`ReserveUse::Optional`].
 pub(crate) fn optional<T>(work: impl FnOnce() -> T) -> T {
+    using(ReserveUse::Optional, work)
+}
+
+/// Runs `work` for another `purpose` than the operation that it is a part of.
+pub(crate) fn using<T>(purpose: ReserveUse, work: impl FnOnce() -> T) -> T {
     match saturated() {
-        Some((account, _)) => charging(account, ReserveUse::Optional, work),
+        Some((account, _)) => charging(account, purpose, work),
         None => work(),
     }
 }

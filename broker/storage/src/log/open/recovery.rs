@@ -148,13 +148,13 @@ impl Recovery<'_> {
             }
         }
 
-        indexer.write(segment)?;
+        indexer.write_recovered(segment, later.is_empty())?;
         let is_damaged = self.damage.find(&bounds.offsets).is_some();
         if is_damaged {
             aborted = transaction_index::merge(aborted, segment.transactions.read_file()?);
             aborted.retain(|entry| entry.last_offset < found.end_offset.max(self.damage.end_offset()));
         }
-        segment.transactions.rewrite(aborted)?;
+        segment.transactions.rewrite(aborted, later.is_empty())?;
         if is_damaged {
             // The damaged ranges may have held abort markers, which this scan could not read. Clear the segment's
             // cached aborted transactions, so that the next reader rescans it and finds any transaction whose outcome

@@ -6,7 +6,7 @@ mod usage;
 
 use wire::ids::Offset;
 
-use super::io::account::{self, BLOCK_BYTES, in_blocks};
+use super::io::account::{self, BLOCK_BYTES, ReserveUse, in_blocks};
 use super::segment::Segment;
 use super::{Log, io};
 use crate::FileError;
@@ -94,20 +94,24 @@ impl Log {
     }
 
     /// Writes the producer snapshot and the leader epochs of a log that has lost all its records, `freed_bytes` in
-    /// all. The next roll retries after an error, so producers' sequence numbers are lost only in a crash before it.
+    /// all. A roll or a shutdown retries after an error, so producers' sequence numbers are lost only before that.
     fn save_state_of_emptied(&mut self, end_offset: Offset, freed_bytes: u64) {
         let is_tiered = self.shared.read().offloaded_end().is_some();
         let has_snapshot = !account::is_saturated() || is_tiered || self.producers.len() > 0;
         let snapshot_bytes = if has_snapshot { in_blocks(self.producers.snapshot_bytes()) } else { 0 };
-        let epochs_bytes = if self.lacks_epochs_file() { BLOCK_BYTES } else { 0 };
-        let mut save = || {
-            if has_snapshot {
-                self.save_producers(end_offset)?;
-            }
-            self.sync_local_start().and_then(|()| self.save_epochs())
+        let purpose = |bytes| {
+            if in_blocks(freed_bytes) >= bytes { ReserveUse::Replacement } else { ReserveUse::Optional }
         };
-        let is_gain = in_blocks(freed_bytes) >= snapshot_bytes + epochs_bytes;
-        if let Err(error) = if is_gain { save() } else { account::optional(save) } {
+        let mut saved = Ok(());
+        if has_snapshot {
+            saved = account::using(purpose(snapshot_bytes), || self.save_producers(end_offset));
+        }
+        let saved_epochs = if self.lacks_epochs_file() {
+            account::using(purpose(snapshot_bytes + BLOCK_BYTES), || self.save_epochs())
+        } else {
+            self.save_epochs()
+        };
+        if let Err(error) = io::unless_full(saved_epochs).and(saved).and_then(|()| self.sync_local_start()) {
             tracing::warn!(%error, "cannot write the producer snapshot or the leader epoch checkpoint");
         }
     }

@@ -212,16 +212,19 @@ impl<E: Entry> Index<E> {
         Ok(())
     }
 
-    /// Replaces all entries, writing only those that differ. In a saturated directory they stay in memory. Entries
-    /// that do not fit on the disk are omitted, which only slows lookups.
-    pub(crate) fn rewrite(&self, entries: &[E]) -> Result<(), FileError> {
+    /// Replaces all entries, writing only those that differ. If they do not fit on the disk, the index is left empty,
+    /// which only slows lookups.
+    ///
+    /// A saturated directory keeps them in memory, unless that would leave a closed segment with a part of its index.
+    /// Apache Kafka would take the last timestamp in it for the segment's latest, and delete the segment early.
+    pub(crate) fn rewrite(&self, entries: &[E], is_active: bool) -> Result<(), FileError> {
         let written = self.pending()?.0;
         // Read only as many entries as are compared, because Kafka preallocates the active segment's indexes with
         // 10 MiB of zeros.
         let present = self.read(0, written.min(u32::try_from(entries.len()).unwrap_or(u32::MAX)))?;
         let same = present.iter().zip(entries).take_while(|(a, b)| a == b).count();
         self.truncate(same as u32)?;
-        if account::is_saturated() {
+        if account::is_saturated() && (is_active || self.lacks_file()) {
             self.defer(same as u32, entries.get(same..).unwrap_or_default());
             return Ok(());
         }
@@ -234,7 +237,7 @@ impl<E: Entry> Index<E> {
         match created.and_then(|()| append()) {
             Err(error) if is_full(&error) => {
                 tracing::warn!(%error, "an index is not complete");
-                self.truncate(same as u32)
+                self.truncate(0)
             }
             result => result,
         }
@@ -244,8 +247,11 @@ impl<E: Entry> Index<E> {
     fn defer(&self, written: u32, rest: &[E]) {
         let spacing = rest.len().div_ceil(DEFERRED_MAX).max(1);
         self.settle(written, rest.iter().rev().step_by(spacing).rev().copied().collect());
-        self.is_absent
-            .store(self.file.size_bytes().is_err_and(|error| is_not_found(&error)), Ordering::Release);
+        self.is_absent.store(self.lacks_file(), Ordering::Release);
+    }
+
+    fn lacks_file(&self) -> bool {
+        self.file.size_bytes().is_err_and(|error| is_not_found(&error))
     }
 
     /// Keeps the first `entries`.

@@ -50,11 +50,16 @@ impl Indexer {
     }
 
     pub(crate) fn write(&mut self, segment: &Segment) -> Result<(), FileError> {
+        self.write_recovered(segment, false)
+    }
+
+    /// Like [`write`](Self::write), but a saturated directory keeps the entries of the active segment in memory.
+    pub(crate) fn write_recovered(&mut self, segment: &Segment, is_active: bool) -> Result<(), FileError> {
         // Add a final entry for the largest timestamp, which a closed segment's time index must end with. The extra
         // entry is harmless in the active segment.
         self.times.extend(self.tail.time_entry());
-        segment.offsets.rewrite(&self.offsets)?;
-        segment.times.rewrite(&self.times)
+        segment.offsets.rewrite(&self.offsets, is_active)?;
+        segment.times.rewrite(&self.times, is_active)
     }
 }
 

@@ -144,6 +144,11 @@ impl Segment {
         self.size_bytes.load(Ordering::Acquire)
     }
 
+    /// The bytes that stay allocated when the segment is deleted, because a backup shares them.
+    pub(super) fn shared_bytes(&self) -> Result<u64, FileError> {
+        Ok(self.log.get()?.shared_bytes().min(self.size_bytes()))
+    }
+
     /// Sets the size that is visible to readers.
     pub(super) fn publish(&self, size_bytes: u64) {
         self.size_bytes.store(size_bytes, Ordering::Release);
@@ -282,7 +287,7 @@ impl Segment {
 
     /// Whether index entries or files are only in memory.
     pub(super) fn has_unwritten_indexes(&self) -> bool {
-        self.offsets.is_unwritten() || self.times.is_unwritten()
+        self.offsets.is_unwritten() || self.times.is_unwritten() || self.transactions.is_deferred()
     }
 
     /// Opens every file before any is renamed, so that current readers can continue.

@@ -14,7 +14,7 @@ use wire::ids::{Offset, ProducerId};
 use super::batches::overlap;
 use super::file::SegmentFile;
 use crate::FileError;
-use crate::log::io::{self, DiskFile};
+use crate::log::io::{self, DiskFile, account};
 use crate::log::names::Kind;
 
 /// A transaction that was aborted.
@@ -40,6 +40,8 @@ pub(crate) struct TransactionIndex {
     /// Whether the file exists. Cached, because most segments have none and every `read_committed` fetch
     /// checks.
     exists: AtomicBool,
+    /// Whether the file is yet to be written from `known`. A saturated directory creates none for an active segment.
+    is_deferred: AtomicBool,
     known: Mutex<Known>,
 }
 
@@ -74,7 +76,12 @@ impl Known {
 impl TransactionIndex {
     pub(crate) const fn new(dir: Arc<Path>, base_offset: Offset, exists: bool) -> Self {
         let file = SegmentFile::new(dir, base_offset, Kind::TransactionIndex);
-        Self { file, exists: AtomicBool::new(exists), known: Mutex::new(Known::NOTHING) }
+        Self {
+            file,
+            exists: AtomicBool::new(exists),
+            is_deferred: AtomicBool::new(false),
+            known: Mutex::new(Known::NOTHING),
+        }
     }
 
     /// The index of a new segment.
@@ -170,7 +177,7 @@ impl TransactionIndex {
 
     /// The unverified entries of the file.
     pub(crate) fn read_file(&self) -> Result<Vec<AbortedTransaction>, FileError> {
-        Ok(decode(&self.content()?))
+        if self.is_deferred() { Ok(self.known().entries.clone()) } else { Ok(decode(&self.content()?)) }
     }
 
     fn content(&self) -> Result<Vec<u8>, FileError> {
@@ -189,6 +196,41 @@ impl TransactionIndex {
         Ok(())
     }
 
+    /// Like [`append`](Self::append), for the active segment.
+    pub(crate) fn append_to_active(&self, transactions: &[AbortedTransaction]) -> Result<(), FileError> {
+        if transactions.is_empty() {
+            return Ok(());
+        }
+        if self.defer() {
+            self.known().entries.extend(transactions);
+            return Ok(());
+        }
+        self.write_deferred()?;
+        self.append(transactions)
+    }
+
+    /// Postpones the creation of the file if the directory is saturated, and returns whether it did.
+    fn defer(&self) -> bool {
+        let defers = self.file().is_none() && account::is_saturated();
+        self.is_deferred.fetch_or(defers, Ordering::AcqRel);
+        defers
+    }
+
+    pub(crate) fn is_deferred(&self) -> bool {
+        self.is_deferred.load(Ordering::Acquire)
+    }
+
+    /// Writes the file if that was postponed.
+    pub(crate) fn write_deferred(&self) -> Result<(), FileError> {
+        if self.is_deferred() {
+            let entries = self.known().entries.clone();
+            self.keep(0)?;
+            self.write(&entries)?;
+            self.is_deferred.store(false, Ordering::Release);
+        }
+        Ok(())
+    }
+
     fn write(&self, transactions: &[AbortedTransaction]) -> Result<(), FileError> {
         if transactions.is_empty() {
             return Ok(());
@@ -199,9 +241,10 @@ impl TransactionIndex {
     }
 
     /// Replaces all entries by those derived from the whole segment.
-    pub(crate) fn rewrite(&self, entries: Vec<AbortedTransaction>) -> Result<(), FileError> {
+    pub(crate) fn rewrite(&self, entries: Vec<AbortedTransaction>, is_active: bool) -> Result<(), FileError> {
+        let is_deferred = is_active && !entries.is_empty() && self.defer();
         *self.known() = Known { entries, from: Offset(0), ..Known::NOTHING };
-        self.rebuild_file().map(drop)
+        if is_deferred { Ok(()) } else { self.rebuild_file().map(drop) }
     }
 
     /// Rewrites the file if the cached entries are complete and differ from it. Returns whether it did.

@@ -89,7 +89,10 @@ pub(crate) fn verify(
                 != header.leader_epoch
         {
             let directory = segment.log.folder().display();
-            tracing::warn!(%directory, %offset, "leader-epoch-checkpoint does not match the log and is rebuilt");
+            // A saturated directory does not create the file.
+            if epochs.latest().is_some() {
+                tracing::warn!(%directory, %offset, "leader-epoch-checkpoint does not match the log and is rebuilt");
+            }
             return rebuild(epochs, segments);
         }
     }

@@ -65,12 +65,12 @@ fn try_and_compact(log: &mut Log, trial: Trial) -> Result<(), CompactionError> {
 fn compact(log: &mut Log, plan: Compaction) -> Result<(), CompactionError> {
     let mut steps = plan.into_steps(1 << 20, &RUN)?;
     loop {
-        match steps.next(STEP_BYTES, &RUN)? {
+        match steps.next(room(STEP_BYTES), &RUN)? {
             Step::Written(compacted) => {
                 assert_fits(log);
                 assert!(log.install(compacted, NOW_MS)?);
             }
-            Step::TooLarge(segment) => {
+            Step::TooLarge(segment) | Step::Shared(segment) => {
                 split(log, log.plan_split(segment.base_offset, segment.base_offset, u64::MAX))?
             }
             Step::Done => return Ok(()),
@@ -233,9 +233,9 @@ fn a_skipped_segment_keeps_the_tombstones_that_apply_to_it() {
     for now_ms in [NOW_MS, NOW_MS + 10_000] {
         let mut steps = log.plan_compaction(now_ms).unwrap().unwrap().into_steps(1 << 20, &RUN).unwrap();
         loop {
-            match steps.next(STEP_BYTES, &RUN).unwrap() {
+            match steps.next(room(STEP_BYTES), &RUN).unwrap() {
                 Step::Written(compacted) => assert!(log.install(compacted, now_ms).unwrap()),
-                Step::TooLarge(segment) => steps.skip(segment),
+                Step::TooLarge(segment) | Step::Shared(segment) => steps.skip(segment),
                 Step::Done => break,
             }
         }
@@ -351,4 +351,8 @@ proptest! {
         prop_assert_eq!(&table(&log), &before);
         prop_assert_eq!(&table(&recover(log)), &before);
     }
+}
+
+const fn room(bytes_max: u64) -> crate::log::StepRoom {
+    crate::log::StepRoom { bytes_max, segment_bytes_max: bytes_max, growth_bytes_max: 0 }
 }

@@ -362,7 +362,7 @@ impl Log {
             file.append(&mut pieces, position..end)?;
             segment.offsets.append(&offsets)?;
             segment.times.append(&times)?;
-            segment.transactions.append(aborted)
+            segment.transactions.append_to_active(aborted)
         };
         let written: Result<(), FileError> = write();
 

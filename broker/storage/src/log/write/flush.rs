@@ -126,6 +126,11 @@ impl Log {
         let is_indexed = !active.has_unwritten_indexes()
             && self.tail.latest.is_none_or(|latest| latest.timestamp_ms <= self.tail.indexed_timestamp_ms);
         if account::is_saturated() {
+            if self.producers.len() > 0 && self.reader().size_bytes() == 0 {
+                // No record is left to derive the producers from.
+                io::unless_full(account::optional(|| self.save_producers(end_offset)))?;
+                self.sync_snapshot(end_offset)?;
+            }
             return Ok(Closed::Synced);
         }
         // With complete indexes and a producer snapshot at the end, nothing has changed since the last clean shutdown.

@@ -111,6 +111,7 @@ impl Log {
         let entries = active.times.len()?;
         let last = tail.time_entry();
         let finish = || {
+            active.transactions.write_deferred()?;
             active.times.append(last.as_slice())?;
             active.times.write_pending()?;
             active.offsets.write_pending()

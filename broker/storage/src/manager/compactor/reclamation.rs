@@ -16,7 +16,7 @@ use crate::log::{Compaction, Reclamation, ReclamationPolicy, Step, Trial};
 use crate::partition::Partition;
 
 /// The minimum backoff before an interrupted split or compaction of a log is retried.
-const RETRY: Duration = Duration::from_secs(2);
+pub(super) const RETRY: Duration = Duration::from_secs(2);
 
 /// NFS and ZFS report a much larger block size than a small file takes there.
 const BLOCK_BYTES_MAX: u64 = 64 << 10;
@@ -25,8 +25,8 @@ const BLOCK_BYTES_MAX: u64 = 64 << 10;
 pub(super) type Deferred = HashMap<TopicPartition, Instant>;
 
 /// Backs off in proportion to the time spent since `began`, so that retries on a large log do not monopolize the disk.
-pub(super) fn defer(deferred: &mut Deferred, log: &PartitionLog, began: Instant) {
-    deferred.insert(log.topic_partition().clone(), Instant::now() + RETRY.max(4 * began.elapsed()));
+pub(super) fn defer(deferred: &mut Deferred, log: &PartitionLog, began: Instant, least: Duration) {
+    deferred.insert(log.topic_partition().clone(), Instant::now() + least.max(4 * began.elapsed()));
 }
 
 impl Compactor {
@@ -68,7 +68,7 @@ impl Compactor {
 
             let work = AssertUnwindSafe(|| self.run_reclamation(log, &place, reclamation));
             if !matches!(std::panic::catch_unwind(work), Ok(Some(()))) {
-                defer(deferred, log, began);
+                defer(deferred, log, began, RETRY);
             }
             if only_one {
                 return true;
@@ -77,7 +77,7 @@ impl Compactor {
         false
     }
 
-    /// Runs a split or compaction to free space. `None` if it did not finish; completed steps are kept.
+    /// Runs a split or compaction to free space. `None` if the log is to be left alone for a while.
     fn run_reclamation(&self, log: &PartitionLog, place: &Partition, reclamation: Reclamation) -> Option<()> {
         let before_bytes = log.size_bytes();
         // Flush before each: the newer record of a key must be durable before compaction removes the older ones.
@@ -87,9 +87,11 @@ impl Compactor {
                 place.split(split).filter(|is_split| *is_split).map(drop)
             }
             Reclamation::Compact(trial) => {
-                let Some(compaction) = self.run_trial(place, trial)? else { return Some(()) };
+                let Some(compaction) = self.run_trial(place, trial)? else {
+                    return log.topic_partition().topic.is_internal().then_some(());
+                };
                 place.flush().ok()?;
-                self.compact_in_steps(place, compaction)
+                self.compact_in_steps(place, compaction).filter(|is_complete| *is_complete).map(drop)
             }
         };
         self.directory.outdate_checkpoints();
@@ -107,26 +109,34 @@ impl Compactor {
         place.change_in_step(|log| log.plan_after_trial(verdict, now_ms()))
     }
 
-    /// Compacts a few segments at a time. `None` if it did not finish; completed steps are kept.
-    pub(super) fn compact_in_steps(&self, place: &Partition, compaction: Compaction) -> Option<()> {
+    /// Compacts a few segments at a time. Returns whether there was room for each, or `None` if it was interrupted.
+    /// Completed steps are kept.
+    pub(super) fn compact_in_steps(&self, place: &Partition, compaction: Compaction) -> Option<bool> {
         let stop = &self.directory.is_closing;
         let mut steps = place.prepare_step(|| compaction.into_steps(self.keys_bytes(), stop))?;
         let mut is_complete = true;
         loop {
-            let bytes_max = self.directory.step_record_bytes();
-            match place.prepare_step(|| steps.next(bytes_max, stop))? {
-                Step::Written(compacted) => place.install_step(|log| log.install(compacted, now_ms()))?,
-                Step::TooLarge(segment) => {
-                    let base = segment.base_offset;
-                    if !place
-                        .split(place.change(|log| Ok(log.plan_split(base, base, segment.gain_bytes)))?)?
-                    {
-                        steps.skip(segment);
-                        is_complete = false;
-                    }
+            let room = self.directory.step_room();
+            let skipped = match place.prepare_step(|| steps.next(room, stop))? {
+                Step::Written(compacted) => {
+                    place.install_step(|log| log.install(compacted, now_ms()))?;
+                    continue;
                 }
-                Step::Done => return is_complete.then_some(()),
-            }
+                Step::TooLarge(segment) => {
+                    // An online directory must also remove records that take little space.
+                    let is_online = self.directory.state() == State::Online;
+                    let gain_bytes = if is_online { segment.size_bytes } else { segment.gain_bytes };
+                    let base = segment.base_offset;
+                    if place.split(place.change(|log| Ok(log.plan_split(base, base, gain_bytes)))?)? {
+                        continue;
+                    }
+                    segment
+                }
+                Step::Shared(segment) => segment,
+                Step::Done => return Some(is_complete),
+            };
+            steps.skip(skipped);
+            is_complete = false;
         }
     }
 }

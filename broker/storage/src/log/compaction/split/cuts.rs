@@ -102,6 +102,11 @@ impl Split {
         stop: &AtomicBool,
     ) -> Result<bool, CompactionError> {
         let segment = self.segment()?;
+        if let Some(gain_bytes) = self.gain_bytes
+            && segment.shared_bytes()? >= gain_bytes.max(1)
+        {
+            return Ok(false);
+        }
         // Give up early if the split clearly exceeds the budget, so that a large segment is not scanned on every
         // attempt.
         let moved_bytes = segment.size_bytes().saturating_sub(bytes_before(&segment, self.boundary)?);
