@@ -36,12 +36,12 @@ impl SharedBallast {
 }
 
 impl LogDirectories for SharedBallast {
-    fn is_reserve_at(&self, path: &Path) -> bool {
+    fn needed_bytes_at(&self, path: &Path) -> u64 {
         let logs = match &*self.0.lock() {
             Directories::Open(logs) => logs.upgrade(),
             Directories::Closed(_) | Directories::Opening => None,
         };
-        logs.is_some_and(|logs| logs.is_reserve_at(path))
+        logs.map_or(0, |logs| logs.needed_bytes_at(path))
     }
 
     fn release_ballast(&self, path: &Path, cause: &str) -> bool {

@@ -1,10 +1,19 @@
 //! Tests that the controllers refuse new metadata while their full disks still have room to delete some.
 
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, IncrementalAlterConfigsRequest, TopicName,
+};
+use quotafs::fault::{Effect, Operation, Rule};
 use rustix::process::Signal;
 
 use super::requests::*;
 use super::{BOTH, MIB};
-use crate::monitoring::process::{Process, started};
+use crate::disk_pressure::support::leave_free;
+use crate::monitoring::process::{Process, cluster, started};
 
 const LONG_CONFIG: &str = "leader.replication.throttled.replicas";
 
@@ -95,4 +104,70 @@ async fn long_the_metadata_does_not_grow_into_a_saturated_directorys_reserve() {
     assert!(refusals.concat().contains("the metadata disk of controller 1 is full"), "{refusals:?}");
     assert!(node.disk.status().unwrap().mount.free_bytes > 39 * MIB);
     until_committed(&node, "t0").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_first_starts_on_a_disk_without_room_for_files_of_the_normal_size() {
+    let [mut node] = cluster([BOTH], &[("KAFKA_LOG_DIR_BALLAST_BYTES", "1048576")]);
+    node.disk.set_quota(12 * MIB).unwrap();
+    node.start();
+    node.until_ready().await;
+    create(&node, "t", 1, &[]).await.unwrap();
+    until_produced(&node, "t").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_metadata_leaves_a_small_volume_the_space_to_return() {
+    let [node] = started([BOTH], &[("KAFKA_LOG_DIR_BALLAST_BYTES", "41943040")]).await;
+    leave_free(&node.disk, 16 * MIB);
+    let refusal = create_until_refused(&node).await;
+    assert!(refusal.contains("the metadata disk of controller 1 is full"), "{refusal}");
+    assert!(node.disk.status().unwrap().mount.free_bytes > 10 * MIB);
+}
+
+/// Sets `LONG_CONFIG` of the topics `t0` and up, and returns the first error code.
+async fn set_long_values(broker: &Process, topics: usize, value: String) -> i16 {
+    let config = AlterableConfig::default().with_name(LONG_CONFIG.into()).with_value(Some(value.into()));
+    let resource = AlterConfigsResource::default().with_resource_type(2).with_configs(vec![config]);
+    let resources = (0..topics).map(|it| resource.clone().with_resource_name(format!("t{it}").into()));
+    let request = IncrementalAlterConfigsRequest::default().with_resources(resources.collect());
+    broker.client().await.call(request).await.unwrap().responses[0].error_code
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_wait_for_the_snapshot_of_a_slow_and_full_disk() {
+    let [controller, broker] = started(["controller", "broker"], &[]).await;
+    for number in 0..40 {
+        create(&broker, &format!("t{number}"), 1, &[]).await.unwrap();
+    }
+    controller.fill();
+    let slow = Rule::new("slow", Effect::DelayMs(400)).on([Operation::Fdatasync]).at("**/snapshot.*");
+    controller.disk.faults().add(slow).unwrap();
+    for round in 2..10 {
+        assert_eq!(set_long_values(&broker, 40, long_value().replace(":1", &format!(":{round}"))).await, 0);
+    }
+    assert!(!controller.log().contains("leaves the quorum"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reassignments_leave_room_for_the_configs_that_free_space() {
+    let [controller, broker, _other] = started(["controller", "broker", "broker"], &[]).await;
+    controller.fill();
+    create_until_refused(&broker).await;
+    // Short config values may take more than reassignments.
+    let config = AlterableConfig::default()
+        .with_name("consumer.session.timeout.ms".into())
+        .with_value(Some("50000".into()));
+    let group = AlterConfigsResource::default().with_resource_type(32).with_configs(vec![config]);
+    let groups = (0..3500).map(|number| group.clone().with_resource_name(format!("{number:0230}").into()));
+    let request = IncrementalAlterConfigsRequest::default().with_resources(groups.collect());
+    assert_eq!(broker.client().await.call(request).await.unwrap().responses[0].error_code, 0);
+
+    let partition = ReassignablePartition::default().with_replicas(Some(vec![2.into(), 3.into()]));
+    let topic =
+        ReassignableTopic::default().with_name(TopicName("t0".into())).with_partitions(vec![partition]);
+    let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
+    let refusal = broker.client().await.call(request).await.unwrap().error_message.unwrap_or_default();
+    assert!(refusal.contains("the metadata disk of controller 1 is full"), "{refusal}");
+    command(&broker, "config set topic/t0 retention.ms=1000 --yes").await;
 }

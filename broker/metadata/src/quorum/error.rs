@@ -29,6 +29,15 @@ impl SlotError {
         Self { operation, path, source }
     }
 
+    /// Logs why a file was not extended ahead of need. A lack of space is expected.
+    pub(super) fn log_failed_extension(&self) {
+        if matches!(self.source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
+            tracing::debug!(error = %self, "no room to extend the quorum's files");
+        } else {
+            tracing::warn!(error = %self, "cannot extend the quorum's files");
+        }
+    }
+
     pub(super) fn into_problem(self) -> Problem {
         Problem { file: self.path, description: format!("cannot be read: {}", self.source) }
     }

@@ -22,6 +22,7 @@ impl Member {
 /// Handles an RPC and encodes the response in the request's format version. Returns `None` if the request is
 /// malformed or this member is out of the quorum.
 async fn handle(member: &Member, request: &[u8]) -> Option<Bytes> {
+    let size_bytes = request.len() as u64;
     let (version, request) = rpc::decode(request)?;
     let Some(instance) = member.instance() else {
         let state = member.storage_state();
@@ -37,13 +38,33 @@ async fn handle(member: &Member, request: &[u8]) -> Option<Bytes> {
     }
     let response = async {
         Some(match request {
-            Request::Append(request) => rpc::encode(version, &append(member, &instance, request).await?),
+            Request::Append(request) => {
+                rpc::encode(version, &append_with_room(member, &instance, request, size_bytes).await?)
+            }
             Request::Vote { vote, last } => rpc::encode(version, &cast_vote(&instance, vote, last).await?),
             Request::Snapshot(chunk) => rpc::encode(version, &install(&instance, chunk).await?),
             Request::Status => rpc::encode(version, &status(member, &instance).await?),
         })
     };
     instance.closed.run_until_cancelled(response).await?
+}
+
+async fn append_with_room(
+    member: &Member,
+    instance: &Instance,
+    request: Append,
+    size_bytes: u64,
+) -> Option<Response<AppendResult>> {
+    if !instance.has_log_room(size_bytes)
+        && let Some(heartbeat) = request.without_entries()
+    {
+        // A snapshot can take the place only of entries that this member knows to be committed.
+        match append(member, instance, heartbeat).await? {
+            Response::Ok(AppendResult::Success) => instance.make_log_room(size_bytes).await,
+            refusal => return Some(refusal),
+        }
+    }
+    append(member, instance, request).await
 }
 
 async fn append(member: &Member, instance: &Instance, request: Append) -> Option<Response<AppendResult>> {

@@ -23,6 +23,13 @@ const SNAPSHOT_CHUNK_BYTES: u64 = 1 << 20;
 const SNAPSHOT_CHUNK_TIMEOUT_MS: u64 = 10_000;
 const PROBES_PER_STALL_TIMEOUT: u32 = 4;
 
+/// Two files each for the log and the snapshot.
+const FILES: u64 = 4;
+
+/// The longest time for which an append waits for a snapshot to empty the log.
+const LOG_ROOM_TIMEOUT: Duration = Duration::from_secs(5);
+const LOG_ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(5);
+
 /// The size of the log and snapshot files, and how much of it is in use.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FileUsage {
@@ -199,10 +206,37 @@ impl Instance {
     pub(super) async fn reserve(&self, file_bytes: u64, is_disk_slow: bool) {
         let machine = self.machine.clone();
         if let Ok(Err(error)) = unblock(is_disk_slow, move || machine.extend_files(file_bytes)).await {
-            tracing::debug!(%error, "no room for longer snapshot files");
+            error.log_failed_extension();
         }
         // Ignore the error: it only means that the log writer has shut down.
         let _ = self.store.reserve(file_bytes).await.await;
+    }
+
+    /// The size to which the disk lets each log and snapshot file grow ahead of need.
+    pub(super) async fn file_bytes_max(&self, is_disk_slow: bool) -> u64 {
+        let machine = self.machine.clone();
+        let spare_bytes = unblock(is_disk_slow, move || machine.spare_bytes()).await.unwrap_or(0);
+        self.file_usage().file_bytes + spare_bytes / FILES
+    }
+
+    /// Whether entries of this size can be appended without extending the log's files.
+    pub(super) fn has_log_room(&self, bytes: u64) -> bool {
+        // The last sixteenth is for entries that are not written yet.
+        self.store.used_bytes() + bytes <= self.store.capacity_bytes() / 16 * 15
+    }
+
+    /// Extends the log for entries of this size. If the disk is full, waits for the snapshot that empties the log,
+    /// because an append that fails takes the member out of the quorum.
+    pub(super) async fn make_log_room(&self, bytes: u64) {
+        if self.has_log_room(bytes) {
+            return;
+        }
+        // Ignore the error: it only means that the log writer has shut down.
+        let _ = self.store.reserve((self.store.used_bytes() + bytes) / 4 * 5).await.await;
+        let deadline = Instant::now() + LOG_ROOM_TIMEOUT;
+        while !self.has_log_room(bytes) && self.store.is_long() && Instant::now() < deadline {
+            sleep(LOG_ROOM_CHECK_INTERVAL).await;
+        }
     }
 
     pub(super) fn file_usage(&self) -> FileUsage {

@@ -246,7 +246,7 @@ impl Worker {
                 Job::Vote(vote, done) => self.finish(done, |journal| journal.vote(&vote)),
                 Job::Reserve(capacity_bytes, done) => {
                     if let Err(error) = self.journal.reserve(capacity_bytes) {
-                        tracing::debug!(%error, "no room for a longer log: the present one must do");
+                        error.log_failed_extension();
                     }
                     self.size.measure(&self.journal);
                     // Ignore a send error: the caller need not wait.

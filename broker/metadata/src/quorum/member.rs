@@ -158,8 +158,13 @@ impl Member {
     /// When this member is not the leader, or the batch's base offset is not the log end offset.
     pub async fn propose(&self, proposal: Proposal) -> Result<Offset, ProposeError> {
         let raft = self.raft().ok_or(ProposeError::NotLeading)?;
-        let written =
-            self.while_leading(raft.client_write(proposal)).await.ok_or(ProposeError::NotLeading)?;
+        let write = async {
+            if let Some(instance) = self.instance() {
+                instance.make_log_room(proposal.batch.len() as u64).await;
+            }
+            raft.client_write(proposal).await
+        };
+        let written = self.while_leading(write).await.ok_or(ProposeError::NotLeading)?;
         match written {
             Ok(written) => match written.data {
                 ApplyResult::Committed(end) => Ok(Offset(end)),
@@ -194,6 +199,14 @@ impl Member {
     #[must_use]
     pub fn file_bytes(&self) -> Option<u64> {
         self.file_usage().map(|usage| usage.file_bytes)
+    }
+
+    /// The size to which this member's disk lets each log and snapshot file grow; 0 while it is out of the quorum.
+    pub async fn file_bytes_max(&self) -> u64 {
+        match self.instance() {
+            Some(instance) => instance.file_bytes_max(self.disk.is_slow()).await,
+            None => 0,
+        }
     }
 
     pub(crate) fn file_usage(&self) -> Option<FileUsage> {

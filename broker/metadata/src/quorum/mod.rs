@@ -51,7 +51,6 @@ pub use format::FORMAT_VERSION;
 pub use format::rpc::is_status_request;
 pub use initial_voters::{has_begun, has_kafkas_log, record_initial_voters, recorded_initial_voters};
 pub use inspect::{capacity_bytes, is_intact, verify};
-pub(crate) use instance::FileUsage;
 pub use log_store::LogStore;
 pub use member::{Leadership, Member, ProposeError, StorageState};
 pub use metadata_log::{Committed, MetadataLog, Read, Snapshot, SnapshotId};

@@ -70,10 +70,14 @@ impl Slots {
         self.current.capacity_bytes.min(self.other.capacity_bytes)
     }
 
+    pub(super) fn spare_bytes(&self) -> u64 {
+        self.current.file.spare_bytes()
+    }
+
     /// Preallocates both files to this capacity in case the disk fills later, if the disk can spare that.
     pub(super) fn reserve_ahead(&mut self, capacity_bytes: u64) -> Result<(), SlotError> {
         let growth_bytes = 2 * capacity_bytes.saturating_sub(self.room_bytes());
-        if growth_bytes > 0 && growth_bytes > self.current.file.spare_bytes() {
+        if growth_bytes > 0 && growth_bytes > self.spare_bytes() {
             return self.current.on("extend", Err(io::ErrorKind::StorageFull.into()));
         }
         self.reserve(capacity_bytes)

@@ -112,6 +112,10 @@ impl StateMachine {
         extended
     }
 
+    pub(super) fn spare_bytes(&self) -> u64 {
+        self.slots.lock().spare_bytes()
+    }
+
     pub(super) fn extend_files(&self, capacity_bytes: u64) -> Result<(), SlotError> {
         self.extend(|slots| slots.reserve_ahead(capacity_bytes))
     }

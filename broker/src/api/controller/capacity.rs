@@ -1,5 +1,5 @@
-//! Sizes the quorum's log and snapshot files. Importing Kafka's metadata on a full disk creates them at the
-//! minimum size, and they are extended once there is space.
+//! Sizes the quorum's log and snapshot files. A first start or an import of Kafka's metadata on a full disk
+//! creates smaller ones, and they are extended once there is space.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,6 +14,10 @@ pub(crate) const FILE_BYTES: u64 = 4 << 20;
 /// The free space required before the log and snapshot files are extended. It leaves room for a default-sized
 /// ballast, the space reserved for recovery from a full disk.
 pub(super) const AMPLE_BYTES: u64 = 20 * FILE_BYTES;
+/// A first start creates smaller files unless this much is free beside four of the normal size.
+const BESIDE_FILES_BYTES: u64 = 1 << 20;
+const FILE_BYTES_MIN: u64 = 64 << 10;
+
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Returns the free bytes available to unprivileged users on the filesystem of `path`, or 0 if `statvfs` fails.
@@ -24,8 +28,10 @@ pub(crate) fn free_bytes(path: &Path) -> u64 {
 /// The size to preallocate for the quorum's files in `directory`. Undersized files keep their size while free
 /// space is low.
 pub(super) fn file_bytes(directory: &Path) -> u64 {
+    let free_bytes = directory.ancestors().find(|path| path.exists()).map_or(0, free_bytes);
     match capacity_bytes(directory) {
-        small @ 1..FILE_BYTES if free_bytes(directory) < AMPLE_BYTES => small,
+        small @ 1..FILE_BYTES if free_bytes < AMPLE_BYTES => small,
+        0 if free_bytes < 4 * FILE_BYTES + BESIDE_FILES_BYTES => (free_bytes / 8).max(FILE_BYTES_MIN),
         _ => FILE_BYTES,
     }
 }

@@ -137,6 +137,7 @@ growing! {
     AlterConfigsRequest -> AlterConfigsResponse: alter_configs;
     IncrementalAlterConfigsRequest -> IncrementalAlterConfigsResponse: incremental_alter_configs;
     AlterClientQuotasRequest -> AlterClientQuotasResponse: alter_client_quotas;
+    AlterPartitionReassignmentsRequest -> AlterPartitionReassignmentsResponse: alter_reassignments;
 }
 
 by_part! {
@@ -144,8 +145,6 @@ by_part! {
         controller::delete_topics, refusals::delete_topics;
     ElectLeadersRequest -> ElectLeadersResponse:
         controller::elect_leaders, |_| refused!(ElectLeadersResponse);
-    AlterPartitionReassignmentsRequest -> AlterPartitionReassignmentsResponse:
-        controller::alter_reassignments, |_| refused!(AlterPartitionReassignmentsResponse);
     ListPartitionReassignmentsRequest -> ListPartitionReassignmentsResponse:
         |draft: &mut Draft<'_>, request| controller::list_reassignments(draft.image(), &request),
         |_| refused!(ListPartitionReassignmentsResponse);

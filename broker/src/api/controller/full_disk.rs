@@ -34,8 +34,8 @@ const MARGIN_BYTES: u64 = 1 << 20;
 pub(crate) trait LogDirectories: Send + Sync {
     /// Releases the ballast on the filesystem of `path`, and logs `cause`. Returns whether there was any.
     fn release_ballast(&self, path: &Path, cause: &str) -> bool;
-    /// Whether the free space at `path` is a saturated directory's reserve.
-    fn is_reserve_at(&self, path: &Path) -> bool;
+    /// How much of the free space at `path` the log directories need.
+    fn needed_bytes_at(&self, path: &Path) -> u64;
 }
 
 /// The quorum's directory, wrapped so that reserved space is released when a write fails on a full disk.
@@ -80,11 +80,10 @@ impl ReclaimingDisk {
     }
 
     /// The space by which the quorum's files may grow before they have to. Does blocking I/O.
-    pub(super) fn spare_bytes(&self) -> u64 {
-        if self.log_directories.as_ref().is_some_and(|logs| logs.is_reserve_at(&self.directory)) {
-            return 0;
-        }
-        free_bytes(&self.directory).saturating_sub(MARGIN_BYTES)
+    fn spare_bytes(&self) -> u64 {
+        let needed_bytes =
+            self.log_directories.as_ref().map_or(0, |logs| logs.needed_bytes_at(&self.directory));
+        free_bytes(&self.directory).saturating_sub(needed_bytes.max(MARGIN_BYTES))
     }
 
     /// Frees some space after a write to `file` has failed. False if there is none left to free.

@@ -315,7 +315,7 @@ impl ControllerNode {
         }
 
         tokio::spawn(stop.clone().run_until_cancelled_owned(identify::repeat_claims(Arc::clone(&node))));
-        tokio::spawn(stop.clone().run_until_cancelled_owned(room::watch(Arc::clone(&node), disk)));
+        tokio::spawn(stop.clone().run_until_cancelled_owned(room::watch(Arc::clone(&node))));
         tokio::spawn(stop.clone().run_until_cancelled_owned(tokens::sweep(Arc::clone(&node))));
         tokio::spawn(stop.run_until_cancelled_owned(failure_detector::watch(Arc::clone(&node))));
         Ok(node)

@@ -49,6 +49,15 @@ pub(super) fn alter_client_quotas(
     response
 }
 
+pub(super) fn alter_reassignments(
+    _request: &AlterPartitionReassignmentsRequest,
+    refusal: &ApiError,
+) -> AlterPartitionReassignmentsResponse {
+    AlterPartitionReassignmentsResponse::default()
+        .with_error_code(refusal.error.code())
+        .with_error_message(refusal.text())
+}
+
 macro_rules! by_resource {
     ($($function:ident: $request:ty => $response:ty, $result:ty;)*) => {$(
         pub(super) fn $function(request: &$request, refusal: &ApiError) -> $response {

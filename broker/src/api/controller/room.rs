@@ -10,14 +10,10 @@ use parking_lot::Mutex;
 use wire::ids::BrokerId;
 
 use super::ControllerNode;
-use super::full_disk::ReclaimingDisk;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A voter that is down for this long no longer limits the metadata.
 const REPORT_LIFETIME: Duration = Duration::from_secs(30);
-/// Two files each for the log and the snapshot.
-const FILES: u64 = 4;
-
 /// The size to which each other controller's files can grow, and when it said so.
 #[derive(Debug, Default)]
 pub(super) struct VotersRoom(Mutex<BTreeMap<BrokerId, (u64, Instant)>>);
@@ -46,13 +42,10 @@ impl VotersRoom {
 }
 
 /// Measures this controller's room, and forgets the reports of voters that are gone.
-pub(super) async fn watch(node: Arc<ControllerNode>, disk: ReclaimingDisk) {
+pub(super) async fn watch(node: Arc<ControllerNode>) {
     loop {
-        let disk = disk.clone();
-        // Stop on a join error: the measurement does not panic, so the runtime must be shutting down.
-        let Ok(spare_bytes) = tokio::task::spawn_blocking(move || disk.spare_bytes()).await else { return };
-        if let Some(file_bytes) = node.member.file_bytes() {
-            node.peers.set_file_bytes_max(file_bytes + spare_bytes / FILES);
+        if let file_bytes_max @ 1.. = node.member.file_bytes_max().await {
+            node.peers.set_file_bytes_max(file_bytes_max);
         }
         node.voters_room.apply(&node.member);
         tokio::time::sleep(INTERVAL).await;

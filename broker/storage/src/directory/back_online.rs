@@ -69,6 +69,11 @@ impl LogDirectory {
         self.whole_of(self.own_return_bytes())
     }
 
+    /// The free space beside its ballast with which the directory surely comes back online.
+    pub(crate) fn return_margin_bytes(&self) -> u64 {
+        return_margin_bytes(self.ballast.size_bytes())
+    }
+
     fn own_return_bytes(&self) -> u64 {
         self.return_room_within(self.capacity.get()).bytes
     }

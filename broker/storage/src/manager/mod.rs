@@ -176,11 +176,16 @@ impl LogManager {
             .any(|directory| directory.saturate(cause))
     }
 
-    /// Whether the free space at `path` is the reserve of a saturated log directory. Blocks on disk I/O.
+    /// How much of the free space at `path` the log directories need: all of it while one is saturated, and otherwise
+    /// what they need beside their ballast to come back online. Blocks on disk I/O.
     #[must_use]
-    pub fn is_reserve_at(&self, path: &Path) -> bool {
-        let mut saturated = self.directories.iter().filter(|directory| directory.state() == State::Saturated);
-        saturated.any(|directory| directory.shares_space_with(path))
+    pub fn needed_bytes_at(&self, path: &Path) -> u64 {
+        let needed = self.directories.iter().map(|directory| match directory.state() {
+            State::Online if directory.shares_space_with(path) => directory.return_margin_bytes() / 4 * 5,
+            State::Saturated if directory.shares_space_with(path) => u64::MAX,
+            _ => 0,
+        });
+        needed.fold(0, u64::saturating_add)
     }
 
     /// Whether full directories are kept from coming back online.

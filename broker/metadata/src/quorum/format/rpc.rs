@@ -85,6 +85,13 @@ pub(crate) struct Append {
     committed: Option<LogId>,
 }
 
+impl Append {
+    /// The same request as a heartbeat, unless it is one.
+    pub(crate) fn without_entries(&self) -> Option<Self> {
+        (!self.entries.is_empty()).then(|| Self { entries: Vec::new(), ..*self })
+    }
+}
+
 impl From<AppendEntriesRequest<Types>> for Append {
     fn from(request: AppendEntriesRequest<Types>) -> Self {
         Self {
