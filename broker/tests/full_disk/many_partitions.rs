@@ -64,7 +64,12 @@ impl Run<'_> {
     }
 
     async fn start(&mut self) {
-        self.node.start();
+        // quotafs runs in this process, and needs a descriptor for each of the node's.
+        let node = self.node.command(&[]);
+        let mut limited = Command::new("sh");
+        limited.args(["-c", r#"ulimit -n 4096 && exec "$0" container"#]).arg(node.get_program());
+        limited.envs(node.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        self.node.spawn_command(limited);
         let is_ready = async || self.node.get("/health/ready").await.filter(|(code, _)| *code == 200);
         until_some_within(TIMEOUT, "the node is ready", is_ready).await;
     }
@@ -115,7 +120,7 @@ impl Run<'_> {
         {
             create(&self.node, topic, self.partitions, &[("cleanup.policy", policy)]).await.unwrap();
         }
-        create(&self.node, "large", 1, &[]).await.unwrap();
+        create(&self.node, "large", 1, &[("segment.bytes", "4194304")]).await.unwrap();
         self.write("plain", &[], 5000).await;
         self.write("compacted", &[], 23_000).await;
         self.write("transactional", &[("transactional.id", "ended")], 5000).await;
