@@ -162,12 +162,12 @@ impl Process {
         Client::connect(self.address(), "the-client").await.unwrap()
     }
 
-    /// Sends an HTTP GET and returns the status code and body, or `None` if the connection fails.
+    /// Sends an HTTP GET and returns the status code and body, or `None` if the node is not running or exits.
     pub(crate) async fn get(&self, path: &str) -> Option<(u16, String)> {
         let (mut stream, mut response) = (TcpStream::connect((&*self.host, 9404)).await.ok()?, String::new());
-        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await.unwrap();
-        stream.read_to_string(&mut response).await.unwrap();
-        let (head, body) = response.split_once("\r\n\r\n").unwrap();
+        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await.ok()?;
+        stream.read_to_string(&mut response).await.ok()?;
+        let (head, body) = response.split_once("\r\n\r\n")?;
         Some((head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned()))
     }
 
