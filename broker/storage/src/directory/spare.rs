@@ -38,7 +38,9 @@ impl LogDirectory {
     pub(crate) fn step_room(&self) -> StepRoom {
         let bytes_max = self.step_record_bytes();
         let simulated_max = crate::simulation::current().map_or(u64::MAX, |it| it.step_bytes_max());
-        let segment_bytes_max = (self.bytes_above_watermark().min(simulated_max) / 8 * 7).max(bytes_max);
+        // The copy may pass the low watermark, because the old segment is removed as soon as it is written.
+        let segment_bytes_max =
+            (self.free_bytes_beyond(MARGIN_BYTES).min(simulated_max) / 4 * 3).max(bytes_max);
         StepRoom { bytes_max, segment_bytes_max, growth_bytes_max: self.spare_bytes() }
     }
 
