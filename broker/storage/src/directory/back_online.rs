@@ -85,7 +85,7 @@ impl LogDirectory {
     /// What a return needs: the ballast and a margin. In a directory of small `capacity`, the margin is half of what
     /// the ballast leaves.
     pub(super) fn return_room_within(&self, capacity: Option<Room>) -> Room {
-        let bytes = self.ballast.size_bytes() + return_margin_bytes(self.ballast.size_bytes());
+        let bytes = self.ballast.size_bytes() + self.return_margin_bytes();
         let inodes = self.ballast.inodes() + INODES_MIN.max(self.ballast.inodes() / 2);
         let Some(capacity) = capacity else { return Room { bytes, inodes } };
         let within = |least: u64, usual: u64, capacity: u64| least.midpoint(capacity).clamp(least, usual);

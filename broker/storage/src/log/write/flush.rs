@@ -122,9 +122,6 @@ impl Log {
             return Ok(Closed::Complete);
         }
         self.update_epochs()?;
-        let active = self.shared.read().active.clone();
-        let is_indexed = !active.has_unwritten_indexes()
-            && self.tail.latest.is_none_or(|latest| latest.timestamp_ms <= self.tail.indexed_timestamp_ms);
         if account::is_saturated() {
             if self.producers.len() > 0 && self.reader().size_bytes() == 0 {
                 // No record is left to derive the producers from.
@@ -133,6 +130,9 @@ impl Log {
             }
             return Ok(Closed::Synced);
         }
+        let active = self.shared.read().active.clone();
+        let is_indexed = !active.has_unwritten_indexes()
+            && self.tail.latest.is_none_or(|latest| latest.timestamp_ms <= self.tail.indexed_timestamp_ms);
         // With complete indexes and a producer snapshot at the end, nothing has changed since the last clean shutdown.
         if self.snapshot != Some(end_offset) || !is_indexed {
             self.finish_indexes()?;
