@@ -30,6 +30,7 @@ use tokio::sync::{oneshot, watch};
 use wire::ids::DirectoryId;
 
 use crate::FileError;
+use crate::log::Budgets;
 pub(crate) use crate::log::io::account::ReserveUse;
 use crate::space::Space;
 pub(crate) use back_online::ReturnBackoff;
@@ -66,6 +67,7 @@ pub(crate) struct LogDirectory {
     /// The I/O threads for reads. They are separate so that reads do not queue behind writes.
     pub(crate) reads: IoPool,
     pub(crate) stall: stall::Stall,
+    pub(crate) budgets: Arc<Budgets>,
     index: usize,
     statuses: Arc<Statuses>,
     /// The number of logs here, including those being created.

@@ -19,7 +19,7 @@ use super::stall::Stall;
 use super::{DirectoryStatus, Event, LogDirectory, MetaProperties, MetaPropertiesError, State, Statuses};
 use crate::FileError;
 use crate::config::{BallastFailure, StorageConfig};
-use crate::log::io;
+use crate::log::{Budgets, io};
 use crate::space::Space;
 
 /// The maximum number of queued or running operations in an I/O pool. Further callers wait.
@@ -76,6 +76,7 @@ impl LogDirectory {
         index: usize,
         path: &Path,
         statuses: Arc<Statuses>,
+        budgets: Arc<Budgets>,
     ) -> Result<Self, OpenDirectoryError> {
         let ballast = Ballast::new(path, config.ballast_bytes);
         let (lock, identity, state, reason) = match prepare(config, path, &ballast) {
@@ -105,6 +106,7 @@ impl LogDirectory {
             writes: io_pool("write")?,
             reads: io_pool("read")?,
             stall: Stall::default(),
+            budgets,
             index,
             statuses,
             log_count: AtomicUsize::new(0),

@@ -5,6 +5,7 @@
 //! append, the files are truncated to the last whole batch. If that also fails, the log rejects writes until it is
 //! reopened.
 
+mod budgets;
 mod compaction;
 mod config;
 mod copy;
@@ -24,6 +25,7 @@ mod segment;
 mod state;
 mod write;
 
+pub(crate) use budgets::Budgets;
 pub use compaction::{Compacted, Compaction, CompactionError};
 pub(crate) use compaction::{
     Reclamation, ReclamationPolicy, Split, SplitBudget, Step, StepRoom, TombstoneHold, Trial,
@@ -46,7 +48,6 @@ pub use read::{LogReader, ReadError};
 pub use repair::Truncated;
 pub(crate) use repair::{Patch, Remaining, Superseded};
 pub use retention::{PendingDeletions, Reclaimed};
-pub(crate) use segment::descriptors::retained_per_log;
 pub use segment::transaction_index::AbortedTransaction;
 pub use state::damage::Damage;
 pub use state::origin::Origin;

@@ -14,7 +14,7 @@ use super::maintenance::Mailbox;
 use crate::PartitionLog;
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, State, checkpoint};
-use crate::log::{Log, Missing, retained_per_log};
+use crate::log::{Log, Missing};
 use crate::partition::Condition;
 
 /// The interval at which inotify is polled.
@@ -105,7 +105,7 @@ impl FileWatcher {
             // among the logs. A log whose segments have not been counted yet is assumed to need its full share.
             let counts = std::mem::take(&mut state.segment_counts);
             let count = |log: &PartitionLog| counts.get(log.topic_partition()).copied().unwrap_or(usize::MAX);
-            state.segments_max = retained_per_log(current.iter().map(count).collect());
+            state.segments_max = self.directory.budgets.retained_per_log(current.iter().map(count).collect());
         }
 
         let mut lost = Vec::new();

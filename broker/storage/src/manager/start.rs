@@ -63,17 +63,18 @@ impl LogManager {
         let unknown = config.log_dirs.iter().map(|path| DirectoryStatus::unknown(path)).collect();
         let statuses = Arc::new(Statuses::new(unknown));
 
-        let open = |(index, path): (usize, PathBuf)| {
+        let open = |(index, (path, budgets)): (usize, (PathBuf, _))| {
             let mut config = StorageConfig::clone(&config);
             let statuses = Arc::clone(&statuses);
             move || {
                 if with_logs != config.ballast_startup_failure && holds_logs(&path) {
                     config.ballast_startup_failure = with_logs;
                 }
-                LogDirectory::open(&config, index, &path, statuses).map(Arc::new)
+                LogDirectory::open(&config, index, &path, statuses, budgets).map(Arc::new)
             }
         };
-        let opened = each(config.log_dirs.iter().cloned().enumerate().map(open)).await?;
+        let budgets = crate::log::Budgets::divide(&config.log_dirs);
+        let opened = each(config.log_dirs.iter().cloned().zip(budgets).enumerate().map(open)).await?;
         let directories = opened.into_iter().collect::<Result<Vec<_>, _>>()?;
         if directories.iter().all(|directory| directory.state() == State::Offline) {
             let reasons: Vec<_> =

@@ -366,7 +366,7 @@ impl Opening<'_> {
         let active = segments.pop().ok_or_else(|| OpenError::damaged(self.dir, 0, "it has no segment"))?;
         active.transactions.track_from(end);
         Ok(View {
-            tail_cache: TailCache::default(),
+            tail_cache: TailCache::new(super::Budgets::of_log(self.dir).cached_bytes.clone()),
             fresh: RecentAppends::default(),
             older: segments,
             active,

@@ -2,6 +2,7 @@
 //! directory's I/O threads, so they do not queue behind disk reads.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use bytes::{Bytes, BytesMut};
@@ -21,7 +22,9 @@ const COMMITTED_BYTES_MAX: usize = COPY_BYTES_MIN;
 /// Records below the high watermark are cached only while the total size of all tail caches is within this limit.
 const KEPT_FOR_CONSUMERS_BYTES_MAX: usize = 4 << 20;
 
-static KEPT_BYTES: AtomicUsize = AtomicUsize::new(0);
+/// The total size of a broker's tail caches.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CachedBytes(Arc<AtomicUsize>);
 
 /// Lowers the limit on the total memory that the logs of this process use to cache their newest records. The initial
 /// limit is 64 MiB.
@@ -32,6 +35,7 @@ pub fn limit_tail_caches(bytes: usize) {
 /// An in-memory cache of a log's most recent appends, for followers and caught-up consumers.
 #[derive(Debug, Default)]
 pub(crate) struct TailCache {
+    total: CachedBytes,
     appends: VecDeque<Append>,
     /// The number of appends that are below the high watermark, and their size.
     committed: usize,
@@ -49,6 +53,7 @@ pub(crate) struct TailCache {
 /// The batches of one append, as they are in the file.
 #[derive(Debug)]
 pub(crate) struct Append {
+    total: CachedBytes,
     first_offset: Offset,
     next_offset: Offset,
     pieces: Vec<Bytes>,
@@ -59,7 +64,7 @@ pub(crate) struct Append {
 
 impl Drop for Append {
     fn drop(&mut self) {
-        let kept_bytes = KEPT_BYTES.fetch_sub(self.held_bytes, Ordering::Relaxed);
+        let kept_bytes = self.total.0.fetch_sub(self.held_bytes, Ordering::Relaxed);
         debug_assert!(kept_bytes >= self.held_bytes, "more memory is released than was counted");
     }
 }
@@ -67,7 +72,7 @@ impl Drop for Append {
 impl Append {
     /// Creates a cache entry for `batches`, which arrived in a request buffer of `held_bytes` bytes. Returns `None`
     /// if caching them would exceed a size limit.
-    pub(crate) fn new(batches: &[Batch], held_bytes: usize) -> Option<Self> {
+    pub(crate) fn new(batches: &[Batch], held_bytes: usize, total: CachedBytes) -> Option<Self> {
         let size_bytes: usize = batches.iter().map(|batch| batch.bytes.len()).sum();
         let first = batches.first()?;
         let last = batches.last()?;
@@ -76,7 +81,7 @@ impl Append {
         let stays = batches.len() == 1 && size_bytes >= COPY_BYTES_MIN.max(held_bytes / 2);
         let held_bytes = if stays { held_bytes } else { size_bytes };
         if !stays && size_bytes > COPY_BYTES_MAX
-            || KEPT_BYTES.load(Ordering::Relaxed).saturating_add(held_bytes)
+            || total.0.load(Ordering::Relaxed).saturating_add(held_bytes)
                 > KEPT_BYTES_MAX.load(Ordering::Relaxed)
         {
             return None;
@@ -88,8 +93,9 @@ impl Append {
         } else {
             vec![copy(batches, size_bytes)?]
         };
-        KEPT_BYTES.fetch_add(held_bytes, Ordering::Relaxed);
+        total.0.fetch_add(held_bytes, Ordering::Relaxed);
         Some(Self {
+            total,
             first_offset: first.header.base_offset,
             next_offset: last.header.next_offset(),
             pieces,
@@ -110,15 +116,24 @@ fn copy(batches: &[Batch], size_bytes: usize) -> Option<Bytes> {
 }
 
 impl TailCache {
-    /// Whether an append of `size_bytes` is worth caching, because a follower or consumer is expected to fetch it.
-    pub(crate) fn wants(&self, size_bytes: usize) -> bool {
+    pub(crate) fn new(total: CachedBytes) -> Self {
+        Self { total, ..Self::default() }
+    }
+
+    /// The budget for an append of `size_bytes`, if it is worth caching because a follower or consumer is expected
+    /// to fetch it.
+    pub(crate) fn budget_for(&self, size_bytes: usize) -> Option<CachedBytes> {
+        self.wants(size_bytes).then(|| self.total.clone())
+    }
+
+    fn wants(&self, size_bytes: usize) -> bool {
         self.is_followed.load(Ordering::Relaxed) || self.keeps_committed(size_bytes)
     }
 
     fn keeps_committed(&self, size_bytes: usize) -> bool {
         self.is_consumed.load(Ordering::Relaxed)
             && size_bytes < COMMITTED_BYTES_MAX
-            && KEPT_BYTES.load(Ordering::Relaxed) <= KEPT_FOR_CONSUMERS_BYTES_MAX
+            && self.total.0.load(Ordering::Relaxed) <= KEPT_FOR_CONSUMERS_BYTES_MAX
     }
 
     /// Records that a consumer has caught up, with a read of `size_bytes`.
@@ -227,6 +242,10 @@ mod tests {
 
     use super::*;
 
+    fn cached(batches: &[Batch], held_bytes: usize) -> Option<Append> {
+        Append::new(batches, held_bytes, CachedBytes::default())
+    }
+
     fn batches(first_offset: i64, value: &[u8]) -> Vec<Batch> {
         let mut builder = BatchBuilder::new(Offset(first_offset));
         (0..2).for_each(|_| builder.append(0, None, Some(value)));
@@ -234,7 +253,7 @@ mod tests {
     }
 
     fn append(first_offset: i64) -> Append {
-        Append::new(&batches(first_offset, b"value"), 1 << 20).unwrap()
+        cached(&batches(first_offset, b"value"), 1 << 20).unwrap()
     }
 
     #[test]
@@ -259,15 +278,15 @@ mod tests {
         let same_memory = |append: &Append| {
             append.pieces.iter().any(|piece| batches[0].bytes.as_ptr_range().contains(&piece.as_ptr()))
         };
-        let whole = Append::new(&batches, size_bytes + 100).unwrap();
+        let whole = cached(&batches, size_bytes + 100).unwrap();
         assert!(same_memory(&whole) && whole.held_bytes == size_bytes + 100);
         let written = [&batches[0].header.to_bytes()[..], &batches[0].bytes[HEADER_BYTES..]].concat();
         assert_eq!(whole.pieces.concat(), written);
         // The batch is not cached: it is too large to copy, and too small a part of its request to share the
         // buffer.
-        assert!(Append::new(&batches, 10 * size_bytes).is_none());
+        assert!(cached(&batches, 10 * size_bytes).is_none());
         let small = self::batches(5, b"value");
-        let copied = Append::new(&small, small[0].bytes.len()).unwrap();
+        let copied = cached(&small, small[0].bytes.len()).unwrap();
         assert_eq!((copied.pieces.len(), copied.held_bytes), (1, small[0].bytes.len()));
         assert_eq!(copied.pieces.concat(), small[0].bytes);
     }
@@ -293,7 +312,7 @@ mod tests {
         tail_cache.note_caught_up(100);
         assert!(tail_cache.wants(100) && !tail_cache.wants(COMMITTED_BYTES_MAX));
         for offset in [0, 2, 4] {
-            tail_cache.push(Append::new(&batches(offset, &[7; 3000]), 1 << 20).unwrap());
+            tail_cache.push(cached(&batches(offset, &[7; 3000]), 1 << 20).unwrap());
             tail_cache.release(Offset(offset + 2));
         }
         let count =

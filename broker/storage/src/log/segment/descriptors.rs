@@ -3,9 +3,9 @@
 //!
 //! Each log directory has a pool of its own, so that no thread waits for another directory's disk.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::os::fd::{AsFd as _, AsRawFd as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
@@ -13,18 +13,18 @@ use parking_lot::Mutex;
 use rustix::fs::Stat;
 use rustix::process::{Resource, getrlimit};
 
+use crate::log::Budgets;
 use crate::log::io::DiskFile;
 use crate::simulation;
 
 /// The maximum number of eviction candidates examined each time a file is opened.
 const CANDIDATES_MAX: usize = 32;
 
-static POOLS: Mutex<BTreeMap<PathBuf, Weak<Pool>>> = Mutex::new(BTreeMap::new());
-static POOL_COUNT: AtomicUsize = AtomicUsize::new(0);
-
 /// The open segment files of one log directory.
 #[derive(Debug, Default)]
-struct Pool {
+pub(in crate::log) struct Pool {
+    /// The number of directories that share the limit.
+    directories: usize,
     /// The eviction queue. Some entries may since have been dropped or pinned open.
     queue: Mutex<VecDeque<Weak<Slot>>>,
     open: AtomicUsize,
@@ -34,7 +34,7 @@ struct Pool {
 /// The descriptor of one file.
 #[derive(Debug)]
 pub(super) struct Slot {
-    pool: Arc<Pool>,
+    budgets: Arc<Budgets>,
     state: Mutex<State>,
     replacements: AtomicU64,
 }
@@ -66,11 +66,10 @@ pub(super) enum Name {
 struct Stamp {
     inode: (u64, u64),
     size: i64,
-    modified: (i64, u64),
+    modified: (i64, i128),
 }
 
 impl From<Stat> for Stamp {
-    #[allow(clippy::useless_conversion, reason = "the field's type depends on the architecture")]
     fn from(stat: Stat) -> Self {
         let modified = (stat.st_mtime, stat.st_mtime_nsec.into());
         Self { inode: (stat.st_dev, stat.st_ino), size: stat.st_size, modified }
@@ -94,22 +93,6 @@ fn is_among_the_last(file: &DiskFile) -> bool {
     file.as_fd().as_raw_fd().unsigned_abs() as usize >= limit - limit / 8
 }
 
-fn open_max() -> usize {
-    process_limit() / 2 / POOL_COUNT.load(Ordering::Relaxed).max(1)
-}
-
-/// The maximum number of files that a log directory may pin open. The rest of its descriptor budget is for reads
-/// and writes.
-fn retained_max() -> usize {
-    open_max() / 4 * 3
-}
-
-/// How many of its newest segments each log may pin open within the directory's budget, given each log's segment
-/// count.
-pub(crate) fn retained_per_log(segment_counts: Vec<usize>) -> usize {
-    fair_share(segment_counts, retained_max())
-}
-
 fn fair_share(mut demands: Vec<usize>, mut left: usize) -> usize {
     demands.sort_unstable();
     for (satisfied, demand) in demands.iter().enumerate() {
@@ -123,16 +106,22 @@ fn fair_share(mut demands: Vec<usize>, mut left: usize) -> usize {
 }
 
 impl Pool {
-    fn of(directory: &Path) -> Arc<Self> {
-        let mut pools = POOLS.lock();
-        if let Some(pool) = pools.get(directory).and_then(Weak::upgrade) {
-            return pool;
-        }
-        pools.retain(|_, pool| pool.strong_count() > 0);
-        let pool = Arc::default();
-        pools.insert(directory.to_owned(), Arc::downgrade(&pool));
-        POOL_COUNT.fetch_add(1, Ordering::Relaxed);
-        pool
+    pub(in crate::log) fn new(directories: usize) -> Self {
+        Self { directories, ..Self::default() }
+    }
+
+    fn open_max(&self) -> usize {
+        process_limit() / 2 / self.directories.max(1)
+    }
+
+    /// The maximum number of files that a log directory may pin open. The rest of its descriptor budget is for reads
+    /// and writes.
+    fn retained_max(&self) -> usize {
+        self.open_max() / 4 * 3
+    }
+
+    pub(in crate::log) fn retained_per_log(&self, segment_counts: Vec<usize>) -> usize {
+        fair_share(segment_counts, self.retained_max())
     }
 
     fn enqueue(&self, slot: Weak<Slot>) {
@@ -146,7 +135,7 @@ impl Pool {
     fn excess(&self) -> usize {
         let retained = self.retained.load(Ordering::Relaxed);
         let simulated = simulation::current().and_then(|environment| environment.closable_files_max());
-        let allowed = simulated.map_or_else(open_max, |closable| retained + closable);
+        let allowed = simulated.map_or_else(|| self.open_max(), |closable| retained + closable);
         self.open.load(Ordering::Relaxed).saturating_sub(allowed)
     }
 
@@ -163,16 +152,10 @@ impl Pool {
     }
 }
 
-impl Drop for Pool {
-    fn drop(&mut self) {
-        POOL_COUNT.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
 impl Slot {
-    pub(super) fn new(log_directory: &Path) -> Arc<Self> {
+    pub(super) fn new(folder: &Path) -> Arc<Self> {
         Arc::new(Self {
-            pool: Pool::of(log_directory),
+            budgets: Budgets::of_log(folder),
             state: Mutex::default(),
             replacements: AtomicU64::new(0),
         })
@@ -226,7 +209,7 @@ impl Slot {
         state.file = Some(opened.clone());
         state.closed_as = None;
         state.was_used = false;
-        self.pool.open.fetch_add(1, Ordering::Relaxed);
+        self.budgets.descriptors.open.fetch_add(1, Ordering::Relaxed);
         self.enqueue(&mut state);
         drop(state);
 
@@ -237,7 +220,7 @@ impl Slot {
 
     /// Tries to close enough files to bring the pool within its descriptor budget, and at least `count` files.
     pub(super) fn close_others(&self, count: usize) {
-        self.pool.close_some(self.pool.excess().max(count));
+        self.budgets.descriptors.close_some(self.budgets.descriptors.excess().max(count));
     }
 
     pub(super) fn was_closed(&self) -> bool {
@@ -252,7 +235,8 @@ impl Slot {
 
     pub(super) fn may_retain(&self) -> bool {
         let added = usize::from(!self.state.lock().is_retained);
-        self.pool.retained.load(Ordering::Relaxed) + added <= retained_max()
+        self.budgets.descriptors.retained.load(Ordering::Relaxed) + added
+            <= self.budgets.descriptors.retained_max()
     }
 
     /// Sets whether the open file is exempt from being closed.
@@ -260,9 +244,9 @@ impl Slot {
         let mut state = self.state.lock();
         let is_retained = is_wanted && state.file.as_deref().is_some_and(|file| !is_among_the_last(file));
         match (std::mem::replace(&mut state.is_retained, is_retained), is_retained) {
-            (false, true) => drop(self.pool.retained.fetch_add(1, Ordering::Relaxed)),
+            (false, true) => drop(self.budgets.descriptors.retained.fetch_add(1, Ordering::Relaxed)),
             (true, false) => {
-                self.pool.retained.fetch_sub(1, Ordering::Relaxed);
+                self.budgets.descriptors.retained.fetch_sub(1, Ordering::Relaxed);
                 self.enqueue(&mut state);
             }
             _ => {}
@@ -271,7 +255,7 @@ impl Slot {
 
     fn enqueue(self: &Arc<Self>, state: &mut State) {
         if !std::mem::replace(&mut state.is_queued, true) {
-            self.pool.enqueue(Arc::downgrade(self));
+            self.budgets.descriptors.enqueue(Arc::downgrade(self));
         }
     }
 
@@ -302,7 +286,7 @@ impl Slot {
         }
         state.file = None;
         state.closed_as = stamp;
-        self.pool.open.fetch_sub(1, Ordering::Relaxed);
+        self.budgets.descriptors.open.fetch_sub(1, Ordering::Relaxed);
         drop(state);
         true
     }
@@ -318,8 +302,8 @@ impl State {
 impl Drop for Slot {
     fn drop(&mut self) {
         let state = self.state.get_mut();
-        self.pool.open.fetch_sub(state.file.is_some().into(), Ordering::Relaxed);
-        self.pool.retained.fetch_sub(state.is_retained.into(), Ordering::Relaxed);
+        self.budgets.descriptors.open.fetch_sub(state.file.is_some().into(), Ordering::Relaxed);
+        self.budgets.descriptors.retained.fetch_sub(state.is_retained.into(), Ordering::Relaxed);
     }
 }
 

@@ -51,7 +51,7 @@ impl SegmentFile {
     }
 
     fn slot(&self) -> &Arc<Slot> {
-        self.slot.get_or_init(|| Slot::new(self.dir.parent().unwrap_or(&self.dir)))
+        self.slot.get_or_init(|| Slot::new(&self.dir))
     }
 
     /// Prefetches the file's entry in the descriptor pool into the CPU's cache.

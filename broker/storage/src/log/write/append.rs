@@ -282,9 +282,13 @@ impl Log {
         } else if self.must_roll(size_bytes as u64, &last.header, now_ms)? {
             self.roll(now_ms)?;
         }
-        let is_wanted = origin != Origin::Replication && self.shared.read().tail_cache.wants(size_bytes);
+        let budget = if origin == Origin::Replication {
+            None
+        } else {
+            self.shared.read().tail_cache.budget_for(size_bytes)
+        };
         let size_bytes = self.write(batches, &staged.aborted)?;
-        let tail_cache = if is_wanted { Append::new(batches, held_bytes) } else { None };
+        let tail_cache = budget.and_then(|budget| Append::new(batches, held_bytes, budget));
 
         self.producers.commit(staged.changes);
         let mut view = self.shared.write();
