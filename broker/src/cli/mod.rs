@@ -132,7 +132,27 @@ pub fn run() -> ExitCode {
     };
     let log = crate::log_levels::start(arguments.log_level.unwrap_or(default), arguments.log_json);
 
-    let done = match arguments.command {
+    let done = execute(arguments.command);
+    // Flush the log before printing the final error.
+    crate::log_levels::report_suppressed();
+    drop(log);
+    report(done)
+}
+
+/// Runs a command line, the program's name first, in a process that has set up its own logging.
+#[must_use]
+pub fn run_from(words: impl IntoIterator<Item = String>) -> ExitCode {
+    match Arguments::try_parse_from(words) {
+        Ok(arguments) => report(execute(arguments.command)),
+        Err(error) => {
+            eprint!("{error}");
+            ExitCode::from(if error.use_stderr() { 2 } else { 0 })
+        }
+    }
+}
+
+fn execute(command: Command) -> anyhow::Result<()> {
+    match command {
         Command::Dev(dev) => block_on(dev.run()),
         Command::Server(server) => block_on(server.run()),
         Command::Container(container) => block_on(container.run()),
@@ -159,11 +179,10 @@ pub fn run() -> ExitCode {
             println!("{}", wire::ids::uuid_to_string(wire::ids::random_uuid()));
             Ok(())
         }
-    };
+    }
+}
 
-    // Flush the log before printing the final error.
-    crate::log_levels::report_suppressed();
-    drop(log);
+fn report(done: anyhow::Result<()>) -> ExitCode {
     match done.and_then(|()| check_output()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
