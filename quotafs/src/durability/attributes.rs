@@ -18,6 +18,7 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::Pin;
+use crate::volume::signed_nanoseconds;
 use crate::volume::{InodeId, LIMITS_ATTRIBUTE, by_descriptor};
 
 /// Linux's size limit for an extended attribute's value and for the list of names (`XATTR_SIZE_MAX`).
@@ -153,7 +154,7 @@ impl SavedAttributes {
         }
 
         let time =
-            |seconds, nanoseconds: u64| Timespec { tv_sec: seconds, tv_nsec: nanoseconds.cast_signed() };
+            |seconds, nanoseconds| Timespec { tv_sec: seconds, tv_nsec: signed_nanoseconds(nanoseconds) };
         let times = Timestamps {
             last_access: time(self.stat.st_atime, self.stat.st_atime_nsec),
             last_modification: time(self.stat.st_mtime, self.stat.st_mtime_nsec),

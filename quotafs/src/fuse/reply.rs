@@ -11,7 +11,7 @@ use rustix::io::Errno;
 
 use crate::fault::Caching;
 use crate::quota::BLOCK_BYTES;
-use crate::volume::{Attributes, Entry, Filesystem, HandleId, Result, system_time};
+use crate::volume::{Attributes, Entry, Filesystem, HandleId, Result, signed_nanoseconds, system_time};
 
 /// The time for which the kernel may cache an entry and its attributes.
 pub(super) fn ttl(caching: Caching) -> Duration {
@@ -61,9 +61,9 @@ pub(super) fn attributes(Attributes { id, stat, allocated_bytes }: &Attributes) 
         ino: INodeNo(id.0),
         size: stat.st_size.unsigned_abs(),
         blocks: allocated_bytes / 512,
-        atime: system_time(stat.st_atime, stat.st_atime_nsec.cast_signed()),
-        mtime: system_time(stat.st_mtime, stat.st_mtime_nsec.cast_signed()),
-        ctime: system_time(stat.st_ctime, stat.st_ctime_nsec.cast_signed()),
+        atime: system_time(stat.st_atime, signed_nanoseconds(stat.st_atime_nsec)),
+        mtime: system_time(stat.st_mtime, signed_nanoseconds(stat.st_mtime_nsec)),
+        ctime: system_time(stat.st_ctime, signed_nanoseconds(stat.st_ctime_nsec)),
         crtime: std::time::UNIX_EPOCH,
         kind: kind(rustix::fs::FileType::from_raw_mode(stat.st_mode)),
         perm: (stat.st_mode & 0o7777) as u16,

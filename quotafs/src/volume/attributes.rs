@@ -161,6 +161,11 @@ fn timespec(time: Option<Time>) -> Timespec {
     }
 }
 
+/// The nanoseconds of a time in a `Stat`, whose type depends on rustix's backend.
+pub(crate) fn signed_nanoseconds(nanoseconds: impl TryInto<i64>) -> i64 {
+    nanoseconds.try_into().unwrap_or_default()
+}
+
 /// Converts the seconds and nanoseconds of a `timespec` to a `SystemTime`.
 pub(crate) fn system_time(seconds: i64, nanoseconds: i64) -> SystemTime {
     let whole = Duration::from_secs(seconds.unsigned_abs());
