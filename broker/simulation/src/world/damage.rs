@@ -1,0 +1,166 @@
+//! Faults that take data from one node: replaced, dropped and restored disks, and damaged or deleted files.
+
+use super::nodes::DATA;
+use super::{ADMIN, BROKER_PORT, World, address};
+use crate::os::disk::{Disk, ROOT};
+use crate::os::{self, DiskId, clock};
+use crate::plan::{Damage, Fault, NodeId, Place};
+use crate::random::Random;
+
+impl World {
+    pub(super) async fn lose_data(
+        &'static self,
+        fault: &Fault,
+        node: NodeId,
+        duration_ms: u64,
+    ) -> Option<()> {
+        if self.node(node, |node| std::mem::replace(&mut node.is_reconfigured, true)) {
+            return None;
+        }
+        let mount = |number: usize| self.plain_log_mounts(node).into_iter().cycle().nth(number);
+        let effect = async {
+            match *fault {
+                Fault::ReplaceDisk { disk } => self.replace_disk(node, &mount(disk)?, duration_ms).await,
+                Fault::DropDirectory { disk } => self.drop_directory(node, &mount(disk)?, duration_ms).await,
+                Fault::RestoreNode => self.restore_node(node, duration_ms).await,
+                Fault::Damage(place, damage) => self.damage(node, place, damage).await,
+                Fault::DeleteFiles(place) => self.delete_files(node, place, duration_ms).await,
+                _ => unreachable!("{fault:?} loses no data"),
+            }
+        };
+        let effect = effect.await;
+        self.node(node, |node| node.is_reconfigured = false);
+        effect
+    }
+
+    async fn replace_disk(&'static self, node: NodeId, mount: &str, duration_ms: u64) -> Option<()> {
+        let _hold = self.kill(node);
+        self.note_loss(node, true);
+        self.mount_new_disk(node, mount);
+        clock::sleep(duration_ms).await;
+        while !self.format(node, self.plan.cluster.quorum, "--ignore-formatted").await {
+            clock::sleep(5000).await;
+        }
+        Some(())
+    }
+
+    async fn drop_directory(&'static self, node: NodeId, mount: &str, duration_ms: u64) -> Option<()> {
+        let all = self.node(node, |node| node.log_mounts.clone());
+        all.get(1)?;
+        self.note_loss(node, false);
+        self.health.borrow_mut().may_have_strays = true;
+        self.restart_with(node, all.iter().filter(|other| *other != mount).cloned().collect()).await;
+        clock::sleep(duration_ms).await;
+        self.restart_with(node, all).await;
+        Some(())
+    }
+
+    pub(super) async fn restart_with(&'static self, node: NodeId, log_mounts: Vec<String>) {
+        let _hold = self.stop(node).await;
+        self.node(node, |node| node.log_mounts = log_mounts);
+        self.write_properties(node);
+    }
+
+    async fn restore_node(&'static self, node: NodeId, duration_ms: u64) -> Option<()> {
+        let (taken_ms, disks) = self.node(node, |node| node.snapshot.clone())?;
+        let mounts = self.plain_log_mounts(node);
+        if mounts.is_empty() || mounts != self.node(node, |node| node.log_mounts.clone()) {
+            return None;
+        }
+        let _hold = self.stop(node).await;
+        self.note_loss(node, true);
+        self.health.borrow_mut().may_have_strays = true;
+        for topic in 0..self.plan.topics.len() {
+            self.note_lag(topic, (clock::now_ms() + duration_ms - taken_ms) as i64 + 30_000);
+        }
+        for (mount, snapshot) in disks.into_iter().filter(|(mount, _)| mounts.contains(mount)) {
+            let disk = self.disk(node, &mount);
+            os::with(|kernel| kernel.disks[disk] = snapshot);
+        }
+        clock::sleep(duration_ms).await;
+        Some(())
+    }
+
+    /// The disk of the node's log of a partition, and the log's path there.
+    pub(super) fn find_log(&self, node: NodeId, topic: &str, partition: usize) -> Option<(DiskId, String)> {
+        let path = format!("{DATA}/{topic}-{partition}");
+        let mut disks =
+            self.node(node, |node| node.log_mounts.clone()).into_iter().map(|mount| self.disk(node, &mount));
+        disks.find(|disk| os::with(|kernel| kernel.disks[*disk].find(&path).is_ok())).map(|disk| (disk, path))
+    }
+
+    async fn damage(&'static self, node: NodeId, place: Place, damage: Damage) -> Option<()> {
+        let _hold = self.stop(node).await;
+        let (topic, partition) = self.locate(place)?;
+        let (disk, path) = self.find_log(node, &topic, partition)?;
+        let mut random = Random::new(self.draw(Random::next));
+        let file = os::with(|kernel| apply(&mut kernel.disks[disk], &path, damage, &mut random))?;
+        tracing::info!("damaged {file} of node {node}");
+        if damage != Damage::RemoveDerivedFiles {
+            self.note_loss(node, true);
+        }
+        if damage == Damage::ChangeByte {
+            let mut health = self.health.borrow_mut();
+            health.corrupted.insert(node);
+            health.needs_scrub = true;
+        }
+        Some(())
+    }
+
+    async fn delete_files(&'static self, node: NodeId, place: Place, duration_ms: u64) -> Option<()> {
+        let (topic, partition) = self.locate(place)?;
+        let (disk, path) = self.find_log(node, &topic, partition)?;
+        self.note_loss(node, true);
+        os::with(|kernel| apply(&mut kernel.disks[disk], &path, Damage::RemoveLog, &mut kernel.random))?;
+        clock::sleep(duration_ms).await;
+        if self
+            .run(ADMIN, &format!("log-dirs --restore --broker {}:{BROKER_PORT}", address(node)))
+            .await
+            .is_err()
+        {
+            self.stop(node).await;
+        }
+        Some(())
+    }
+}
+
+/// Damages the log at `path`, and returns the name of what it has changed.
+pub(super) fn apply(disk: &mut Disk, path: &str, damage: Damage, random: &mut Random) -> Option<String> {
+    /// A byte of the first batch's records, which its CRC covers.
+    const POSITION: usize = wire::batch::HEADER_BYTES + 2;
+
+    let directory = disk.find(path).ok()?;
+    let names = disk.list(path);
+    let length =
+        |name: &String| disk.lookup((directory, name)).map_or(0, |file| disk.inode(file).content.length());
+    let segments = Vec::from_iter(
+        names.iter().filter(|name| name.ends_with(".log") && length(name) > POSITION).cloned(),
+    );
+    let is_derived =
+        |name: &&String| ["index", ".snapshot", "-checkpoint"].iter().any(|end| name.ends_with(end));
+    let changed = match damage {
+        Damage::ChangeByte | Damage::RemoveSegment => vec![random.pick_any(&segments)?],
+        Damage::RemoveDerivedFiles => {
+            names.iter().filter(is_derived).filter(|_| random.percent(50)).cloned().collect()
+        }
+        Damage::RemoveLog => names,
+    };
+    for name in &changed {
+        if damage == Damage::ChangeByte {
+            let file = disk.lookup((directory, name)).ok()?;
+            let (byte, modified_ms) =
+                (disk.inode(file).content.to_vec()[POSITION], disk.inode(file).modified_ms);
+            disk.write(file, POSITION, &[!byte], modified_ms).ok()?;
+            disk.sync(file);
+        } else {
+            disk.remove((directory, name), false).ok()?;
+        }
+    }
+    disk.sync(directory);
+    if damage == Damage::RemoveLog {
+        let name = disk.resolve(ROOT, path).ok()?;
+        disk.remove(name, true).ok()?;
+        disk.sync(name.0);
+    }
+    Some(format!("{path}/{}", changed.first()?))
+}
