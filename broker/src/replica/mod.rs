@@ -23,8 +23,6 @@ mod remote_restart;
 mod repair_source;
 mod role;
 pub(crate) mod saturation;
-#[cfg(test)]
-mod simulation;
 mod statistics;
 mod throttle;
 

@@ -30,6 +30,12 @@ const BATCH_RECORDS: usize = 4096;
 /// The most bytes that a record takes in a batch, besides its value.
 const RECORD_OVERHEAD_BYTES: u64 = 16;
 
+/// While there are sessions, the event loop wakes at least this often, to notice its own stalls.
+const WAKE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A turn of the event loop that takes this long is a stall: the process was paused, or a commit was slow.
+const STALL: Duration = Duration::from_millis(1500);
+
 /// This controller is not the leader, or lost leadership before the records were committed. Retry on the
 /// leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -222,24 +228,35 @@ impl Active {
         tracing::info!(%epoch, "this controller is the active one");
 
         let mut balance = self.config.balance_interval.map(|interval| Instant::now() + interval);
+        let mut listened_at = self.began.elapsed();
+        self.sessions.extend(listened_at);
         loop {
-            let expiry = self.sessions.next_expiry().map(|expiry| self.began + expiry);
+            let wake_by = self.began + listened_at + WAKE_INTERVAL;
+            let expiry = self.sessions.next_expiry().map(|expiry| wake_by.min(self.began + expiry));
             let mut requests: Vec<Request> = tokio::select! {
                 request = self.queue.recv() => match request {
                     Some(request) => vec![request],
                     None => return,
                 },
-                () = sleep_until(expiry) => vec![internal_event(|draft| draft.fence_expired())],
+                () = sleep_until(expiry) => Vec::new(),
                 () = sleep_until(balance) => {
                     balance = self.config.balance_interval.map(|interval| Instant::now() + interval);
                     vec![internal_event(|draft| draft.balance_leaders())]
                 }
                 _ = leadership.wait_for(lost) => return,
             };
+            let now = self.began.elapsed();
+            if now - std::mem::replace(&mut listened_at, now) >= STALL {
+                self.sessions.extend(now);
+            }
             while requests.len() < QUEUE_CAPACITY
                 && let Ok(request) = self.queue.try_recv()
             {
                 requests.push(request);
+            }
+            // Fence last, and as of this moment, so that every heartbeat that has arrived by now counts.
+            if self.sessions.next_expiry().is_some_and(|expiry| expiry <= now) {
+                requests.push(internal_event(move |draft| draft.fence_expired_at(now)));
             }
             self.commit(requests).await;
         }

@@ -235,7 +235,12 @@ impl Draft<'_> {
 
     /// Fences every broker whose session has expired.
     pub fn fence_expired(&mut self) {
-        for broker in self.sessions.expired(self.now) {
+        self.fence_expired_at(self.now);
+    }
+
+    /// Fences the brokers whose sessions had expired at `at`, and that have sent no heartbeat since.
+    pub(super) fn fence_expired_at(&mut self, at: std::time::Duration) {
+        for broker in self.sessions.expired(at) {
             tracing::info!(%broker, "fencing broker: heartbeat session expired");
             self.end_session(broker);
         }

@@ -7,6 +7,7 @@ use wire::ids::{BrokerEpoch, BrokerId, DirectoryId, TopicId};
 
 use super::draft::{ApiError, Draft};
 use super::eligibility::Loss;
+use super::log_history::LogHistory;
 use super::log_report::LogReport;
 use super::partition::Election;
 
@@ -23,7 +24,7 @@ pub fn assign_replicas(
     let malformed =
         |error| ApiError::new(ResponseError::InvalidRequest, format!("malformed log report: {error}"));
     if let Some(reports) = LogReport::read(&request).map_err(malformed)? {
-        draft.apply_log_reports(broker, reports);
+        draft.apply_log_reports(broker, reports, LogHistory::read(&request).map_err(malformed)?);
     }
     let directories = request.directories.into_iter().map(|directory| {
         let id = DirectoryId(directory.id);

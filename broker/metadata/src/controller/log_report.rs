@@ -13,9 +13,9 @@ pub const LOG_REPORT_FEATURE: &str = "plimsoll.log.report.version";
 
 /// The tag of the field that carries the report, far above Kafka's own tags. A new encoding needs a new tag.
 const TAG: i32 = 10_966;
-const LAYOUT: Layout = Layout { version: 0, flexible: true };
+pub(super) const LAYOUT: Layout = Layout { version: 0, flexible: true };
 
-/// The end of a log, ordered as in Raft: first by the epoch of the last record, then by length.
+/// The end of a log, ordered first by the epoch of the last record, then by length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogEnd {
     /// The leader epoch of the last record.

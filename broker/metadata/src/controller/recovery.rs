@@ -1,5 +1,8 @@
 //! Unclean recovery (KIP-966): when no replica is known to have all committed records, the controller elects the
-//! replica with the longest log.
+//! longest log that contains the best of the replicas that last had them all.
+//!
+//! Raft's rule, the highest last epoch, is not safe on its own. A leader here commits the records of earlier epochs
+//! without writing one of its own, so a stale replica can end in a higher epoch than a committed record that it lacks.
 
 use std::cmp::Reverse;
 
@@ -7,6 +10,7 @@ use wire::ids::{BrokerId, DirectoryId, TopicId};
 
 use super::draft::Draft;
 use super::eligibility::Loss;
+use super::log_history::LogHistory;
 use super::log_report::{LOG_REPORT_FEATURE, LogEnd, LogReport, LogState};
 use super::partition::Election;
 use crate::image::PartitionImage;
@@ -19,7 +23,7 @@ pub(super) struct Recovery<'a> {
 }
 
 impl Recovery<'_> {
-    /// The replica with the longest log, or `None` while the election must wait for more replicas.
+    /// The replica with the best log, or `None` while the election must wait for more replicas.
     pub(super) fn winner(&self) -> Option<BrokerId> {
         let Self { draft, partition, .. } = *self;
         if partition.replicas.len() == 1 {
@@ -41,19 +45,38 @@ impl Recovery<'_> {
         {
             return None;
         }
-        let longest = partition.replicas.iter().filter_map(|broker| self.end(*broker)).max();
-        self.best_available().filter(|broker| self.end(*broker) == longest)
+        let best = partition.replicas.iter().map(|broker| self.rank(*broker)).max();
+        self.best_available().filter(|broker| Some(self.rank(*broker)) == best)
     }
 
-    /// The replica with the longest reported log among those that can lead now. The last leader wins a tie.
+    /// The replica with the best log among those that can lead now. The last leader wins a tie.
     pub(super) fn best_available(&self) -> Option<BrokerId> {
         let replicas = self.partition.last_eligible.iter().chain(&self.partition.replicas).copied();
         let available = replicas.filter(|broker| self.draft.can_lead(self.partition, *broker));
         // Rank a replica that has not reported its log above one known to be empty.
-        available.min_by_key(|broker| {
-            let end = self.end(*broker);
-            (end == Some(LogEnd::EMPTY), Reverse(end))
-        })
+        available.min_by_key(|broker| (self.end(*broker) == Some(LogEnd::EMPTY), Reverse(self.rank(*broker))))
+    }
+
+    /// Orders the logs: first those that contain the baseline, then by their ends.
+    fn rank(&self, broker: BrokerId) -> (bool, Option<LogEnd>) {
+        let Some(end) = self.end(broker) else { return (false, None) };
+        let baseline = self.baseline();
+        let history = self.draft.sessions.log_history(broker, self.id);
+        // Two logs that end in the same epoch are prefixes of that leader's log.
+        let agrees = baseline.offset == LogEnd::EMPTY.offset
+            || end.epoch == baseline.epoch
+            || history.is_some_and(|history| history.agrees_at(baseline));
+        (end.offset >= baseline.offset && agrees, Some(end))
+    }
+
+    /// The best end among the replicas that last had all committed records. Each of their logs is a prefix of the
+    /// committed records or an extension of them, so the best one has every committed record that any of them has.
+    fn baseline(&self) -> LogEnd {
+        self.last_complete().filter_map(|broker| self.end(broker)).max().unwrap_or(LogEnd::EMPTY)
+    }
+
+    fn last_complete(&self) -> impl Iterator<Item = BrokerId> + Clone {
+        self.complete().chain(self.partition.last_eligible.iter().copied())
     }
 
     /// Kafka's fallback of electing the last known leader, for brokers that do not report their log ends.
@@ -81,7 +104,7 @@ impl Recovery<'_> {
     /// to have all committed records. If all of them are wiped or damaged, any replica may have the longest log, so
     /// every replica on a registered broker must report.
     fn required(&self) -> impl Iterator<Item = BrokerId> {
-        let last_complete = self.complete().chain(self.partition.last_eligible.iter().copied());
+        let last_complete = self.last_complete();
         let needs_all = last_complete.clone().all(|broker| self.may_be_damaged(broker));
         self.partition.replicas.iter().copied().filter(move |broker| {
             last_complete.clone().any(|member| member == *broker)
@@ -118,12 +141,17 @@ impl Draft<'_> {
     }
 
     /// Stores a broker's reports of log ends and missing logs, and runs the elections that were waiting for them.
-    pub(super) fn apply_log_reports(&mut self, broker: BrokerId, mut reports: Vec<LogReport>) {
+    pub(super) fn apply_log_reports(
+        &mut self,
+        broker: BrokerId,
+        mut reports: Vec<LogReport>,
+        histories: Vec<LogHistory>,
+    ) {
         reports.retain(|report| {
             let partition = self.image().partition(report.topic, report.partition);
             partition.is_some_and(|partition| partition.replicas.contains(&broker))
         });
-        let is_changed = self.sessions.replace_log_reports(broker, &reports);
+        let is_changed = self.sessions.replace_log_reports(broker, &reports, histories);
         // Treat a replica as having lost its log only if the report arrives while the broker is fenced. Brokers
         // report missing logs before they are unfenced, so a later report is a delayed duplicate, and the replica may
         // have caught up since.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use wire::ids::{BrokerId, Offset, TopicId};
 
+use super::log_history::LogHistory;
 use super::log_report::LogReport;
 
 /// The state from a broker's last heartbeat.
@@ -20,6 +21,9 @@ struct Session {
     /// The broker's latest reports of log ends and missing logs. They are dropped with the session, since the logs
     /// may differ after a restart.
     logs: BTreeMap<(TopicId, i32), LogReport>,
+    histories: BTreeMap<(TopicId, i32), LogHistory>,
+    /// Whether the session was extended since the last heartbeat.
+    is_extended: bool,
 }
 
 /// The heartbeat sessions of the brokers.
@@ -48,7 +52,16 @@ impl Sessions {
 
     pub(super) fn record_heartbeat(&mut self, broker: BrokerId, applied: Offset, now: Duration) {
         let contact = self.contacts.entry(broker).or_default();
-        (contact.at, contact.applied) = (now, applied);
+        (contact.at, contact.applied, contact.is_extended) = (now, applied, false);
+    }
+
+    /// Gives each session at least half a timeout from `now`, because the controller has not been listening. A session
+    /// is extended once for each heartbeat, so that a controller that is always slow still fences dead brokers.
+    pub(super) fn extend(&mut self, now: Duration) {
+        let at = now.saturating_sub(self.timeout / 2);
+        for contact in self.contacts.values_mut().filter(|contact| !contact.is_extended && contact.at < at) {
+            (contact.at, contact.is_extended) = (at, true);
+        }
     }
 
     /// Advances a broker's applied offset from one of its metadata fetches.
@@ -59,14 +72,24 @@ impl Sessions {
     }
 
     /// Replaces a broker's stored log reports, and returns whether they changed.
-    pub(super) fn replace_log_reports(&mut self, broker: BrokerId, reports: &[LogReport]) -> bool {
+    pub(super) fn replace_log_reports(
+        &mut self,
+        broker: BrokerId,
+        reports: &[LogReport],
+        histories: Vec<LogHistory>,
+    ) -> bool {
         let Some(contact) = self.contacts.get_mut(&broker) else { return false };
+        contact.histories = histories.into_iter().map(|history| (history.id(), history)).collect();
         let logs = reports.iter().map(|report| ((report.topic, report.partition), *report)).collect();
         std::mem::replace(&mut contact.logs, logs) != contact.logs
     }
 
     pub(super) fn log_report(&self, broker: BrokerId, partition: (TopicId, i32)) -> Option<&LogReport> {
         self.contacts.get(&broker)?.logs.get(&partition)
+    }
+
+    pub(super) fn log_history(&self, broker: BrokerId, partition: (TopicId, i32)) -> Option<&LogHistory> {
+        self.contacts.get(&broker)?.histories.get(&partition)
     }
 
     pub(super) fn end(&mut self, broker: BrokerId) {

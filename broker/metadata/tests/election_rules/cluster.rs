@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::*;
-use metadata::controller::{self, Draft, LOG_REPORT_FEATURE, LogEnd, LogReport, LogState, Rules, Sessions};
+use metadata::controller::{
+    self, Draft, LOG_REPORT_FEATURE, LogEnd, LogHistory, LogReport, LogState, Rules, Sessions,
+};
 use metadata::image::ConfigResource;
 use metadata::{MetadataImage, PartitionImage, SUPPORTED_FEATURES};
 use uuid::Uuid;
@@ -36,6 +38,7 @@ impl Rules for Properties {
     }
 }
 
+#[derive(Clone)]
 pub(crate) struct Cluster {
     pub(crate) image: MetadataImage,
     /// If set, newly registered brokers behave like Apache Kafka's: they do not report missing logs or log end
@@ -168,6 +171,16 @@ impl Cluster {
 
     pub(crate) fn report(&mut self, id: i32, state: LogState) {
         let request = self.report_request(id, state);
+        self.decide(|draft| controller::assign_replicas(draft, request)).unwrap();
+    }
+
+    /// Reports a log that starts at `start`, and whose records were written in these epochs.
+    pub(crate) fn report_log(&mut self, id: i32, start: i64, records: &[i32]) {
+        let mut epochs: Vec<_> = records.iter().copied().map(LeaderEpoch).zip((0..).map(Offset)).collect();
+        epochs.dedup_by_key(|(epoch, _)| *epoch);
+        let report = self.report_request(id, ends_at(*records.last().unwrap_or(&-1), records.len() as i64));
+        let request =
+            LogHistory::attach(vec![LogHistory::new(self.topic(), 0, Offset(start), &epochs)], report);
         self.decide(|draft| controller::assign_replicas(draft, request)).unwrap();
     }
 

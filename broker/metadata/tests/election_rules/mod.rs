@@ -1,6 +1,7 @@
-//! The rules of `docs/reference/elections.md`, one example each.
+//! The rules of `docs/reference/elections.md`, one example each, and a model check of them all.
 
 mod cluster;
 mod min_isr;
+mod model;
 mod reassignment;
 mod recovery;

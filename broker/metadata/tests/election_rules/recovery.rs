@@ -34,6 +34,21 @@ fn the_longest_log_leads_after_every_eligible_replica_crashed() {
 }
 
 #[test]
+fn a_replica_that_was_out_of_sync_leads_only_if_it_has_what_the_eligible_ones_have() {
+    let diverged = [&[0, 1][..], &[0, 1, 1, 1]].map(|log| (log, 1));
+    let longer = [&[0, 0, 0, 0][..], &[0, 0, 0, 1]].map(|log| (log, 3));
+    for (log, leader) in diverged.into_iter().chain(longer) {
+        let mut cluster = Cluster::new(&[1, 2, 3]);
+        cluster.stop(&[3, 2, 1]);
+        [3, 2, 1].into_iter().for_each(|id| cluster.start_unclean(id));
+        cluster.report_log(3, 0, log);
+        cluster.report_log(2, 0, &[0, 0]);
+        cluster.report_log(1, 0, &[0, 0, 0]);
+        assert_eq!(cluster.leader(), Some(leader), "{log:?}");
+    }
+}
+
+#[test]
 fn every_replica_is_awaited_after_the_last_complete_one_lost_its_log() {
     for is_forced in [false, true] {
         let mut cluster = Cluster::new(&[1, 2, 3]);

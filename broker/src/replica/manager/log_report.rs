@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::ResponseError;
-use metadata::controller::{LogEnd, LogReport, LogState};
+use metadata::controller::{LogEnd, LogHistory, LogReport, LogState};
 use metadata::{MetadataImage, PartitionImage, TopicImage};
+use storage::log::History;
 use storage::{DirectoryStatus, PartitionLog, State, Stray};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -22,24 +23,8 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for resending reports. The controller keeps them only in memory, so a failover loses them.
 const REPEAT: Duration = Duration::from_secs(1);
 
-/// Provides the state of a broker's local logs, for reporting to the controller.
-pub(in crate::replica) trait LocalLogs {
-    /// The state of a replica's log; `None` while the replica leads or follows, since its log can still grow.
-    fn state(&self, id: &TopicIdPartition, assigned: DirectoryId) -> Option<LogState>;
-
-    /// Returns the state to report to the controller for a leaderless partition whose local log is missing. Returns
-    /// `None` while the log may still be recovered.
-    fn resolve_missing(&self, _id: &TopicIdPartition) -> Option<LogState> {
-        Some(LogState::Open(LogEnd::EMPTY))
-    }
-}
-
 /// Builds the start-up report to the controller: the replicas that it could elect but whose logs are missing.
-pub(in crate::replica) fn missing(
-    image: &MetadataImage,
-    me: BrokerId,
-    logs: &impl LocalLogs,
-) -> Vec<LogReport> {
+fn missing(image: &MetadataImage, me: BrokerId, logs: &StoredLogs<'_>) -> Vec<LogReport> {
     let is_counted_on = |partition: &PartitionImage| {
         [&partition.isr, &partition.eligible, &partition.last_eligible].iter().any(|set| set.contains(&me))
     };
@@ -50,11 +35,7 @@ pub(in crate::replica) fn missing(
 }
 
 /// Builds the report to the controller of this broker's log ends for replicated partitions that have no leader.
-pub(in crate::replica) fn leaderless(
-    image: &MetadataImage,
-    me: BrokerId,
-    logs: &impl LocalLogs,
-) -> Vec<LogReport> {
+fn leaderless(image: &MetadataImage, me: BrokerId, logs: &StoredLogs<'_>) -> Vec<LogReport> {
     let state = |id: &TopicIdPartition, assigned| match logs.state(id, assigned)? {
         LogState::Missing => logs.resolve_missing(id),
         state => Some(state),
@@ -120,9 +101,8 @@ impl<'a> StoredLogs<'a> {
             },
         }
     }
-}
 
-impl LocalLogs for StoredLogs<'_> {
+    /// The state of a replica's log; `None` while the replica leads or follows, since its log can still grow.
     fn state(&self, id: &TopicIdPartition, assigned: DirectoryId) -> Option<LogState> {
         let name = &id.topic_partition;
         let replica = self.manager.get(name.topic.as_str(), name.partition);
@@ -140,6 +120,15 @@ impl LocalLogs for StoredLogs<'_> {
         })
     }
 
+    /// The leader epochs of a log that is reported as open.
+    fn history(&self, image: &MetadataImage, report: &LogReport) -> Option<LogHistory> {
+        let topic = image.topic_by_id(report.topic)?.name.clone();
+        let log = self.manager.logs.get(&TopicPartition { topic, partition: report.partition })?;
+        let History { start, epochs, .. } = log.history();
+        self.is_replica(&log).then(|| LogHistory::new(report.topic, report.partition, start, &epochs))
+    }
+
+    /// The state to report for a leaderless partition whose log is missing; `None` while it may still be recovered.
     fn resolve_missing(&self, id: &TopicIdPartition) -> Option<LogState> {
         let name = &id.topic_partition;
         // Wait for a pending reconciliation, which may still recover the log by repairing its topic id or adopting
@@ -196,7 +185,7 @@ impl LogReporter {
             );
         }
         let mut backoff = Backoff::default();
-        while !reports.is_empty() && !self.send(reports.clone()).await {
+        while !reports.is_empty() && !self.send(reports.clone(), Vec::new()).await {
             backoff.wait().await;
         }
         Some(())
@@ -211,9 +200,14 @@ impl LogReporter {
         loop {
             let image = Arc::clone(&metadata.borrow_and_update().image);
             if needing_reports(&image, me).next().is_some() {
-                let reports = leaderless(&image, me, &StoredLogs::new(&self.manager));
-                if (reports != sent || sent_at.elapsed() >= REPEAT) && self.send(reports.clone()).await {
-                    (sent, sent_at) = (reports, Instant::now());
+                let logs = StoredLogs::new(&self.manager);
+                let reports = leaderless(&image, me, &logs);
+                if reports != sent || sent_at.elapsed() >= REPEAT {
+                    let histories =
+                        reports.iter().filter_map(|report| logs.history(&image, report)).collect();
+                    if self.send(reports.clone(), histories).await {
+                        (sent, sent_at) = (reports, Instant::now());
+                    }
                 }
             } else if metadata.changed().await.is_err() {
                 return;
@@ -223,15 +217,14 @@ impl LogReporter {
     }
 
     /// Sends `reports` to the controller, and returns whether it accepted them.
-    async fn send(&self, reports: Vec<LogReport>) -> bool {
+    async fn send(&self, reports: Vec<LogReport>, histories: Vec<LogHistory>) -> bool {
         let Some(epoch) = self.broker_status.borrow().epoch else { return false };
-        let error =
-            match self.controllers.call(LogReport::request(self.manager.node_id(), epoch, reports)).await {
-                Ok(response) => {
-                    ResponseError::try_from_code(response.error_code).map(|error| error.to_string())
-                }
-                Err(error) => Some(error.to_string()),
-            };
+        let request =
+            LogHistory::attach(histories, LogReport::request(self.manager.node_id(), epoch, reports));
+        let error = match self.controllers.call(request).await {
+            Ok(response) => ResponseError::try_from_code(response.error_code).map(|error| error.to_string()),
+            Err(error) => Some(error.to_string()),
+        };
         error
             .inspect(|error| tracing::debug!(error, "cannot report logs to the controller; retrying"))
             .is_none()
