@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use coordinator::transaction::TransactionConfig;
 use kafka_protocol::ResponseError;
@@ -12,6 +13,9 @@ use wire::ids::{BrokerId, ProducerId};
 
 use super::Coordinators;
 use crate::lifecycle::{BrokerStatus, Controllers};
+
+/// How long a request waits for a block of ids, including its wait behind other requests.
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Coordinators {
     /// The settings that InitProducerId is checked against.
@@ -40,6 +44,13 @@ impl ProducerIds {
 
     /// The next unused id.
     pub(super) async fn next(&self) -> Result<ProducerId, ResponseError> {
+        tokio::time::timeout(TIMEOUT, self.take()).await.map_err(|_| {
+            tracing::warn!("cannot allocate producer ids: the controller does not respond");
+            ResponseError::CoordinatorLoadInProgress
+        })?
+    }
+
+    async fn take(&self) -> Result<ProducerId, ResponseError> {
         let mut block = self.block.lock().await;
         if block.is_empty() {
             *block = self.allocate().await?;

@@ -13,6 +13,9 @@ use crate::network::Connector;
 /// The connect and request timeout.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long a request still waits for a controller that another has replaced. Its response may be on its way.
+const REPLACED_TIMEOUT: Duration = Duration::from_millis(250);
+
 /// The active controller, as far as this broker knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ActiveController {
@@ -74,10 +77,18 @@ impl Controllers {
     /// # Errors
     /// When there is no response. The request may still have taken effect.
     pub async fn call<R: Request>(&self, request: R) -> Result<R::Response, ControllerError> {
-        let (address, client) = self.connected().await?;
-        let response = call_with_timeout(address, &client, request, TIMEOUT).await;
-        if matches!(response, Err(ControllerError::Timeout(_))) {
-            *self.connection.lock().await = None;
+        let address = self.address().await.ok_or(ControllerError::Unknown)?;
+        let exchange = async {
+            let connected = tokio::time::timeout(TIMEOUT, self.connected(&address)).await;
+            let client = connected.map_err(|_| ControllerError::Timeout(Arc::clone(&address)))??;
+            call_with_timeout(Arc::clone(&address), &client, request, TIMEOUT).await
+        };
+        let response = self.unless_replaced(&address, exchange).await;
+        // Whoever holds the lock is about to replace the connection, or will time out on it too.
+        if matches!(response, Err(ControllerError::Timeout(_)))
+            && let Ok(mut connection) = self.connection.try_lock()
+        {
+            connection.take_if(|(to, _)| *to == address);
         }
         response
     }
@@ -93,8 +104,33 @@ impl Controllers {
         max_wait: Duration,
     ) -> Result<R::Response, ControllerError> {
         let address = self.address().await.ok_or(ControllerError::Unknown)?;
-        let client = connect(&self.connector, &address, &self.client_id).await?;
-        call_with_timeout(address, &client, request, max_wait + TIMEOUT).await
+        let exchange = async {
+            let client = connect(&self.connector, &address, &self.client_id).await?;
+            call_with_timeout(Arc::clone(&address), &client, request, max_wait + TIMEOUT).await
+        };
+        self.unless_replaced(&address, exchange).await
+    }
+
+    /// Awaits an exchange with the controller at `address`, and gives up soon after another becomes active.
+    async fn unless_replaced<T>(
+        &self,
+        address: &Arc<str>,
+        exchange: impl Future<Output = Result<T, ControllerError>>,
+    ) -> Result<T, ControllerError> {
+        let mut active = self.active.clone();
+        let replaced = async {
+            let is_other =
+                |active: &Option<ActiveController>| active.as_ref().is_some_and(|it| it.address != *address);
+            if active.wait_for(is_other).await.is_err() {
+                std::future::pending::<()>().await;
+            }
+            tokio::time::sleep(REPLACED_TIMEOUT).await;
+        };
+        tokio::select! {
+            biased;
+            response = exchange => response,
+            () = replaced => Err(ControllerError::Timeout(Arc::clone(address))),
+        }
     }
 
     /// Waits for the active controller's address.
@@ -104,20 +140,17 @@ impl Controllers {
         known.as_ref().map(|controller| Arc::clone(&controller.address))
     }
 
-    async fn connected(&self) -> Result<(Arc<str>, Arc<Client>), ControllerError> {
-        let known = self.address().await.ok_or(ControllerError::Unknown)?;
+    async fn connected(&self, address: &Arc<str>) -> Result<Arc<Client>, ControllerError> {
         let mut connection = self.connection.lock().await;
-        // Read the address again: the controller may have changed while this task waited for the lock.
-        let address = self.active.borrow().as_ref().map_or(known, |active| Arc::clone(&active.address));
         if let Some((to, client)) = &*connection
-            && *to == address
+            && to == address
             && !client.is_closed()
         {
-            return Ok((address, Arc::clone(client)));
+            return Ok(Arc::clone(client));
         }
-        let client = Arc::new(connect(&self.connector, &address, &self.client_id).await?);
-        *connection = Some((Arc::clone(&address), Arc::clone(&client)));
-        Ok((address, client))
+        let client = Arc::new(connect(&self.connector, address, &self.client_id).await?);
+        *connection = Some((Arc::clone(address), Arc::clone(&client)));
+        Ok(client)
     }
 }
 

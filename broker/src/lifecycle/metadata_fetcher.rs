@@ -1,5 +1,6 @@
 //! Replicates `__cluster_metadata` from the active controller, using Kafka's Fetch and FetchSnapshot requests.
 
+mod attempts;
 mod history;
 
 use std::collections::BTreeSet;
@@ -19,10 +20,11 @@ use uuid::Uuid;
 use wire::client::{CallError, Client};
 use wire::ids::{BrokerId, LeaderEpoch, Offset};
 
-use super::controllers::{ActiveController, ControllerError, connect};
+use super::controllers::{ActiveController, ControllerError};
 use super::identity::Identity;
 use super::replay::{Position, Replay, ReplayError};
 use crate::network::Connector;
+use attempts::Attempts;
 use history::Anchor;
 
 const TOPIC: &str = "__cluster_metadata";
@@ -107,6 +109,7 @@ impl MetadataFetcher {
         let mut others = BTreeSet::new();
         let mut next = None;
         let mut anchor = None;
+        let mut attempts = Attempts::default();
         // The errors already logged, so that retries do not repeat them.
         let mut logged = BTreeSet::new();
         loop {
@@ -120,8 +123,15 @@ impl MetadataFetcher {
             }
             let Some(address) = next.take().or_else(|| others.pop_first()) else { return };
 
+            attempts.start(address, &self.connector, &self.client_id);
+            let Ok(Some((address, connected))) = tokio::time::timeout(BACKOFF, attempts.next()).await else {
+                continue;
+            };
             let before = self.replay.applied();
-            let error = self.follow(&address, &mut anchor).await;
+            let error = match connected {
+                Ok(client) => self.follow(client, &address, &mut anchor, &mut attempts).await,
+                Err(error) => error.into(),
+            };
             // Fetching has failed, so stop sending heartbeats and other requests to this address. The controller may
             // come back with a different metadata log, such as a restored backup, and must be verified again first.
             self.active.send_if_modified(|active| active.take().is_some());
@@ -153,12 +163,14 @@ impl MetadataFetcher {
         }
     }
 
-    /// Follows the log on one controller for as long as it leads.
-    async fn follow(&mut self, address: &Arc<str>, anchor: &mut Option<Anchor>) -> FetchError {
-        let client = match connect(&self.connector, address, &self.client_id).await {
-            Ok(client) => client,
-            Err(error) => return error.into(),
-        };
+    /// Follows the log on one controller for as long as it leads. The other `attempts` end once it has answered.
+    async fn follow(
+        &mut self,
+        client: Client,
+        address: &Arc<str>,
+        anchor: &mut Option<Anchor>,
+        attempts: &mut Attempts,
+    ) -> FetchError {
         let mut unverified = *anchor;
         loop {
             let fetched = match unverified {
@@ -166,7 +178,10 @@ impl MetadataFetcher {
                 None => self.fetch(&client, address, anchor).await,
             };
             match fetched {
-                Ok(()) => unverified = None,
+                Ok(()) => {
+                    unverified = None;
+                    attempts.cancel();
+                }
                 Err(FetchError::NewEpoch) => {}
                 Err(error) => return error,
             }

@@ -27,6 +27,8 @@ pub(crate) struct AddressBook {
     /// Whether to ignore the addresses stored in the quorum's files. Set once a peer reports that another process has
     /// this controller's id: the files are then probably a copy, and their addresses lead to the original cluster.
     distrusts_stored: bool,
+    /// Whether the quorum's files had this controller's own address when it started.
+    is_in_place: bool,
 }
 
 impl AddressBook {
@@ -37,6 +39,11 @@ impl AddressBook {
     pub(super) fn set_own(&mut self, id: BrokerId, address: &str) {
         address.clone_into(&mut self.own);
         self.note_owner(address, id);
+    }
+
+    /// Notes the address that the quorum's files have for this controller at start-up.
+    pub(super) fn set_stored_own(&mut self, stored: &str) {
+        self.is_in_place = stored == self.own;
     }
 
     pub(super) fn add(&mut self, address: String) {
@@ -51,13 +58,14 @@ impl AddressBook {
 
     /// Whether to connect to `stored`, the address that the quorum's files have for controller `id`.
     ///
-    /// After a backup is restored, a stored address may lead to the original cluster. If
-    /// `controller.quorum.bootstrap.servers` contains this controller's own address, it is assumed to list all
-    /// controllers. A stored address that is missing from that list is then used only if an operator added it, or if
-    /// every listed address is known to belong to a controller other than `id`.
+    /// After a backup is restored elsewhere, a stored address may lead to the original cluster. That is assumed if the
+    /// files have another address for this controller, and `controller.quorum.bootstrap.servers` has its present one.
+    /// A stored address that is missing from that list is then used only if an operator added it, or if every listed
+    /// address is known to belong to a controller other than `id`.
     fn trusts(&self, id: BrokerId, stored: &str) -> bool {
         let is_another = |server: &String| self.owners.get(server).is_some_and(|owner| *owner != id);
-        let is_unlisted = !self.bootstrap.contains(&self.own) || self.bootstrap.iter().all(is_another);
+        let is_unlisted =
+            self.is_in_place || !self.bootstrap.contains(&self.own) || self.bootstrap.iter().all(is_another);
         self.added.contains(stored)
             || self.bootstrap.iter().any(|server| server == stored)
             || (is_unlisted && !self.voters.contains_key(&id) && !self.distrusts_stored)
@@ -162,6 +170,16 @@ mod tests {
         book.reached("new:2", TWO, "new:2");
         assert_eq!(book.candidates(TWO, Some("old:2")), ["new:2"]);
         assert_eq!(book.candidates(BrokerId(3), Some("unlisted:3")), ["unlisted:3"]);
+    }
+
+    #[test]
+    fn a_controller_at_its_stored_address_dials_the_other_stored_addresses() {
+        let mut book = AddressBook::new(BTreeMap::new(), vec!["retired:1".to_owned(), "own:3".to_owned()]);
+        book.set_own(BrokerId(3), "own:3");
+        book.set_stored_own("elsewhere:3");
+        assert!(book.candidates(TWO, Some("stored:2")).is_empty());
+        book.set_stored_own("own:3");
+        assert_eq!(book.candidates(TWO, Some("stored:2")), ["stored:2"]);
     }
 
     #[test]

@@ -20,10 +20,16 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Updates this voter's stored address to `own`.
 pub(super) async fn announce(node: Arc<ControllerNode>, id: BrokerId, own: Voter) {
+    let mut is_first = true;
     loop {
         let voters = node.member.voters();
         let (this, others): (Vec<_>, Vec<_>) = voters.into_iter().partition(|state| state.id == id);
         let is_at = |voter: &Voter| (&voter.host, voter.port) == (&own.host, own.port);
+        if let Some(state) = this.first()
+            && std::mem::take(&mut is_first)
+        {
+            node.peers.set_stored_own(&state.voter);
+        }
         match this.first() {
             // The local voter set already has this controller's address, so there is nothing to send. Keep checking,
             // because the local log may be behind, and a later entry may hold a different address.

@@ -79,6 +79,11 @@ impl Peers {
         Process { is_withdrawn: self.is_withdrawn(), file_bytes_max, ..self.own.clone() }
     }
 
+    /// Notes the address that the quorum's files have for this controller at start-up.
+    pub(super) fn set_stored_own(&self, stored: &Voter) {
+        self.addresses.lock().set_stored_own(&address_of(stored));
+    }
+
     pub(super) fn set_file_bytes_max(&self, bytes: u64) {
         *self.file_bytes_max.lock() = Some(bytes);
     }
