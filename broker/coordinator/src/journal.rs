@@ -49,6 +49,16 @@ pub struct Record {
     pub value: Option<Vec<u8>>,
 }
 
+impl Record {
+    /// The most bytes that the record takes in a batch whose records have one timestamp.
+    #[must_use]
+    pub fn bytes_max(&self) -> usize {
+        // Three lengths and an offset delta of up to five bytes, the attributes, the timestamp delta and the headers.
+        const FRAMING_BYTES: usize = 23;
+        FRAMING_BYTES + self.key.len() + self.value.as_ref().map_or(0, Vec::len)
+    }
+}
+
 /// The content of one batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Content {
@@ -95,6 +105,9 @@ pub trait CoordinatorShard: Send + 'static {
     /// clock.
     fn set_wall_offset(&mut self, _offset_ms: Millis) {}
 
+    /// Sets the size of the largest batch that the log accepts. Changes that need not be atomic are split to fit.
+    fn set_batch_bytes_max(&mut self, _bytes: usize) {}
+
     /// Fires the timers that are due.
     fn tick(&mut self, now: Millis);
 
@@ -140,6 +153,16 @@ pub enum AppendError {
     /// The producer has moved to a newer epoch or transaction, so this transaction has already ended.
     #[error("the producer is fenced by a newer epoch")]
     Fenced,
+}
+
+impl AppendError {
+    /// The error for a request that was only waiting behind the failed write. Its retry can succeed.
+    pub(crate) const fn for_others(self) -> Self {
+        match self {
+            Self::TooLarge | Self::Fenced => Self::Unavailable,
+            Self::NotLeader | Self::Unavailable => self,
+        }
+    }
 }
 
 impl From<AppendError> for ResponseError {

@@ -39,6 +39,11 @@ impl<K: Ord + Clone> Timers<K> {
         Some(key)
     }
 
+    /// Removes all expired timers and returns their keys.
+    pub(crate) fn take_due(&mut self, now: Millis) -> Vec<K> {
+        std::iter::from_fn(|| self.next_due(now)).collect()
+    }
+
     /// The earliest deadline.
     pub(crate) fn next_at(&self) -> Option<Millis> {
         self.by_time.first().map(|(at, _)| *at)

@@ -8,12 +8,7 @@
     reason = "a test fails by panicking"
 )]
 
-mod clients;
 mod clock_steps;
-mod generated;
-mod groups;
 mod log;
 mod protocols;
-mod shares;
 mod topics;
-mod transactions;

@@ -272,7 +272,7 @@ impl Groups {
             .filter(|group| group.runtime.is_writing() && !partitions.is_empty())
         {
             Some(group) => {
-                group.offset_deletions.push(OffsetDeletion { partitions, reply, has_waited: false })
+                group.offset_deletions.push(OffsetDeletion { partitions, reply, is_covered: false })
             }
             None => self.write_tombstones(group_id, partitions, Some(reply)),
         }
@@ -282,15 +282,16 @@ impl Groups {
     pub(super) fn resume_offset_deletions(&mut self, group_id: &StrBytes, appended: Appended) {
         let Some(group) = self.groups.get_mut(group_id) else { return };
         let is_writing = group.runtime.is_writing();
+        let is_covered = !group.runtime.has_backlog();
         let is_due = |deletion: &mut OffsetDeletion| {
-            std::mem::replace(&mut deletion.has_waited, true) || !is_writing || appended.is_err()
+            std::mem::replace(&mut deletion.is_covered, is_covered) || !is_writing || appended.is_err()
         };
         let due: Vec<_> = group.offset_deletions.extract_if(.., is_due).collect();
         let in_use = if due.is_empty() { None } else { group.kind.subscribed_topics() };
 
         for OffsetDeletion { partitions, reply, .. } in due {
             match (appended, &in_use) {
-                (Err(error), _) => reply.send(Err(error.into())),
+                (Err(error), _) => reply.send(Err(error.for_others().into())),
                 (Ok(_), Some(in_use)) if partitions.iter().all(|it| !in_use.contains(it.topic.as_str())) => {
                     self.write_tombstones(group_id, partitions, Some(reply));
                 }
@@ -313,13 +314,18 @@ impl Groups {
             // committed yet.
             return reply.into_iter().for_each(|reply| self.after_changes(group_id, reply));
         };
-        let records = offsets::tombstones(group_id, &partitions);
-        group.offsets.begin_write(OffsetWrite::Delete(partitions));
-        self.entries.push(entry(
-            None,
-            records,
-            Step::Offsets { group_id: group.kind.id().clone(), producer: None, reply },
-        ));
+        let parts = offsets::split(group_id, partitions, self.records_bytes_max);
+        let (mut reply, after_all) = if parts.len() == 1 { (reply, None) } else { (None, reply) };
+        for part in parts {
+            let records = offsets::tombstones(group_id, &part);
+            group.offsets.begin_write(OffsetWrite::Delete(part));
+            let step =
+                Step::Offsets { group_id: group.kind.id().clone(), producer: None, reply: reply.take() };
+            self.entries.push(entry(None, records, step));
+        }
+        if let Some(reply) = after_all {
+            group.offsets.after_writes(reply);
+        }
     }
 }
 

@@ -153,10 +153,11 @@ impl ConsumerGroup {
             group.members.insert(member_id.clone(), member);
         }
 
-        group.leader = group.members.keys().next().cloned();
         group.protocol = group.choose_protocol();
         tracing::info!(group = %self.id, "downgraded group from consumer to classic protocol");
+        // Store the group without a leader, so that it also rebalances after a failover.
         group.store();
+        group.leader = group.members.keys().next().cloned();
         group.rebalance(context);
         group
     }

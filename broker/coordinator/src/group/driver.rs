@@ -5,7 +5,7 @@ use kafka_protocol::protocol::StrBytes;
 use wire::ids::TopicPartition;
 
 use super::kind::Kind;
-use super::offsets::{OffsetWrite, Offsets, tombstones};
+use super::offsets::{OffsetWrite, Offsets, split, tombstones};
 use super::runtime::{Runtime, Sessions, Stored, non_empty};
 use super::{Context, Groups, Step, classic, entry};
 use crate::journal::{Appended, Millis, Record, Reply, owned_text};
@@ -34,9 +34,8 @@ pub(super) struct Group {
 pub(super) struct OffsetDeletion {
     pub(super) partitions: Vec<TopicPartition>,
     pub(super) reply: ResultReply,
-    /// Whether the request has already waited for one write of the group's state. It waits for at most two, because
-    /// the second write includes every remaining change made before the request arrived.
-    pub(super) has_waited: bool,
+    /// Whether the write in flight includes every change of the group that was made before the request arrived.
+    pub(super) is_covered: bool,
 }
 
 impl Group {
@@ -118,6 +117,7 @@ impl Groups {
         let mut context = Context {
             now,
             wall: now + self.wall_offset_ms,
+            records_bytes_max: self.records_bytes_max,
             config: own_config.as_ref().unwrap_or(&self.config),
             topics: &*self.topics,
             runtime,
@@ -132,7 +132,9 @@ impl Groups {
         let Some(Group { kind, runtime, .. }) = self.groups.get_mut(group_id) else { return };
         let latest = kind.stored();
         let was_committed = runtime.is_committed(&latest);
-        if let Some(records) = runtime.flush(kind.id(), latest, tombstones, &*self.topics, now) {
+        if let Some(records) =
+            runtime.flush(kind.id(), latest, tombstones, (&*self.topics, self.records_bytes_max), now)
+        {
             self.entries.push(entry(None, records, Step::State { group_id: kind.id().clone() }));
         }
 
@@ -174,7 +176,7 @@ impl Groups {
         // Run queued DeleteGroups requests before the next write starts, so that other writes cannot starve them.
         for reply in deletions {
             match appended {
-                Err(error) => reply.send(Err(error.into())),
+                Err(error) => reply.send(Err(error.for_others().into())),
                 Ok(_) if !is_visible && was_deleting => reply.send(Err(ResponseError::GroupIdNotFound)),
                 Ok(_) => self.delete(group_id, reply, now),
             }
@@ -199,16 +201,20 @@ impl Groups {
         } else if group.runtime.is_writing() {
             group.deletions.push(reply);
         } else {
-            group.runtime.respond(None, |written| reply.send(written.map_err(Into::into)));
-            self.write_deletion(group_id, now);
+            self.write_deletion(group_id, Some(reply), now);
         }
     }
 
-    /// Writes the tombstones of an empty group and of all its offsets in one batch.
-    pub(super) fn write_deletion(&mut self, group_id: &StrBytes, now: Millis) {
-        let Some(group) = self.groups.get_mut(group_id) else { return };
+    /// Writes the tombstones of an empty group and of all its offsets. They share a batch if they fit into one.
+    pub(super) fn write_deletion(&mut self, group_id: &StrBytes, reply: Option<ResultReply>, now: Millis) {
+        let Some(group) = self.groups.get(group_id) else { return };
         debug_assert!(group.kind.has_no_members(), "only an empty group is deleted");
-        let partitions = group.offsets.all_partitions();
+        let mut parts = split(group_id, group.offsets.all_partitions(), self.records_bytes_max);
+        let partitions = parts.pop().unwrap_or_default();
+        let is_split = !parts.is_empty();
+        parts.into_iter().for_each(|part| self.write_tombstones(group_id, part, None));
+
+        let Some(group) = self.groups.get_mut(group_id) else { return };
         let mut records = tombstones(group_id, &partitions);
         if matches!(group.runtime.committed(), Stored::Nothing) {
             // This group has no metadata record in the log. When Apache Kafka replays offset commits of such a group,
@@ -217,6 +223,11 @@ impl Groups {
             records.extend(classic::tombstones(group_id).into_iter().map(Record::from));
         }
         group.offsets.begin_write(OffsetWrite::Delete(partitions));
+        match reply {
+            Some(reply) if is_split => group.offsets.after_writes(reply),
+            Some(reply) => group.runtime.respond(None, |written| reply.send(written.map_err(Into::into))),
+            None => {}
+        }
         group.is_deleting = true;
 
         self.with_context(group_id, now, |kind, context| {
@@ -231,7 +242,7 @@ impl Groups {
         match self.groups.get_mut(group_id).filter(|group| group.runtime.is_writing()) {
             Some(group) => {
                 group.runtime.respond(None, |written| reply.send(written.map_err(Into::into)));
-                group.runtime.join_write(&group.kind.stored());
+                group.runtime.end_change(&group.kind.stored());
             }
             None => reply.send(Ok(())),
         }

@@ -29,7 +29,7 @@ impl Groups {
         for (group_id, expired, is_dead) in due {
             tracing::info!(group = %group_id, offsets = expired.len(), "offsets have expired");
             if is_dead {
-                self.write_deletion(&group_id, now);
+                self.write_deletion(&group_id, None, now);
             } else {
                 self.write_tombstones(&group_id, expired, None);
             }

@@ -29,11 +29,14 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::{HeartbeatRequest, JoinGroupResponse, SyncGroupRequest, SyncGroupResponse};
 use kafka_protocol::protocol::StrBytes;
+use wire::batch::HEADER_BYTES;
 use wire::ids::{Offset, ProducerId};
 use wire::records::group::{GroupRecord, ObsoleteGroupRecord};
 use wire::records::streams_group::StreamsGroupRecord;
 
-use crate::journal::{Appended, Content, CoordinatorShard, Entry, Millis, Producer, Record, Reply};
+use crate::journal::{
+    AppendError, Appended, Content, CoordinatorShard, Entry, Millis, Producer, Record, Reply,
+};
 use crate::timers::Timers;
 
 pub use classic::{Client, Join, refusal};
@@ -79,6 +82,8 @@ pub(crate) struct Context<'a> {
     pub(crate) now: Millis,
     /// The wall-clock time, for stored timestamps.
     pub(crate) wall: Millis,
+    /// The room for records in one batch.
+    pub(crate) records_bytes_max: usize,
     pub(crate) config: &'a GroupConfig,
     pub(crate) topics: &'a dyn Topics,
     pub(crate) runtime: &'a mut Runtime,
@@ -86,6 +91,16 @@ pub(crate) struct Context<'a> {
 }
 
 impl Context<'_> {
+    /// Ends the expired sessions, and returns the ids of those that `is_member`. It returns only as many as one batch
+    /// can remove; the others stay due.
+    pub(crate) fn take_expired(
+        &mut self,
+        group_id: &StrBytes,
+        is_member: impl Fn(&StrBytes) -> bool,
+    ) -> Vec<StrBytes> {
+        self.runtime.sessions.take_expired(group_id, self.now, self.records_bytes_max / 2, is_member)
+    }
+
     /// Queues a persister request for the broker to send.
     pub(crate) fn send(&mut self, persister_request: PersisterRequest) {
         self.persister_requests.push(persister_request);
@@ -129,6 +144,8 @@ pub struct Groups {
     /// The time of the next check for expired offsets.
     expiry_at: Millis,
     wall_offset_ms: Millis,
+    /// The room for records in one batch.
+    records_bytes_max: usize,
     entries: Vec<Entry<PostCommit>>,
     /// For each producer, the groups in which it may have pending transactional offset commits.
     transactions: BTreeMap<ProducerId, BTreeSet<StrBytes>>,
@@ -149,6 +166,7 @@ impl Groups {
             timers: Timers::default(),
             expiry_at,
             wall_offset_ms: 0,
+            records_bytes_max: usize::MAX,
             entries: Vec::new(),
             transactions: BTreeMap::new(),
             persister_requests: Vec::new(),
@@ -270,9 +288,17 @@ impl CoordinatorShard for Groups {
         self.wall_offset_ms = offset_ms;
     }
 
+    fn set_batch_bytes_max(&mut self, bytes: usize) {
+        self.records_bytes_max = bytes.saturating_sub(HEADER_BYTES);
+    }
+
     fn tick(&mut self, now: Millis) {
-        while let Some(group_id) = self.timers.next_due(now) {
+        for group_id in self.timers.take_due(now) {
             self.step(&group_id, now, Kind::tick);
+        }
+        // A group that is due again waits for the next tick, so that no timeout can keep the shard from other work.
+        for group_id in self.timers.take_due(now) {
+            self.timers.set(&group_id, now + 1);
         }
         if self.expiry_at <= now {
             self.expiry_at = now + self.config.offsets_retention_check_interval_ms;
@@ -293,6 +319,9 @@ impl CoordinatorShard for Groups {
             Step::Nothing => {}
             Step::State { group_id } => self.state_written(&group_id, appended, now),
             Step::Offsets { group_id, producer, reply } => {
+                if reply.is_none() && appended == Err(AppendError::TooLarge) {
+                    tracing::warn!(group = %group_id, "cannot delete an offset: its key exceeds max.message.bytes");
+                }
                 self.offsets_written(&group_id, appended);
                 producer.into_iter().filter(|_| appended.is_err()).for_each(|it| self.prune_transaction(it));
                 reply.into_iter().for_each(|reply| reply.send(appended.map(drop).map_err(Into::into)));

@@ -65,7 +65,7 @@ pub(crate) enum OffsetWrite {
 #[derive(Debug)]
 struct PendingWrite {
     write: OffsetWrite,
-    /// The OffsetFetch requests that read this uncommitted write, and wait for its outcome.
+    /// The requests that wait for this write and those before it, such as an OffsetFetch that has read it.
     readers: Vec<ResultReply>,
 }
 
@@ -201,7 +201,8 @@ impl Offsets {
             Ok(first) => self.apply(write, first),
             Err(_) => self.pending.iter_mut().for_each(|later| readers.append(&mut later.readers)),
         }
-        readers.into_iter().for_each(|reply| reply.send(appended.map(drop).map_err(Into::into)));
+        let outcome = appended.map(drop).map_err(|error| error.for_others().into());
+        readers.into_iter().for_each(|reply| reply.send(outcome));
     }
 
     fn apply(&mut self, write: OffsetWrite, first: Offset) {
@@ -256,6 +257,20 @@ impl Offsets {
 pub(crate) fn key(group_id: &StrBytes, partition: &TopicPartition) -> OffsetCommitKey {
     let topic = partition.topic.as_str().to_owned().into();
     OffsetCommitKey { group: group_id.clone(), topic, partition: partition.partition }
+}
+
+/// Splits partitions into runs whose tombstones take at most half of `room_bytes`. The other half is for the
+/// tombstones of the group itself.
+pub(crate) fn split(
+    group_id: &StrBytes,
+    partitions: Vec<TopicPartition>,
+    room_bytes: usize,
+) -> Vec<Vec<TopicPartition>> {
+    /// The most bytes that a tombstone takes, besides the group id and the topic's name.
+    const OVERHEAD_BYTES: usize = 33;
+    let longest = partitions.iter().map(|partition| partition.topic.as_str().len()).max().unwrap_or_default();
+    let count = room_bytes / 2 / (group_id.len() + longest + OVERHEAD_BYTES);
+    partitions.chunks(count.max(1)).map(<[_]>::to_vec).collect()
 }
 
 pub(crate) fn tombstones(group_id: &StrBytes, partitions: &[TopicPartition]) -> Vec<Record> {

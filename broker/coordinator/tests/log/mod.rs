@@ -9,7 +9,6 @@ use wire::ids::{Offset, ProducerId};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Log {
     written: Vec<Written>,
-    start: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -47,14 +46,24 @@ impl Log {
         first
     }
 
-    /// The number of offsets from the log start offset on.
-    pub(crate) fn retained(&self) -> usize {
-        self.written.len() - self.start
-    }
-
-    /// Advances the log start offset.
-    pub(crate) fn delete_before(&mut self, start: Offset) {
-        self.start = self.start.max(start.0 as usize);
+    /// Appends queued entries until there are none, and refuses those whose records exceed `bytes_max`.
+    pub(crate) fn append_up_to(
+        &mut self,
+        machine: &mut impl CoordinatorShard,
+        bytes_max: usize,
+        now: Millis,
+    ) {
+        let mut entries = machine.take_entries();
+        while !entries.is_empty() {
+            for entry in entries {
+                let is_too_large = matches!(&entry.content, Content::Records(_, records)
+                    if records.iter().map(Record::bytes_max).sum::<usize>() > bytes_max);
+                let outcome =
+                    if is_too_large { Err(AppendError::TooLarge) } else { Ok(self.write(entry.content)) };
+                machine.appended(entry.then, outcome, now);
+            }
+            entries = machine.take_entries();
+        }
     }
 
     /// Simulates log compaction below the last stable offset: keeps only each key's latest value, and drops
@@ -88,7 +97,7 @@ impl Log {
 
     /// Replays the log into a new coordinator.
     pub(crate) fn load<M: CoordinatorShard>(&self, mut machine: M, now: Millis) -> M {
-        for (at, written) in (0..).zip(&self.written).skip(self.start) {
+        for (at, written) in (0..).zip(&self.written) {
             match written {
                 Written::Record(producer, record) => {
                     machine.replay(record.clone(), Offset(at), *producer, now)

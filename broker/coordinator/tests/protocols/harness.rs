@@ -40,21 +40,6 @@ impl Cluster {
         self.topics.lock().unwrap().push(Topic { id, name: name.into(), partitions });
     }
 
-    pub(crate) fn add_partition(&self, id: TopicId) {
-        self.next_version();
-        self.topics.lock().unwrap().iter_mut().find(|topic| topic.id == id).unwrap().partitions += 1;
-    }
-
-    pub(crate) fn delete(&self, id: TopicId) {
-        self.next_version();
-        self.topics.lock().unwrap().retain(|topic| topic.id != id);
-    }
-
-    /// Resets the metadata lookup counter that is checked against [`LOOKUPS_MAX`].
-    pub(crate) fn reset_lookups(&self) {
-        self.lookups.store(0, Ordering::Relaxed);
-    }
-
     fn next_version(&self) -> i64 {
         self.version.fetch_add(1, Ordering::Relaxed) + 1
     }

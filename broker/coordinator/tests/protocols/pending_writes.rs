@@ -1,18 +1,13 @@
 //! Tests how requests are handled while a group has uncommitted changes, and how the group rolls back after a failed
 //! write.
 
-use coordinator::group::{Client, GroupConfig, Groups, Join, ShareHeartbeat};
+use coordinator::group::{Client, GroupConfig, Groups, ShareHeartbeat};
 use coordinator::journal::{AppendError, CoordinatorShard, Reply};
 use kafka_protocol::ResponseError::{
     self, CoordinatorNotAvailable, GroupIdNotFound, NonEmptyGroup, StaleMemberEpoch, UnknownMemberId,
 };
-use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use kafka_protocol::messages::ShareGroupHeartbeatRequest;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
-use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
-use kafka_protocol::messages::{
-    HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, ShareGroupHeartbeatRequest, SyncGroupRequest,
-    SyncGroupResponse,
-};
 use kafka_protocol::protocol::StrBytes;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -22,79 +17,28 @@ use wire::ids::TopicPartition;
 use super::consumer::{beat, join, owning, partitions, send, start};
 use super::harness::{GROUP, Harness, PLAIN};
 
-const MANUAL: (&str, i32) = ("", -1);
+pub(super) const MANUAL: (&str, i32) = ("", -1);
 const TRANSACTIONAL: (bool, i16) = (true, 6);
 
 impl Harness {
-    fn fail(&mut self) {
+    pub(super) fn fail(&mut self) {
         self.log.append(&mut self.groups, Err(AppendError::Unavailable), self.now);
     }
 
-    fn start_delete(&mut self) -> Receiver<Result<(), ResponseError>> {
+    pub(super) fn start_delete(&mut self) -> Receiver<Result<(), ResponseError>> {
         let (reply, response) = Reply::channel();
         self.groups.delete(&GROUP.into(), reply, self.now);
         response
     }
 
-    fn has_offset(&self) -> bool {
+    pub(super) fn has_offset(&self) -> bool {
         self.groups.committed_offset(&GROUP.into(), &TopicPartition::new("t", 0), false).unwrap().is_some()
     }
 
-    fn consumer_members(&self) -> Vec<String> {
+    pub(super) fn consumer_members(&self) -> Vec<String> {
         let members =
             self.groups.describe_consumer_group(&GROUP.into()).into_iter().flat_map(|it| it.members);
         members.map(|member| member.member_id.to_string()).collect()
-    }
-
-    fn join_static(&mut self) -> Receiver<JoinGroupResponse> {
-        // Version 0 of the consumer protocol, without topics and user data.
-        let subscription = vec![0, 0, 0, 0, 0, 0, 255, 255, 255, 255];
-        let protocol =
-            JoinGroupRequestProtocol::default().with_name("range".into()).with_metadata(subscription.into());
-        let request = JoinGroupRequest::default()
-            .with_group_id(StrBytes::from(GROUP).into())
-            .with_group_instance_id(Some("instance".into()))
-            .with_session_timeout_ms(30_000)
-            .with_rebalance_timeout_ms(3_000)
-            .with_protocol_type("consumer".into())
-            .with_protocols(vec![protocol]);
-        let (reply, response) = Reply::channel();
-        let join =
-            Join { request, client: Client::default(), takes_id_first: true, can_skip_assignment: true };
-        self.groups.join(join, reply, self.now);
-        response
-    }
-
-    /// A classic group whose only member has its JoinGroup response.
-    fn with_classic_leader() -> (Self, JoinGroupResponse) {
-        let mut harness = Self::new(&[("t", 1)]);
-        let joined = harness.join_static();
-        harness.wait(3_000);
-        let joined = harness.finish(joined);
-        (harness, joined)
-    }
-
-    fn sync(&mut self, joined: &JoinGroupResponse, assignment: &'static [u8]) -> Receiver<SyncGroupResponse> {
-        let assignment = SyncGroupRequestAssignment::default()
-            .with_member_id(joined.member_id.clone())
-            .with_assignment(assignment.into());
-        let request = SyncGroupRequest::default()
-            .with_group_id(StrBytes::from(GROUP).into())
-            .with_member_id(joined.member_id.clone())
-            .with_generation_id(joined.generation_id)
-            .with_assignments(vec![assignment]);
-        let (reply, response) = Reply::channel();
-        self.groups.sync(request, reply, self.now);
-        response
-    }
-
-    fn classic_heartbeat(&mut self, joined: &JoinGroupResponse) -> Result<(), ResponseError> {
-        let request = HeartbeatRequest::default()
-            .with_group_id(StrBytes::from(GROUP).into())
-            .with_member_id(joined.member_id.clone())
-            .with_group_instance_id(Some("instance".into()))
-            .with_generation_id(joined.generation_id);
-        self.groups.heartbeat(&request, self.now)
     }
 }
 
@@ -425,4 +369,28 @@ fn the_log_has_every_change_of_a_large_group() {
         }
     }
     assert!(harness.consumer_members().len() > 200);
+}
+
+#[test]
+fn a_member_that_is_being_removed_cannot_commit() {
+    for request in [PLAIN, TRANSACTIONAL] {
+        let mut harness = Harness::new(&[("t", 1)]);
+        let epoch = send(&mut harness, join("a")).member_epoch;
+        harness.now += GroupConfig::default().consumer_session_timeout_ms;
+        harness.groups.tick(harness.now);
+        assert_eq!(harness.commit(("a", epoch), ("t", 0), request), Err(UnknownMemberId));
+    }
+}
+
+#[test]
+fn a_commit_does_not_overtake_an_earlier_offset_deletion() {
+    let mut harness = Harness::new(&[("t", 1)]);
+    send(&mut harness, join("a"));
+    start(&mut harness, beat("a", -1));
+    harness.start_delete();
+    harness.groups.delete_offsets(&GROUP.into(), vec![TopicPartition::new("t", 0)], Reply::channel().0);
+    harness.wait(0);
+    let committed = harness.commit(MANUAL, ("t", 0), PLAIN);
+    harness.wait(0);
+    assert_eq!(harness.has_offset(), committed.is_ok());
 }

@@ -17,11 +17,6 @@ impl FixedTopics {
         Self(Arc::new(Mutex::new(topics.collect())))
     }
 
-    /// Adds a partition to a topic, which may be new.
-    pub(crate) fn grow(&self, name: &str) {
-        *self.topics().entry(name.to_owned()).or_default() += 1;
-    }
-
     pub(crate) fn topics(&self) -> MutexGuard<'_, BTreeMap<String, i32>> {
         self.0.lock().expect("no test has panicked with it")
     }

@@ -10,6 +10,7 @@ use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use crate::group::Context;
+use crate::group::runtime::RETRY_MS;
 use crate::journal::{Millis, Reply, owned_text};
 
 use super::{ClassicGroup, Client, FirstRebalance, Member, Phase, State};
@@ -262,7 +263,8 @@ impl ClassicGroup {
         let joined = |id: &StrBytes| self.members.get(id).is_some_and(Member::is_joining);
         if !self.leader.as_ref().is_some_and(joined) {
             let Some(leader) = self.members.keys().find(|id| joined(id)).cloned() else {
-                let ends_at = context.now + self.rebalance_timeout_ms();
+                // Only static members are left. Keep waiting for one of them, whatever timeout they have asked for.
+                let ends_at = context.now + self.rebalance_timeout_ms().max(RETRY_MS);
                 self.state = State::PreparingRebalance { ends_at, first: None };
                 return;
             };
@@ -310,7 +312,7 @@ impl ClassicGroup {
         votes.into_iter().max_by_key(|(_, count)| *count).map(|(name, _)| name.clone())
     }
 
-    fn rebalance_timeout_ms(&self) -> Millis {
+    pub(super) fn rebalance_timeout_ms(&self) -> Millis {
         self.members.values().map(|member| Millis::from(member.rebalance_timeout_ms)).max().unwrap_or(0)
     }
 }

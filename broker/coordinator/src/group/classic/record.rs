@@ -45,7 +45,8 @@ impl ClassicGroup {
         self.stored.clone().filter(|value| value.generation == self.generation)
     }
 
-    /// Rebuilds a group from its record, with fresh sessions.
+    /// Rebuilds a group from its record, with fresh sessions. A record with members and no leader is that of a
+    /// downgrade: no leader has made its assignment, so a rebalance is due.
     pub(crate) fn from_record(id: StrBytes, value: Arc<GroupMetadataValue>, now: Millis) -> Self {
         let mut group = Self::new(id, now);
         group.generation = value.generation;
@@ -56,6 +57,10 @@ impl ClassicGroup {
         group.state = if value.members.is_empty() { State::Empty } else { State::Stable };
         for recorded in &value.members {
             group.restore_member(recorded, now);
+        }
+        if group.state == State::Stable && group.leader.is_none() {
+            group.state =
+                State::PreparingRebalance { ends_at: now + group.rebalance_timeout_ms(), first: None };
         }
         group.stored = Some(value);
         group

@@ -230,7 +230,7 @@ impl ConsumerGroup {
     /// Removes the members whose session or rebalance timeout has expired.
     pub(crate) fn tick(&mut self, context: &mut Context<'_>) {
         let is_member = |member_id: &StrBytes| self.state.members.contains(member_id);
-        let expired = context.runtime.sessions.take_expired(&self.id, context.now, is_member);
+        let expired = context.take_expired(&self.id, is_member);
         if !expired.is_empty() {
             self.change(context, |state| expired.iter().for_each(|member_id| state.remove(member_id)));
         }

@@ -6,12 +6,13 @@
 //! state that it was computed from is committed. If a write fails, all held responses fail and the group rolls back
 //! to the committed state.
 //!
-//! A group has at most one state write in flight, and later changes are batched into the next write. The log can
-//! reject one batch and accept the next, so a write must never depend on another whose outcome is unknown.
+//! A group has at most one state write in flight, because the log can reject one batch and accept the next. Later
+//! changes share the next write, as far as they fit into one batch.
 
 mod sessions;
 mod stored;
 
+use std::collections::VecDeque;
 use std::fmt;
 
 use kafka_protocol::ResponseError;
@@ -26,6 +27,9 @@ use crate::journal::{AppendError, Millis, Record};
 
 /// The backoff before a timer-driven change, such as a session expiry, is retried after a failed write.
 pub(crate) const RETRY_MS: Millis = 1_000;
+
+/// The most changes of one group that are kept apart while they wait for a write. Further ones join the last.
+const CHANGES_MAX: usize = 4096;
 
 /// The outcome of the write that a response has waited for.
 pub(crate) type Written = Result<(), AppendError>;
@@ -49,7 +53,7 @@ impl fmt::Debug for Response {
     }
 }
 
-/// A write in flight.
+/// A state to write, and the responses that depend on it.
 #[derive(Debug)]
 struct Write {
     state: Stored,
@@ -69,7 +73,9 @@ pub(crate) struct Failure {
 pub(crate) struct Runtime {
     committed: Stored,
     writing: Option<Write>,
-    /// The responses that depend on changes newer than the write in flight, and so wait for the next write.
+    /// The state after each change that is newer than the write in flight. A write can end at any of them.
+    queued: VecDeque<Write>,
+    /// The responses that depend on changes newer than those.
     waiting: Vec<Response>,
     /// Whether the group was deleted or changed its type since the last write began. If so, the next write must
     /// replace all of the group's records instead of writing only those that changed.
@@ -121,25 +127,48 @@ impl Runtime {
         self.waiting.push(Response { renewal, send: Box::new(send) });
     }
 
+    /// Whether some changes wait for a later write than the one in flight.
+    pub(crate) fn has_backlog(&self) -> bool {
+        !self.queued.is_empty() || self.is_replaced
+    }
+
     /// Returns the records to append if `latest` differs from the committed state and no write is in flight.
-    /// `tombstones` go at the start of the same batch.
+    /// `tombstones` go at the start of the same batch. If the changes exceed `room_bytes`, only the oldest are written.
     pub(crate) fn flush(
         &mut self,
         group_id: &StrBytes,
         latest: Stored,
         mut tombstones: Vec<Record>,
-        topics: &dyn Topics,
+        (topics, room_bytes): (&dyn Topics, usize),
         now: Millis,
     ) -> Option<Vec<Record>> {
         if self.is_writing() {
             debug_assert!(tombstones.is_empty(), "a deletion waits for the write in flight");
-            self.join_write(&latest);
+            self.end_change(&latest);
             return None;
         }
 
+        let fits = |records: &[Record]| records.iter().map(Record::bytes_max).sum::<usize>() <= room_bytes;
+        let mut changes = self.committed.changes(&latest, self.is_replaced, group_id, topics);
+        while tombstones.is_empty() && !self.queued.is_empty() && !fits(&changes) {
+            let changes_to = |state: &Stored| self.committed.changes(state, false, group_id, topics);
+            let count = self.queued.partition_point(|write| fits(&changes_to(&write.state))).max(1);
+            let state = self.queued.get(count - 1)?.state.clone();
+            let records = changes_to(&state);
+            let responses = self.queued.drain(..count).flat_map(|write| write.responses).collect();
+            if !records.is_empty() {
+                self.writing = Some(Write { state, is_replacement: false, responses });
+                self.end_change(&latest);
+                return Some(records);
+            }
+            self.committed = state;
+            self.send(responses, Ok(()), now);
+            changes = self.committed.changes(&latest, self.is_replaced, group_id, topics);
+        }
+
         let is_replacement = std::mem::take(&mut self.is_replaced);
-        tombstones.extend(self.committed.changes(&latest, is_replacement, group_id, topics));
-        let responses = std::mem::take(&mut self.waiting);
+        tombstones.extend(changes);
+        let responses = self.take_later_responses();
         if tombstones.is_empty() {
             self.committed = latest;
             self.replaced_classic = None;
@@ -151,21 +180,34 @@ impl Runtime {
         Some(tombstones)
     }
 
-    /// If the write in flight already contains the `latest` state, attaches the waiting responses to it, so that they
-    /// are sent as soon as it completes.
-    pub(crate) fn join_write(&mut self, latest: &Stored) {
-        debug_assert!(self.is_writing(), "otherwise nothing would send them");
-        if let Some(write) =
-            self.writing.as_mut().filter(|write| !self.is_replaced && write.state.is_same(latest))
-        {
-            write.responses.append(&mut self.waiting);
+    /// Notes that a write can end at the `latest` state, and ties the waiting responses to that state.
+    pub(crate) fn end_change(&mut self, latest: &Stored) {
+        if self.is_replaced {
+            return;
         }
+        let is_full = self.queued.len() >= CHANGES_MAX;
+        match self.queued.back_mut().or(self.writing.as_mut()) {
+            Some(last) if is_full || last.state.is_same(latest) => {
+                last.state = latest.clone();
+                last.responses.append(&mut self.waiting);
+            }
+            _ => {
+                let responses = std::mem::take(&mut self.waiting);
+                self.queued.push_back(Write { state: latest.clone(), is_replacement: false, responses });
+            }
+        }
+    }
+
+    /// Forgets the changes that are newer than the write in flight, and returns their responses.
+    fn take_later_responses(&mut self) -> Vec<Response> {
+        let queued = std::mem::take(&mut self.queued).into_iter().flat_map(|write| write.responses);
+        queued.chain(std::mem::take(&mut self.waiting)).collect()
     }
 
     /// Handles the outcome of the write in flight.
     pub(crate) fn finish_write(&mut self, written: Written, now: Millis) -> Result<(), Failure> {
         debug_assert!(self.is_writing(), "a group is not removed while its state is written");
-        let Some(Write { state, is_replacement, mut responses }) = self.writing.take() else { return Ok(()) };
+        let Some(Write { state, is_replacement, responses }) = self.writing.take() else { return Ok(()) };
         let Err(error) = written else {
             self.committed = state;
             self.replaced_classic.take_if(|_| is_replacement);
@@ -173,8 +215,9 @@ impl Runtime {
             return Ok(());
         };
 
-        responses.append(&mut self.waiting);
         self.send(responses, written, now);
+        let later = self.take_later_responses();
+        self.send(later, Err(error.for_others()), now);
         let is_replaced = std::mem::take(&mut self.is_replaced) || is_replacement;
         Err(Failure { error, is_replaced })
     }

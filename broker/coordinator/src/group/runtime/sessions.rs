@@ -10,6 +10,11 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::journal::{Millis, owned_text};
 
+/// A member has up to this many records: its metadata, its target assignment and its current assignment.
+const MEMBER_RECORDS: usize = 3;
+/// The most bytes that a member's tombstone takes, besides the two ids.
+const KEY_OVERHEAD_BYTES: usize = 32;
+
 /// How sending a heartbeat response changes the member's deadline for revoking partitions or tasks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Revocation {
@@ -101,20 +106,24 @@ impl Sessions {
     }
 
     /// Removes the expired sessions and returns their member ids, omitting the ids that `is_member` reports as no
-    /// longer in the group.
+    /// longer in the group. It stops once the members' tombstones would take `room_bytes`.
     pub(crate) fn take_expired(
         &mut self,
         group_id: &StrBytes,
         now: Millis,
+        room_bytes: usize,
         is_member: impl Fn(&StrBytes) -> bool,
     ) -> Vec<StrBytes> {
         let mut expired = Vec::new();
-        while self.deadline().is_some_and(|at| at <= now)
+        let mut size_bytes = 0;
+        while size_bytes <= room_bytes
+            && self.deadline().is_some_and(|at| at <= now)
             && let Some((_, member_id)) = self.by_deadline.pop_first()
         {
             self.by_member.remove(&member_id);
             if is_member(&member_id) {
                 tracing::info!(group = %group_id, member = %member_id, "member removed: session or rebalance timeout expired");
+                size_bytes += MEMBER_RECORDS * (group_id.len() + member_id.len() + KEY_OVERHEAD_BYTES);
                 expired.push(member_id);
             }
         }

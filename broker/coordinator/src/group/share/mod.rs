@@ -53,6 +53,14 @@ pub struct Heartbeat {
 }
 
 impl Heartbeat {
+    /// Roughly the size of the member's three records, without its assignments.
+    pub(super) fn records_bytes(&self) -> usize {
+        let Self { request, client, .. } = self;
+        let topics =
+            request.subscribed_topic_names.iter().flatten().map(|name| name.len() + 2).sum::<usize>();
+        3 * (request.group_id.len() + request.member_id.len() + 64) + client.id.len() + topics
+    }
+
     pub(crate) fn refuse(self, refusal: &HeartbeatError) {
         self.reply.send(refused(refusal));
     }
@@ -256,12 +264,13 @@ impl ShareGroup {
                 self.retry_at = 0;
             }
             self.apply_waiting(context);
+            context.runtime.end_change(&self.stored());
         }
     }
 
     fn remove_expired(&mut self, context: &mut Context<'_>) {
         let is_member = |member_id: &StrBytes| self.state.members.contains(member_id);
-        for member_id in context.runtime.sessions.take_expired(&self.id, context.now, is_member) {
+        for member_id in context.take_expired(&self.id, is_member) {
             Arc::make_mut(&mut self.state).remove(&member_id);
             self.topics_version = -1;
         }
@@ -277,11 +286,19 @@ impl ShareGroup {
 
     /// Applies the queued heartbeats, the newly initialized partitions and the changes of topics.
     fn apply_waiting(&mut self, context: &mut Context<'_>) {
+        // Take only the heartbeats whose records fit into half a batch. The rest is for their assignments.
+        let mut size_bytes = 0;
+        let has_room = |heartbeat: &&Heartbeat| {
+            size_bytes += heartbeat.records_bytes();
+            size_bytes <= context.records_bytes_max / 2
+        };
+        let count = self.waiting.iter().take_while(has_room).count().max(1).min(self.waiting.len());
+
         self.topics_version = context.topics.version();
         let state = Arc::make_mut(&mut self.state);
         let previous_epoch = state.epoch;
         let mut accepted = Vec::new();
-        for heartbeat in std::mem::take(&mut self.waiting) {
+        for heartbeat in self.waiting.drain(..count) {
             let previous =
                 state.members.get(&heartbeat.request.member_id).map(|member| member.assigned.clone());
             match state.apply_heartbeat(&heartbeat.request, &heartbeat.client) {

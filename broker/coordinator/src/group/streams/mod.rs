@@ -198,7 +198,7 @@ impl StreamsGroup {
     /// delay.
     pub(crate) fn tick(&mut self, context: &mut Context<'_>) {
         let is_member = |member_id: &StrBytes| self.state.members.contains(member_id);
-        for member_id in context.runtime.sessions.take_expired(&self.id, context.now, is_member) {
+        for member_id in context.take_expired(&self.id, is_member) {
             Arc::make_mut(&mut self.state).remove(&member_id);
         }
 

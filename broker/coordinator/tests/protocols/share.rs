@@ -1,0 +1,146 @@
+//! Share groups whose persister is slow or fails, and the state of share partitions.
+
+use coordinator::group::{Client, PersisterOperation, ShareHeartbeat};
+use coordinator::journal::Reply;
+use coordinator::share::{AcquireSize, Deliveries, DeliveryLimits, ShareStates, StateWrite};
+use kafka_protocol::ResponseError::{self, CoordinatorNotAvailable};
+use kafka_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse as Response};
+use kafka_protocol::protocol::StrBytes;
+use tokio::sync::oneshot::Receiver;
+use uuid::Uuid;
+use wire::ids::{LeaderEpoch, Offset, TopicId};
+use wire::records::share_state::{SharePartitionKey, StateBatch};
+
+use super::harness::{GROUP, Harness};
+use crate::log::Log;
+
+const FIRST: TopicId = TopicId(Uuid::from_u128(1));
+
+type Answer = Reply<Result<(), ResponseError>>;
+
+fn key() -> SharePartitionKey {
+    SharePartitionKey { group_id: GROUP.into(), topic_id: FIRST, partition: 0 }
+}
+
+impl Harness {
+    pub(super) fn send_share(&mut self, member: &str, epoch: i32, topics: &[&str]) -> Receiver<Response> {
+        let request = ShareGroupHeartbeatRequest::default()
+            .with_group_id(StrBytes::from(GROUP).into())
+            .with_member_id(member.to_owned().into())
+            .with_member_epoch(epoch)
+            .with_subscribed_topic_names(Some(
+                topics.iter().map(|it| StrBytes::from((*it).to_owned()).into()).collect(),
+            ));
+        let (reply, response) = Reply::channel();
+        self.groups.share_heartbeat(ShareHeartbeat { request, client: Client::default(), reply }, self.now);
+        response
+    }
+
+    /// Commits writes and answers persister requests for a while. Returns what the persister was asked.
+    fn persist(&mut self, outcome: Result<(), ResponseError>) -> Vec<PersisterOperation> {
+        let mut operations = Vec::new();
+        for _ in 0..8 {
+            self.wait(0);
+            for request in self.groups.take_persister_requests() {
+                operations.push(request.kind.clone());
+                self.groups.returned(request, outcome, self.now);
+            }
+        }
+        operations
+    }
+
+    fn share(&mut self, member: &str, epoch: i32, topics: &[&str]) -> Response {
+        let response = self.send_share(member, epoch, topics);
+        self.persist(Ok(()));
+        self.finish(response)
+    }
+}
+
+fn assigned(response: &Response) -> Vec<u128> {
+    response
+        .assignment
+        .iter()
+        .flat_map(|it| &it.topic_partitions)
+        .map(|topic| topic.topic_id.as_u128())
+        .collect()
+}
+
+#[test]
+fn members_with_different_topics_join_together() {
+    let mut harness = Harness::new(&[("t", 1), ("u", 1)]);
+    let joins = [harness.send_share("a", 0, &["t"]), harness.send_share("b", 0, &["u"])];
+    harness.persist(Ok(()));
+    assert_eq!(joins.map(|joined| assigned(&harness.finish(joined))), [[1], [2]]);
+}
+
+#[test]
+fn a_member_loses_an_unsubscribed_topic_at_once() {
+    let mut harness = Harness::new(&[("t", 1), ("u", 1)]);
+    let joined = harness.share("a", 0, &["t"]);
+    let changed = harness.share("a", joined.member_epoch, &["u"]);
+    assert!(changed.assignment.is_some() && !assigned(&changed).contains(&1), "{changed:?}");
+}
+
+#[test]
+fn a_group_that_is_deleted_while_its_partitions_are_initialized_leaves_no_state() {
+    let mut harness = Harness::new(&[("t", 1)]);
+    harness.groups.reset_shared(&GROUP.into(), vec![(FIRST, 0, Offset(0))], Reply::channel().0, harness.now);
+    let deleted = harness.start_delete();
+    let operations = harness.persist(Ok(()));
+    assert_eq!(harness.finish(deleted), Ok(()));
+    assert!(
+        matches!(operations.last(), Some(PersisterOperation::Forget { partitions }) if *partitions == [(FIRST, 0)])
+    );
+}
+
+#[test]
+fn offsets_are_not_altered_while_their_deletion_waits_for_a_retry() {
+    let mut harness = Harness::new(&[("t", 1)]);
+    harness.share("a", 0, &["t"]);
+    harness.share("a", -1, &["t"]);
+    harness.groups.forget_shared(&GROUP.into(), [FIRST].into(), Reply::channel().0, harness.now);
+    harness.persist(Err(CoordinatorNotAvailable));
+    let (reply, altered) = Reply::channel();
+    harness.groups.reset_shared(&GROUP.into(), vec![(FIRST, 0, Offset(0))], reply, harness.now);
+    assert_eq!(harness.finish(altered), Err(CoordinatorNotAvailable));
+}
+
+#[test]
+fn a_partition_resumes_inside_a_large_batch() {
+    let limits = DeliveryLimits { deliveries_max: 5, in_flight_max: 10, lock_ms: 4_000 };
+    let released =
+        StateBatch { first_offset: Offset(0), last_offset: Offset(19), delivery_state: 0, delivery_count: 1 };
+    let mut deliveries = Deliveries::new(limits, Offset(0), false, &[released]);
+    let size = AcquireSize { records_max: 20, is_limit_strict: true, portion: 20 };
+    let acquired =
+        deliveries.acquire(&"a".into(), (Offset(0), Offset(36)), &[(Offset(0), Offset(35))], size, 0);
+    assert_eq!(acquired.first().map(|it| it.first), Some(Offset(0)));
+}
+
+#[test]
+fn reinitialization_fences_older_state_epochs() {
+    let (mut states, mut log, now) = (ShareStates::default(), Log::default(), 1);
+    let mut send = |step: &mut dyn FnMut(&mut ShareStates, Answer)| {
+        let (reply, mut response) = Reply::channel();
+        step(&mut states, reply);
+        log.append(&mut states, Ok(()), now);
+        response.try_recv().expect("an answer")
+    };
+    let write = |state_epoch| StateWrite {
+        state_epoch,
+        leader_epoch: LeaderEpoch(0),
+        start: Offset(9),
+        batches: Vec::new(),
+    };
+    let unknown = Err(ResponseError::InvalidRequest);
+    assert_eq!(send(&mut |states, reply| states.write(key(), write(1), reply, now)), unknown);
+    assert_eq!(send(&mut |states, reply| states.initialize(key(), 1, Offset(-1), reply, now)), Ok(()));
+    assert_eq!(send(&mut |states, reply| states.write(key(), write(1), reply, now)), Ok(()));
+    assert_eq!(send(&mut |states, reply| states.initialize(key(), 2, Offset(4), reply, now)), Ok(()));
+    let fenced = Err(ResponseError::FencedStateEpoch);
+    assert_eq!(send(&mut |states, reply| states.write(key(), write(1), reply, now)), fenced);
+    assert_eq!(send(&mut |states, reply| states.initialize(key(), 1, Offset(0), reply, now)), fenced);
+    assert_eq!(send(&mut |states, reply| states.delete(key(), reply, now)), Ok(()));
+    assert_eq!(send(&mut |states, reply| states.initialize(key(), 1, Offset(0), reply, now)), Ok(()));
+    assert_eq!(states.get(&key()).map(|state| state.start), Some(Offset(0)));
+}
