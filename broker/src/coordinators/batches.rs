@@ -6,7 +6,7 @@ use storage::{Incoming, Origin};
 use wire::batch::{Batch, BatchBuilder, Marker, NO_SEQUENCE, RecordError};
 use wire::ids::Offset;
 
-/// A batch is closed once it exceeds this size, which is far below the default `max.message.bytes`.
+/// Entries share a batch up to this size, or up to `max.message.bytes` if that is less.
 const BATCH_BYTES: usize = 256 << 10;
 
 /// The limit on a batch's decompressed size. Coordinator records are far smaller.
@@ -31,10 +31,12 @@ impl<T> PendingBatch<T> {
     }
 }
 
-/// Packs a coordinator's pending writes into as few batches as their order and transactions allow. On a full disk,
-/// writes that free space get their own batches, so that they are not rejected along with ordinary writes.
+/// Packs a coordinator's pending writes into as few batches as their order and transactions allow. A write above
+/// `bytes_max` gets a batch of its own, and so does, on a full disk, a run of writes that free space: the log refuses a
+/// batch as a whole.
 pub(super) fn pack<M: CoordinatorShard>(
     entries: Vec<Entry<M::Then>>,
+    bytes_max: usize,
     is_saturated: bool,
     now: Millis,
 ) -> Vec<PendingBatch<M::Then>> {
@@ -47,7 +49,9 @@ pub(super) fn pack<M: CoordinatorShard>(
             Content::Records(None, records) => {
                 let are_tombstones = || records.iter().all(|record| record.value.is_none());
                 let frees_space = is_saturated && (M::frees_space(&then) || are_tombstones());
-                if open.builder.size_bytes() > BATCH_BYTES || open.frees_space != frees_space {
+                let size_bytes =
+                    open.builder.size_bytes() + records.iter().map(Record::bytes_max).sum::<usize>();
+                if size_bytes > BATCH_BYTES.min(bytes_max) || open.frees_space != frees_space {
                     packs.extend(std::mem::replace(&mut open, Open::new()).close());
                 }
                 open.frees_space = frees_space;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use coordinator::journal::{AppendError, Appended, CoordinatorShard};
 use kafka_protocol::ResponseError;
-use storage::{Incoming, Origin, now_ms};
+use storage::{Incoming, Origin, PartitionError, State, now_ms};
 use tokio::time::Instant;
 use wire::batch::{BatchError, Batches, RecordError};
-use wire::ids::LeaderEpoch;
+use wire::ids::{LeaderEpoch, Offset};
 
 use super::batches::{pack, replay};
 use super::clock::Clock;
@@ -36,17 +36,25 @@ pub(super) enum LoadError {
     Record(#[from] RecordError),
 }
 
-/// Replays the partition's log, including its uncommitted end.
+/// An append has failed in a way that may have left its records in the log. The state machine can neither keep nor
+/// undo them, so it must be loaded again.
+#[derive(Debug, thiserror::Error)]
+#[error("the outcome of a write is unknown: {0}")]
+pub(super) struct UnknownOutcome(ReplicaError);
+
+/// Replays the partition's log, including its uncommitted end, and returns its end offset.
 pub(super) async fn load(
     machine: &mut impl CoordinatorShard,
     replica: &Partition,
     clock: Clock,
-) -> Result<(), LoadError> {
+) -> Result<Offset, LoadError> {
+    replica.until_appends_end().await;
     let log = replica.log();
     let began = Instant::now();
     let mut next = log.start_offset();
     let end = log.end_offset();
     machine.set_wall_offset(clock.wall_offset());
+    machine.set_batch_bytes_max(batch_bytes_max(replica));
     while next < end {
         let from = next;
         let read = log.read(next, READ_BYTES, end, true).await.map_err(ReplicaError::from)?;
@@ -61,21 +69,32 @@ pub(super) async fn load(
         tracing::debug!(partition = %replica.name(), %next, %end, "loading a coordinator");
     }
     tracing::debug!(partition = %replica.name(), %end, elapsed = ?began.elapsed(), "coordinator loaded");
-    Ok(())
+    Ok(end)
 }
 
-/// Waits until the loaded records are committed. Otherwise the coordinator could respond based on records that are
-/// lost in the next leader election.
-///
-/// Returns early if the ISR is smaller than `min.insync.replicas`. The high watermark cannot advance in that state,
-/// and waiting would keep the coordinator from serving even reads.
-pub(super) async fn until_committed(replica: &Partition) {
-    let end = replica.log().end_offset();
-    while replica.log().high_watermark() < end
-        && replica.leading(|leader| leader.has_min_isr()) != Some(false)
-    {
+/// Waits until the records before `end` are committed.
+pub(super) async fn until_committed(replica: &Partition, end: Offset) {
+    while replica.log().high_watermark() < end {
         tokio::time::sleep(COMMIT_POLL_INTERVAL).await;
     }
+}
+
+/// Waits until the records before `end` are committed, or cannot be because fewer than `min.insync.replicas` are in
+/// sync. Returns whether they are committed.
+pub(super) async fn until_committed_or_stuck(replica: &Partition, end: Offset) -> bool {
+    while replica.log().high_watermark() < end {
+        if replica.leading(|leader| leader.has_min_isr()) == Some(false) {
+            return false;
+        }
+        tokio::time::sleep(COMMIT_POLL_INTERVAL).await;
+    }
+    true
+}
+
+/// The size of the largest batch that the log accepts.
+fn batch_bytes_max(replica: &Partition) -> usize {
+    let config = replica.log().config().unwrap_or_default();
+    config.max_message_bytes.min(usize::try_from(config.segment_bytes).unwrap_or(usize::MAX))
 }
 
 /// Fires due timers and appends the state machine's entries, until it has none left.
@@ -83,30 +102,44 @@ pub(super) async fn write<M: CoordinatorShard>(
     shard: &Shard<M>,
     replica: &Arc<Partition>,
     epoch: LeaderEpoch,
-) {
+) -> Result<(), UnknownOutcome> {
     loop {
+        let bytes_max = batch_bytes_max(replica);
         let (packs, has_background_work) = shard.with(|machine, now| {
+            machine.set_batch_bytes_max(bytes_max);
             if machine.deadline().is_some_and(|at| at <= now) {
                 machine.tick(now);
             }
-            (pack::<M>(machine.take_entries(), replica.log().is_saturated(), now_ms()), machine.has_errands())
+            let packs = pack::<M>(machine.take_entries(), bytes_max, replica.log().is_saturated(), now_ms());
+            (packs, machine.has_errands())
         });
         if has_background_work {
             shard.background_work.notify_one();
         }
         if packs.is_empty() {
-            return;
+            return Ok(());
         }
         // The batches reach the log in the order of `packs`, because `join_all` first polls its futures in order.
         let appends = packs.iter().map(|pack| append(shard, replica, pack.incoming(), pack.origin, epoch));
         let outcomes = join_all(appends).await;
         shard.with(|machine, now| {
             for (pack, outcome) in packs.into_iter().zip(outcomes) {
+                let outcome = outcome?;
                 for (at, then) in pack.completions {
                     machine.appended(then, outcome.map(|first| first.plus(at)), now);
                 }
             }
-        });
+            Ok(())
+        })?;
+    }
+}
+
+/// Whether a queued append that has failed with `error` has certainly left nothing in the log.
+fn is_refusal(error: &ReplicaError) -> bool {
+    match error {
+        ReplicaError::Log(PartitionError::Append(_)) => true,
+        ReplicaError::Log(PartitionError::Unavailable(why)) => why.state != State::Offline,
+        _ => false,
     }
 }
 
@@ -116,15 +149,17 @@ async fn append<M: CoordinatorShard>(
     batch: Incoming,
     origin: Origin,
     epoch: LeaderEpoch,
-) -> Appended {
+) -> Result<Appended, UnknownOutcome> {
     let acks = Acks::All(Instant::now() + WAIT_TIMEOUT);
-    let appended =
-        async { replica.queue_in(Some(epoch), &batch, origin, acks).await?.acknowledged().await }.await;
-    let error = match appended {
-        Ok(appended) => {
-            shard.record_write(None);
-            return Ok(appended.first_offset);
-        }
+    let error = match replica.queue_in(Some(epoch), &batch, origin, acks).await {
+        Ok(mut queued) => match queued.acknowledged().await {
+            Ok(appended) => {
+                shard.record_write(None);
+                return Ok(Ok(appended.first_offset));
+            }
+            Err(error) if is_refusal(&error) => error,
+            Err(error) => return Err(UnknownOutcome(error)),
+        },
         Err(error) => error,
     };
 
@@ -143,5 +178,5 @@ async fn append<M: CoordinatorShard>(
     if matches!(refusal, AppendError::Unavailable | AppendError::NotLeader) {
         shard.record_write(Some(error.to_string()));
     }
-    Err(refusal)
+    Ok(Err(refusal))
 }

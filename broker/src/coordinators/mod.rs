@@ -47,7 +47,7 @@ pub use verification::{VerificationGuard, VerificationRequest, VerificationResul
 use leaders::Leaders;
 use peers::Peers;
 use producer_ids::ProducerIds;
-use shards::Shards;
+use shards::{BelowMinIsr, Shards};
 use topic_creator::TopicCreator;
 use topics::LiveTopics;
 use verification::Admitted;
@@ -94,6 +94,7 @@ impl Coordinators {
         let for_groups = Arc::clone(&persister);
         let groups = Shards::new(
             OFFSETS_TOPIC,
+            BelowMinIsr::Serve,
             Arc::clone(replicas),
             metadata.clone(),
             move |now| Groups::new(Arc::clone(&group_config), Arc::clone(&topics) as _, now),
@@ -103,6 +104,7 @@ impl Coordinators {
         let for_trimming = metadata.clone();
         let share_states = Shards::new(
             SHARE_STATE_TOPIC,
+            BelowMinIsr::Serve,
             Arc::clone(replicas),
             metadata.clone(),
             |_| ShareStates::default(),
@@ -116,6 +118,7 @@ impl Coordinators {
         let markers_metadata = metadata.clone();
         let transactions = Shards::new(
             TRANSACTIONS_TOPIC,
+            BelowMinIsr::Wait,
             Arc::clone(replicas),
             metadata.clone(),
             move |_| Transactions::new(Arc::clone(&transaction_config)).following(version.clone()),

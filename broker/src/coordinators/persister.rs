@@ -215,7 +215,11 @@ impl Persister {
         let mut backoff = Backoff::default();
         loop {
             let result = match self.locate(key).await {
-                Some(broker) => self.peers.call(broker, request.clone()).await,
+                Some(broker) => {
+                    let answered =
+                        tokio::time::timeout_at(until, self.peers.call(broker, request.clone())).await;
+                    answered.map_err(|_| ResponseError::CoordinatorNotAvailable)?
+                }
                 None => Err(super::peers::PeerError::Unknown(BrokerId::NONE)),
             };
             let error = match result {

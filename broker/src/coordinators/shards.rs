@@ -14,17 +14,29 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tracing::Instrument as _;
-use uuid::Uuid;
-use wire::ids::LeaderEpoch;
+use wire::ids::{LeaderEpoch, Offset, TopicId};
 
 use super::clock::Clock;
-use super::lead::{load, until_committed, write};
+use super::lead::{UnknownOutcome, load, until_committed, until_committed_or_stuck, write};
 use super::shard::Shard;
 use crate::lifecycle::Metadata;
 use crate::network::Backoff;
 use crate::replica::{Partition, ReplicaManager};
 
-/// Background tasks that run while the coordinator leads in an epoch.
+/// The topic id and leader epoch in which this broker leads a partition. A topic that is created again starts at
+/// epoch 0 again.
+type Term = (TopicId, LeaderEpoch);
+
+/// What a coordinator does if the end of its log is not committed, and cannot be until more replicas are in sync.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum BelowMinIsr {
+    /// It answers requests, so that consumers can still fetch their offsets. Its background tasks wait.
+    Serve,
+    /// It keeps loading, because a response could announce a decision that is lost later.
+    Wait,
+}
+
+/// Background tasks that run while the coordinator leads in an epoch, once what it has loaded is committed.
 pub(super) type BackgroundTasks<M> = Box<dyn Fn(Led<M>) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// A coordinator with its replica and leader epoch.
@@ -45,6 +57,7 @@ enum ShardState<M> {
 /// This broker's group, transaction or share coordinators: one for each partition of `topic` that it leads.
 pub(super) struct Shards<M> {
     topic: &'static str,
+    below_min_isr: BelowMinIsr,
     clock: Clock,
     replicas: Arc<ReplicaManager>,
     metadata: watch::Receiver<Metadata>,
@@ -56,6 +69,7 @@ pub(super) struct Shards<M> {
 impl<M: CoordinatorShard> Shards<M> {
     pub(super) fn new(
         topic: &'static str,
+        below_min_isr: BelowMinIsr,
         replicas: Arc<ReplicaManager>,
         metadata: watch::Receiver<Metadata>,
         make: impl Fn(Millis) -> M + Send + Sync + 'static,
@@ -63,7 +77,16 @@ impl<M: CoordinatorShard> Shards<M> {
     ) -> Arc<Self> {
         let clock = Clock::start();
         let states = RwLock::default();
-        Arc::new(Self { topic, clock, replicas, metadata, make: Box::new(make), background_tasks, states })
+        Arc::new(Self {
+            topic,
+            below_min_isr,
+            clock,
+            replicas,
+            metadata,
+            make: Box::new(make),
+            background_tasks,
+            states,
+        })
     }
 
     pub(super) fn now(&self) -> Millis {
@@ -143,7 +166,7 @@ impl<M: CoordinatorShard> Shards<M> {
     pub(super) async fn run(self: Arc<Self>, stop: CancellationToken) {
         let tasks = TaskTracker::new();
         let mut metadata = self.metadata.clone();
-        let mut epoch_senders = BTreeMap::<i32, watch::Sender<Option<LeaderEpoch>>>::new();
+        let mut epoch_senders = BTreeMap::<i32, watch::Sender<Option<Term>>>::new();
         loop {
             let led = self.led(&metadata.borrow_and_update().image);
             for partition in led
@@ -171,27 +194,26 @@ impl<M: CoordinatorShard> Shards<M> {
         tasks.wait().await;
     }
 
-    /// The partitions that this broker leads, each with its epoch.
-    fn led(&self, image: &MetadataImage) -> BTreeMap<i32, LeaderEpoch> {
+    /// The partitions that this broker leads, each with its term.
+    fn led(&self, image: &MetadataImage) -> BTreeMap<i32, Term> {
+        let Some(topic) = image.topic(self.topic) else { return BTreeMap::new() };
         let me = self.replicas.node_id();
-        let partitions = image.topic(self.topic).into_iter().flat_map(|topic| &topic.partitions);
-        let led = partitions.filter(|(_, partition)| partition.leader == Some(me));
-        led.map(|(number, partition)| (*number, partition.leader_epoch)).collect()
+        let led = topic.partitions.iter().filter(|(_, partition)| partition.leader == Some(me));
+        led.map(|(number, partition)| (*number, (topic.id, partition.leader_epoch))).collect()
     }
 
     /// Runs one partition's coordinator in each epoch in which this broker leads it.
     async fn run_shard(
         self: Arc<Self>,
         partition: i32,
-        mut led: watch::Receiver<Option<LeaderEpoch>>,
+        mut led: watch::Receiver<Option<Term>>,
         stop: CancellationToken,
     ) {
         loop {
-            let epoch = *led.borrow_and_update();
-            if let Some(epoch) = epoch {
-                self.set_state(partition, Some(ShardState::Loading));
+            let term = *led.borrow_and_update();
+            if let Some(term) = term {
                 tokio::select! {
-                    () = self.lead(partition, epoch, &mut led) => {}
+                    () = self.lead(partition, term, &mut led) => {}
                     () = stop.cancelled() => {}
                 }
                 self.set_state(partition, None);
@@ -212,54 +234,78 @@ impl<M: CoordinatorShard> Shards<M> {
         };
     }
 
-    /// Loads the coordinator from its partition, then appends its records until the leader epoch changes.
-    async fn lead(&self, partition: i32, epoch: LeaderEpoch, led: &mut watch::Receiver<Option<LeaderEpoch>>) {
+    /// Loads and runs the coordinator until the term ends. It is loaded again after a write of unknown outcome.
+    async fn lead(&self, partition: i32, term: Term, led: &mut watch::Receiver<Option<Term>>) {
         let mut backoff = Backoff::default();
-        let (replica, mut machine) = loop {
-            match self.load(partition, epoch).await {
-                Some(loaded) => break loaded,
-                None => tokio::select! {
-                    () = backoff.wait() => {}
-                    _ = led.changed() => return,
-                },
-            }
-        };
-        tokio::select! {
-            () = until_committed(&replica) => {}
-            _ = led.changed() => return,
-        }
-
-        // Start the session timers only after loading, because members cannot heartbeat until then.
-        machine.loaded(self.clock.now());
-        let shard = Arc::new(Shard::new(machine, self.clock));
-        self.set_state(partition, Some(ShardState::Serving(Arc::clone(&shard))));
-        let leadership = Led { shard: Arc::clone(&shard), replica: Arc::clone(&replica), epoch };
-        let _background_tasks = AbortOnDropHandle::new(tokio::spawn((self.background_tasks)(leadership)));
+        self.set_state(partition, Some(ShardState::Loading));
         loop {
-            // Await the write outside the `select!` below, so that a leader epoch change cannot cancel it. A
-            // cancelled append could still reach the log after the next epoch's coordinator had loaded it.
-            write(&shard, &replica, epoch).await;
-            let deadline = shard.with(|machine, _| machine.deadline());
+            let loaded = tokio::select! {
+                loaded = self.load(partition, term) => loaded,
+                _ = led.changed() => return,
+            };
+            if let Some(loaded) = loaded {
+                let Err(error) = self.serve(loaded, term.1, led).await else { return };
+                self.set_state(partition, Some(ShardState::Loading));
+                tracing::info!(%error, "unloaded a coordinator");
+                backoff = Backoff::default();
+            }
             tokio::select! {
-                () = shard.stepped.notified() => {}
-                () = self.sleep_until(deadline) => {}
+                () = backoff.wait() => {}
                 _ = led.changed() => return,
             }
         }
     }
 
-    async fn load(&self, partition: i32, epoch: LeaderEpoch) -> Option<(Arc<Partition>, M)> {
-        let replica = self.replicas.find(self.topic, Uuid::nil(), partition).ok()?;
+    /// Appends a loaded coordinator's records until the term ends.
+    async fn serve(
+        &self,
+        (replica, mut machine, end): (Arc<Partition>, M, Offset),
+        epoch: LeaderEpoch,
+        led: &mut watch::Receiver<Option<Term>>,
+    ) -> Result<(), UnknownOutcome> {
+        // Start the session timers only after loading, because members cannot heartbeat until then.
+        machine.loaded(self.clock.now());
+        let shard = Arc::new(Shard::new(machine, self.clock));
+        self.set_state(replica.name().partition, Some(ShardState::Serving(Arc::clone(&shard))));
+        let tasks =
+            (self.background_tasks)(Led { shard: Arc::clone(&shard), replica: Arc::clone(&replica), epoch });
+        let loaded_from = Arc::clone(&replica);
+        let _background_tasks = AbortOnDropHandle::new(tokio::spawn(async move {
+            until_committed(&loaded_from, end).await;
+            tasks.await;
+        }));
+        loop {
+            // Await the write outside the `select!` below, so that its requests get its outcome.
+            write(&shard, &replica, epoch).await?;
+            let deadline = shard.with(|machine, _| machine.deadline());
+            tokio::select! {
+                () = shard.stepped.notified() => {}
+                () = self.sleep_until(deadline) => {}
+                _ = led.changed() => return Ok(()),
+            }
+        }
+    }
+
+    /// Replays the log, and waits until that is committed: the next election could otherwise lose records on which a
+    /// response is based. Also returns the log end offset.
+    async fn load(&self, partition: i32, (id, epoch): Term) -> Option<(Arc<Partition>, M, Offset)> {
+        let replica = self.replicas.find(self.topic, id.0, partition).ok()?;
         replica.leading(|leader| leader.epoch()).filter(|leading| *leading == epoch)?;
         let mut machine = (self.make)(self.clock.now());
-        match load(&mut machine, &replica, self.clock).await {
-            Ok(()) => Some((replica, machine)),
+        let end = match load(&mut machine, &replica, self.clock).await {
+            Ok(end) => end,
             Err(error) => {
                 tracing::warn!(topic = self.topic, partition, %error, "a coordinator cannot be loaded yet");
                 self.set_state(partition, Some(ShardState::Unloadable(error.to_string())));
-                None
+                return None;
             }
+        };
+        if !until_committed_or_stuck(&replica, end).await && self.below_min_isr == BelowMinIsr::Wait {
+            let reason = "its last records are not committed, and fewer than min.insync.replicas are in sync";
+            self.set_state(partition, Some(ShardState::Unloadable(reason.to_owned())));
+            until_committed(&replica, end).await;
         }
+        Some((replica, machine, end))
     }
 
     async fn sleep_until(&self, at: Option<Millis>) {

@@ -27,12 +27,11 @@ pub enum VerificationState {
 
 /// A partition's topic id and leader epoch. A cached verification becomes stale when either changes, because this
 /// broker may have missed the transaction's marker.
-pub(super) type Leadership = Option<(TopicId, LeaderEpoch)>;
+pub(crate) type Leadership = Option<(TopicId, LeaderEpoch)>;
 
 /// The cached verification of one transaction in one partition.
 #[derive(Debug)]
 struct Verification {
-    leadership: Leadership,
     lowest_sequence: i32,
     state: Arc<RwLock<VerificationState>>,
 }
@@ -41,9 +40,12 @@ struct Verification {
 /// queued in the log.
 pub type VerificationGuard = OwnedRwLockReadGuard<VerificationState>;
 
-/// The ongoing transactions in local partitions, by partition, producer id and producer epoch.
+/// The ongoing transactions in local partitions, by partition, producer id, producer epoch and leadership. An entry of
+/// an earlier leadership stays, because its lock makes the marker wait for the writes that still use it.
 #[derive(Debug, Default)]
-pub(in crate::coordinators) struct Admitted(Mutex<BTreeMap<(TopicPartition, ProducerId, i16), Verification>>);
+pub(in crate::coordinators) struct Admitted(
+    Mutex<BTreeMap<(TopicPartition, ProducerId, i16, Leadership), Verification>>,
+);
 
 impl Admitted {
     /// Returns a transaction's verification state, creating it if needed. Call this before asking the coordinator.
@@ -90,26 +92,21 @@ impl Admitted {
             entries.retain(|_, entry| is_in_use(entry));
         }
         let new = || Verification {
-            leadership,
             lowest_sequence: i32::MAX,
             state: Arc::new(RwLock::new(VerificationState::Asking)),
         };
-        let entry = entries.entry((partition.clone(), producer.id, producer.epoch.0)).or_insert_with(new);
-        // After a leader change, this broker may have missed the transaction's marker, so replace the entry to force
-        // a new verification. Keep an entry that writes are still using, because its lock is what makes the marker
-        // wait for them.
-        if entry.leadership != leadership && !is_in_use(entry) {
-            *entry = new();
-        }
-        access(entry)
+        access(
+            entries.entry((partition.clone(), producer.id, producer.epoch.0, leadership)).or_insert_with(new),
+        )
     }
 
     /// Ends a producer's transaction in a partition, after waiting for all its guards to be dropped.
     pub(super) async fn end(&self, partition: &TopicPartition, producer: ProducerId) {
         let ended: Vec<_> = {
             let mut entries = self.0.lock();
-            let epochs = (partition.clone(), producer, i16::MIN)..=(partition.clone(), producer, i16::MAX);
-            let keys: Vec<_> = entries.range(epochs).map(|(key, _)| key.clone()).collect();
+            let later = entries.range((partition.clone(), producer, i16::MIN, None)..).map(|(key, _)| key);
+            let keys: Vec<_> =
+                later.take_while(|key| key.0 == *partition && key.1 == producer).cloned().collect();
             keys.iter().filter_map(|key| entries.remove(key)).collect()
         };
         for entry in ended {
@@ -175,7 +172,13 @@ mod tests {
         };
         note_admitted(&in_epoch(1)).await;
         assert_eq!(*in_epoch(1).read().await, VerificationState::Admitted);
-        assert_eq!(*in_epoch(3).read().await, VerificationState::Asking);
+        let _guard = enter(in_epoch(1)).await.unwrap();
+        assert_eq!(
+            *in_epoch(3).read().await,
+            VerificationState::Asking,
+            "also while a write uses the old one"
+        );
+        assert!(admitted.end(&partition, PRODUCER.id).now_or_never().is_none());
     }
 
     #[tokio::test]

@@ -97,7 +97,8 @@ impl Coordinators {
         self.admitted.note_sequence(partition, producer, self.leadership(partition), sequence)
     }
 
-    fn leadership(&self, partition: &TopicPartition) -> Leadership {
+    /// The topic id and leader epoch of a partition. A verification holds only while they stay the same.
+    pub(crate) fn leadership(&self, partition: &TopicPartition) -> Leadership {
         let metadata = self.metadata.borrow();
         let topic = metadata.image.topic(partition.topic.as_str())?;
         Some((topic.id, topic.partitions.get(&partition.partition)?.leader_epoch))

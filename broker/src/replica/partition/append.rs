@@ -94,18 +94,20 @@ impl Partition {
         origin: Origin,
         acks: Acks,
     ) -> Result<Appending, ReplicaError> {
-        let mut append = self.queue_unboxed(&batches.into(), origin, acks).await?;
+        let mut append = self.queue_unboxed(None, &batches.into(), origin, acks).await?;
         Ok(async move { append.acknowledged().await }.boxed())
     }
 
-    /// Like [`queue`](Self::queue), but without an allocation for the result.
+    /// Like [`queue`](Self::queue), but without an allocation for the result. If `only` is given, it must be the
+    /// current leader epoch.
     pub(crate) async fn queue_unboxed(
         self: &Arc<Self>,
+        only: Option<LeaderEpoch>,
         batches: &Incoming,
         origin: Origin,
         acks: Acks,
     ) -> Result<PendingAppend, ReplicaError> {
-        let refusal = match self.queue_in(None, batches, origin, acks).await {
+        let refusal = match self.queue_in(only, batches, origin, acks).await {
             Err(refusal) if origin == Origin::Client && self.lacks_space() => refusal,
             queued => return queued,
         };
@@ -173,6 +175,11 @@ impl Partition {
         };
         let append = permit.queue(epoch, on_written);
         Ok(PendingAppend::Queued { append, leader: Arc::clone(self), epoch, acks })
+    }
+
+    /// Waits until every append that has been queued has been written or has failed.
+    pub(crate) async fn until_appends_end(&self) {
+        drop(self.appends.write().await);
     }
 
     /// Checks that this replica leads and has enough in-sync replicas. Returns the leader epoch.

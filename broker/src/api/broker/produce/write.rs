@@ -47,6 +47,9 @@ pub(super) struct Write {
     replica: Arc<Partition>,
     batch: Batch,
     acks: Option<Acks>,
+    /// For a transactional batch, the leader epoch before its verification. Another leader could end the transaction
+    /// without this broker noticing, so the batch is appended only in this epoch.
+    epoch: Option<LeaderEpoch>,
     pub(super) verified: Option<Verified>,
 }
 
@@ -83,8 +86,10 @@ impl Write {
         if let Some(verified) = &self.verified {
             incoming = incoming.starting_by(verified.first_sequence_max);
         }
-        let append =
-            self.replica.queue_unboxed(&incoming, Origin::Client, self.acks.ok_or(INVALID_ACKS)?).await;
+        let append = self
+            .replica
+            .queue_unboxed(self.epoch, &incoming, Origin::Client, self.acks.ok_or(INVALID_ACKS)?)
+            .await;
         Ok(Queued { append: append.map_err(ProduceError::Replica)?, rejected })
     }
 }
@@ -122,12 +127,14 @@ pub(super) fn resolve(
         }
         // As in Kafka, an invalid batch takes precedence over NOT_LEADER_OR_FOLLOWER.
         let replica = replica.map_err(ProduceError::Replica)?;
+        let mut epoch = None;
         if batch.header.attributes.is_transactional() {
             // Check leadership before contacting the transaction coordinator, because only the leader may add the
             // partition to the transaction.
             replica.check_epoch(LeaderEpoch::NONE, true).map_err(ProduceError::Replica)?;
+            epoch = Some(replica.leading(|leader| leader.epoch()).unwrap_or(LeaderEpoch::NONE));
         }
-        Ok(Write { replica, batch, acks, verified: None })
+        Ok(Write { replica, batch, acks, epoch, verified: None })
     };
     let topic = |topic: &TopicProduceData| Topic {
         name: topic.name.clone(),

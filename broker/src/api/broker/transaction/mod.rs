@@ -16,6 +16,7 @@ use kafka_protocol::ResponseError;
 use wire::ids::{ProducerEpoch, ProducerId};
 
 use crate::api::broker::Broker;
+use crate::api::broker::group::await_write;
 
 fn producer(id: kafka_protocol::messages::ProducerId, epoch: i16) -> Producer {
     Producer { id: ProducerId(id.0), epoch: ProducerEpoch(epoch) }
@@ -42,7 +43,8 @@ async fn call_coordinator(
     if id.is_empty() {
         return Err(ResponseError::InvalidRequest);
     }
-    broker.coordinators.ask_transactions(id, step).await.map_err(not_found)?
+    let written = async { broker.coordinators.ask_transactions(id, step).await.map_err(not_found) };
+    await_write(broker, written).await?
 }
 
 /// Maps COORDINATOR_NOT_AVAILABLE to NOT_COORDINATOR, so that the client sends FindCoordinator, which creates

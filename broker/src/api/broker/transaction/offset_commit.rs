@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use coordinator::group::Commit;
-use coordinator::journal::Producer;
+use coordinator::journal::{Producer, Reply};
 use kafka_protocol::ResponseError;
 use wire::messages::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitResponse,
@@ -84,7 +84,9 @@ async fn commit_as(
     }
     let partition =
         broker.coordinators.partition_of_group(&group_id).ok_or(ResponseError::CoordinatorNotAvailable)?;
-    let admission = broker.coordinators.admit(verification, vec![partition]).await.into_values().next();
+    let leadership = broker.coordinators.leadership(&partition);
+    let admission =
+        broker.coordinators.admit(verification, vec![partition.clone()]).await.into_values().next();
     let pass = match admission {
         // The producer's previous transaction is still completing, so return a retriable error.
         Some(Err(ResponseError::ConcurrentTransactions)) => {
@@ -98,7 +100,11 @@ async fn commit_as(
         Some(Ok(pass)) => Some(pass),
         None => None,
     };
-    let step = |groups: &mut coordinator::group::Groups, reply, now| {
+    let step = |groups: &mut coordinator::group::Groups, reply: Reply<_>, now| {
+        // Another leader may have written the transaction's marker since the verification began.
+        if broker.coordinators.leadership(&partition) != leadership {
+            return reply.send(Err(ResponseError::NotCoordinator));
+        }
         groups.commit_with_version(commit, version, reply, now);
         // Allow the transaction marker to be written, now that the offset commit is queued ahead of it.
         drop(pass);
