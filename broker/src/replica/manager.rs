@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
-use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, TopicId, TopicName, TopicPartition};
+use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 
 use self::log_report::LogReporter;
 use super::directories::{self, Placed};
@@ -342,6 +342,17 @@ impl ReplicaManager {
     /// in a different rack.
     #[must_use]
     pub fn nearer_replica(&self, partition: &Partition, rack: &str) -> Option<BrokerId> {
+        self.nearer_replica_at(partition, rack, partition.log().high_watermark())
+    }
+
+    /// Like [`Self::nearer_replica`], among the followers whose logs cover `offset`. Any other would send the
+    /// consumer back.
+    pub(super) fn nearer_replica_at(
+        &self,
+        partition: &Partition,
+        rack: &str,
+        offset: Offset,
+    ) -> Option<BrokerId> {
         if !self.config.rack_aware || rack.is_empty() {
             return None;
         }
@@ -353,7 +364,7 @@ impl ReplicaManager {
         if is_near(&self.config.node_id) {
             return None;
         }
-        partition.leading(|leader| leader.isr().iter().copied().find(is_near))?
+        partition.leading(|leader| leader.in_sync_at(offset).find(is_near))?
     }
 
     /// Whether `epoch` is the registered broker epoch of `replica`. Also true if `epoch` is negative (unknown), or

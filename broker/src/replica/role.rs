@@ -329,6 +329,12 @@ impl Leadership {
         in_sync.all(|f| f.start >= start)
     }
 
+    /// The in-sync followers whose logs reach from `offset` or before to `offset` or after.
+    pub(crate) fn in_sync_at(&self, offset: Offset) -> impl Iterator<Item = BrokerId> {
+        let covering = self.followers.iter().filter(move |f| f.start <= offset && Some(offset) <= f.end);
+        covering.map(|follower| follower.replica).filter(|replica| self.isr().contains(replica))
+    }
+
     /// Whether broker `replica` is a follower of this partition.
     pub(crate) fn has_follower(&self, replica: BrokerId) -> bool {
         self.followers.iter().any(|follower| follower.replica == replica)

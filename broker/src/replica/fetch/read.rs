@@ -254,10 +254,6 @@ impl Fetch {
         if let Some(diverging) = diverging(partition, requested)? {
             return Ok((response.with_diverging_epoch(diverging), StoredRecords::default()));
         }
-        if !from_follower && let Some(nearer) = replicas.nearer_replica(partition, &self.rack) {
-            return Ok((response.with_preferred_read_replica(nearer.0.into()), StoredRecords::default()));
-        }
-
         let from = Offset(requested.fetch_offset);
         let upto = match self.reader {
             Reader::Follower(..) | Reader::Debugging => reached.end,
@@ -266,6 +262,9 @@ impl Fetch {
         };
         if from < log.start_offset() || from > reached.end {
             return Err(ResponseError::OffsetOutOfRange);
+        }
+        if !from_follower && let Some(nearer) = replicas.nearer_replica_at(partition, &self.rack, from) {
+            return Ok((response.with_preferred_read_replica(nearer.0.into()), StoredRecords::default()));
         }
         if from_follower && from < log.local_start_offset() {
             return Err(ResponseError::OffsetMovedToTieredStorage);
