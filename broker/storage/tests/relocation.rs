@@ -89,11 +89,11 @@ async fn a_move_that_was_interrupted_leaves_one_log() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_resumes_after_a_restart() {
-    for is_clean in [true, false] {
+    for (is_clean, topic) in [(true, "topic"), (false, "topic"), (true, &"x".repeat(249))] {
         let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
         let paths = directories.each_ref().map(|directory| directory.path());
         let manager = start(&paths).await;
-        let log = create(&manager, "topic", LogConfig { segment_bytes: MIB, ..LogConfig::default() }).await;
+        let log = create(&manager, topic, LogConfig { segment_bytes: MIB, ..LogConfig::default() }).await;
         let (from, to) = (
             log.directory(),
             manager.directories().iter().find_map(|d| d.id.filter(|id| *id != log.directory())),
@@ -103,10 +103,10 @@ async fn a_move_resumes_after_a_restart() {
         }
         log.flush().await.unwrap();
         // Create an incomplete future log by copying only some of the log's files.
-        let copy = paths[1].join("topic-0.0123456789abcdef0123456789abcdef-future");
+        let copy = paths[1].join(format!("{topic:.213}-0.0123456789abcdef0123456789abcdef-future"));
         std::fs::create_dir(&copy).unwrap();
         for file in ["partition.metadata", "00000000000000000000.log", "00000000000000000010.log"] {
-            let _ = std::fs::copy(paths[0].join("topic-0").join(file), copy.join(file));
+            let _ = std::fs::copy(paths[0].join(format!("{topic}-0")).join(file), copy.join(file));
         }
         if is_clean {
             manager.stop(None).await;
@@ -114,7 +114,7 @@ async fn a_move_resumes_after_a_restart() {
         drop((manager, log));
 
         let manager = start(&paths).await;
-        let log = manager.get(&partition("topic").topic_partition).unwrap();
+        let log = manager.get(&partition(topic).topic_partition).unwrap();
         wait_until("the log is there", || log.directory() != from).await;
         assert_eq!(Some(log.directory()), to);
         append(&log, 30, 100).await.unwrap();
@@ -186,5 +186,24 @@ async fn a_move_that_does_not_fit_ends_before_the_target_is_full() {
     let is_over = || !manager.pace_relocation(log.topic_partition(), storage::Pace::Unlimited);
     wait_until("the move has ended", is_over).await;
     assert_eq!((log.directory(), manager.directories()[1].state), (from, State::Online));
+    manager.stop(None).await;
+}
+
+#[tokio::test]
+async fn of_two_logs_the_one_with_the_later_epoch_is_used() {
+    let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let paths = directories.each_ref().map(|directory| directory.path());
+    let id = partition("topic");
+    for (path, epoch, numbers) in [(paths[0], 1, 0..5), (paths[1], 2, 10..12)] {
+        let manager = start(&[path]).await;
+        let log = manager.create(&id, Placement::Any, LogConfig::default()).await.unwrap();
+        for number in numbers {
+            log.append_leader(batch(number, 10), LeaderEpoch(epoch), Origin::Client).await.unwrap();
+        }
+        manager.stop(None).await;
+    }
+    let manager = start(&paths).await;
+    assert_eq!(numbers(&manager.get(&id.topic_partition).unwrap()).await, [10, 11]);
+    assert_eq!(manager.strays(|stray| stray.has_records).len(), 1);
     manager.stop(None).await;
 }

@@ -5,7 +5,6 @@
 //! append, the files are truncated to the last whole batch. If that also fails, the log rejects writes until it is
 //! reopened.
 
-mod budgets;
 mod compaction;
 mod config;
 mod copy;
@@ -25,7 +24,6 @@ mod segment;
 mod state;
 mod write;
 
-pub(crate) use budgets::Budgets;
 pub use compaction::{Compacted, Compaction, CompactionError};
 pub(crate) use compaction::{
     Reclamation, ReclamationPolicy, Split, SplitBudget, Step, StepRoom, TombstoneHold, Trial,
@@ -48,6 +46,7 @@ pub use read::{LogReader, ReadError};
 pub use repair::Truncated;
 pub(crate) use repair::{Patch, Remaining, Superseded};
 pub use retention::{PendingDeletions, Reclaimed};
+pub(crate) use segment::budgets::Budgets;
 pub use segment::transaction_index::AbortedTransaction;
 pub use state::damage::Damage;
 pub use state::origin::Origin;

@@ -76,16 +76,17 @@ impl Table {
     }
 
     /// Adds the logs found in a log directory at start-up. If another directory has the same partition, as after a
-    /// move that was interrupted in its last step, the log with the higher end offset is used. Returns the unused
-    /// duplicates.
+    /// move that was interrupted in its last step, the log with the later leader epoch is used, and then the longer
+    /// one. Length alone could prefer a history that the partition has left behind. Returns the unused duplicates.
     pub(super) fn add(&self, logs: Vec<PartitionLog>) -> Vec<PartitionLog> {
         let mut table = self.write();
         let mut duplicates = Vec::new();
+        let rank = |log: &PartitionLog| (log.latest_epoch(), log.end_offset());
         for log in logs {
             let name = log.topic_partition().clone();
             let other = table.remove(&name);
             let (used, double) = match other {
-                Some(other) if other.end_offset() >= log.end_offset() => (other, Some(log)),
+                Some(other) if rank(&other) >= rank(&log) => (other, Some(log)),
                 other => (log, other),
             };
             table.insert(name, used);

@@ -205,6 +205,7 @@ impl LogManager {
             dir,
             begun,
             is_renamed: Cell::new(false),
+            repair_count: Cell::new(log.place().reader().repair_count()),
             pace: self.moves.paces.register(partition, pace),
             _tombstones: log.place().reader().hold_tombstones(),
             logs: Arc::clone(&self.logs),
@@ -233,6 +234,8 @@ struct Relocation {
     begun: Option<LastStop>,
     /// Whether the future log's directory has been renamed to its final name.
     is_renamed: Cell<bool>,
+    /// The source's count of repairs when the copy began.
+    repair_count: Cell<u64>,
     pace: PaceGuard,
     _tombstones: TombstoneHold,
     logs: Arc<Logs>,
@@ -335,6 +338,14 @@ impl Relocation {
                 return Err(PartitionError::Closed.into());
             }
 
+            // A repair can remove records that are already copied, together with the tombstones that delete them.
+            if self.is_repaired(source) {
+                self.repair_count.set(source.reader().repair_count());
+                let start = source.reader().start_offset();
+                copy.with(copy.log().as_mut(), Access::Append, |log| {
+                    log.truncate_fully_and_start_at(start, now_ms())
+                })?;
+            }
             let from = agree(source, copy)?;
             let began = Instant::now();
             let end = source.reader().end_offset();
@@ -375,12 +386,17 @@ impl Relocation {
         }
     }
 
+    fn is_repaired(&self, source: &Partition) -> bool {
+        source.reader().repair_count() != self.repair_count.get()
+    }
+
     fn wait_for_pace(&self, source: &Partition, bytes: usize, began: Instant) -> Result<(), MoveError> {
         loop {
             match self.pace.get() {
                 _ if self.stopping.load(Ordering::Relaxed) => return Err(MoveError::Stopped),
                 _ if source.is_closed() => return Err(PartitionError::Closed.into()),
                 Pace::Cancelled => return Err(MoveError::Cancelled),
+                _ if self.is_repaired(source) => return Ok(()),
                 pace if pace.allows(bytes, began) && self.pace.take_shared(bytes) => return Ok(()),
                 _ => std::thread::sleep(PACE_CHECK),
             }

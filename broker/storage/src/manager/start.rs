@@ -139,10 +139,22 @@ impl LogManager {
 
     /// Resumes the interrupted move whose future log is `copy`, or removes `copy` if it is unusable.
     fn resume_or_remove(&self, copy: &Unopened) {
-        let partition = &copy.partition;
-        let path = copy.dir.display();
-        let log = self.get(partition);
         let topic_id = partition_metadata::load(&copy.dir).ok().flatten();
+        // The directory's name has only the beginning of a long topic name.
+        let is_source = |log: &&PartitionLog| {
+            let name = log.topic_partition();
+            Some(log.topic_id()) == topic_id
+                && name.partition == copy.partition.partition
+                && name.topic.as_str().starts_with(copy.partition.topic.as_str())
+        };
+        let log = self.get(&copy.partition).filter(|log| is_source(&log));
+        let log = log.or_else(|| self.logs.current.read().values().find(is_source).cloned());
+        let log = log.or_else(|| self.get(&copy.partition));
+        let mut copy = copy.clone();
+        if let Some(log) = log.as_ref().filter(is_source) {
+            copy.partition = log.topic_partition().clone();
+        }
+        let (copy, partition, path) = (&copy, &copy.partition, copy.dir.display());
         if log.is_none_or(|log| topic_id.is_some_and(|id| id != log.topic_id())) {
             tracing::error!(%path, "the log that was being moved here is missing or unreadable");
             // Rename the future log to `-stray`. If that fails, the next start-up tries again.

@@ -19,8 +19,9 @@ impl PartitionLog {
         at_least_one: bool,
     ) -> Result<(StoredRecords, Vec<AbortedTransaction>), PartitionError> {
         loop {
+            let version = self.place().reader().version(from);
             let records = self.find(from, max_bytes, upto, at_least_one).await?;
-            if let Some(aborted) = self.decide(&records, from, &mut upto).await? {
+            if let Some(aborted) = self.decide((&records, version), from, &mut upto).await? {
                 return Ok((records, aborted));
             }
         }
@@ -37,23 +38,32 @@ impl PartitionLog {
         mut upto: Offset,
     ) -> Result<(Records, Vec<AbortedTransaction>), PartitionError> {
         loop {
+            let version = self.place().reader().version(from);
             let records = self.read(from, max_bytes, upto, true).await?;
             let stored = StoredRecords::Read(vec![records.0.clone()]);
-            if let Some(aborted) = self.decide(&stored, from, &mut upto).await? {
+            if let Some(aborted) = self.decide((&stored, version), from, &mut upto).await? {
                 return Ok((records, aborted));
             }
         }
     }
 
-    /// Returns the aborted transactions among `records`. If damage hides a transaction's outcome, lowers `upto`
-    /// and returns `None`, so that the caller reads again.
+    /// Returns the aborted transactions among `records`, which are from `version` of the log. Returns `None` if the
+    /// caller must read again: the log has changed, or damage hides a transaction's outcome and `upto` was lowered.
     async fn decide(
         &self,
-        records: &StoredRecords,
+        (records, version): (&StoredRecords, (u64, Offset)),
         from: Offset,
         upto: &mut Offset,
     ) -> Result<Option<Vec<AbortedTransaction>>, PartitionError> {
-        match self.aborted_among(records, from, *upto).await {
+        if records.transactional_end(*upto).is_none() {
+            return Ok(Some(Vec::new()));
+        }
+        let aborted = self.aborted_among(records, from, *upto).await;
+        // Compaction and retention forget an aborted transaction together with its records.
+        if self.place().reader().version(from) != version {
+            return Ok(None);
+        }
+        match aborted {
             // A transaction's outcome is unknown because its marker may be damaged. Have the caller read again,
             // stopping before that transaction, provided that this yields a record. If compaction has removed all the
             // earlier records, return the error instead, or the consumer would get empty responses forever.

@@ -57,6 +57,21 @@ fn a_slow_move_keeps_deleted_keys_deleted_and_aborted_records_aborted() {
     }
 }
 
+#[test]
+fn a_move_keeps_a_key_deleted_whose_tombstone_a_repair_removes() {
+    let written =
+        [COMPACTED, put(0), put(1), put(2), Produce(Batch { value_bytes: None, ..RECORD }), CatchUp];
+    let expiry = [put(3), put(4), CatchUp, COMPACT, Wait { is_long: true }].repeat(3);
+    let repaired = [
+        CorruptBatch { node: 1, choice: 3, zeroes: false },
+        Scrub { node: 1 },
+        Repair { node: 1, pauses: false },
+        Resume { node: 1, work: sequence::Work::Move, steps: None },
+        Elect { node: 1 },
+    ];
+    passes(2, &[&written[..], &[Move { node: 1, steps: Some(1) }], &expiry, &repaired].concat());
+}
+
 const OFFLOADED: Operation = SetTiering(sequence::Tiering { mode: tiered::Mode::Copy, local_bytes: Some(0) });
 const TIER: Operation = Tier { node: 0, is_short_of_space: false, steps: None };
 

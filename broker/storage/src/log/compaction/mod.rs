@@ -321,6 +321,7 @@ impl Log {
             "a compacted segment replaces others than it was made from"
         );
         view.older.splice(from..to, [new]);
+        self.shared.compaction_count.fetch_add(1, std::sync::atomic::Ordering::AcqRel);
         Ok(())
     }
 }

@@ -80,6 +80,19 @@ impl LogReader {
         }
     }
 
+    /// A value that changes whenever batches from `from` on may have been replaced, truncated or deleted. Two reads
+    /// between which it stays the same have seen one version of them.
+    pub(crate) fn version(&self, from: Offset) -> (u64, Offset) {
+        let view = self.0.read();
+        let changes = view.generation + self.0.compaction_count.load(Ordering::Acquire) + self.repair_count();
+        (changes, view.start_offset.max(from))
+    }
+
+    /// The number of segments that repairs have replaced since the log was opened.
+    pub(crate) fn repair_count(&self) -> u64 {
+        self.0.repair_count.load(Ordering::Acquire)
+    }
+
     /// The first offset that can be read.
     #[must_use]
     pub fn start_offset(&self) -> Offset {

@@ -2,12 +2,13 @@
 //! directory's I/O threads, so they do not queue behind disk reads.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use bytes::{Bytes, BytesMut};
 use wire::batch::{Batch, HEADER_BYTES};
 use wire::ids::Offset;
+
+use crate::log::segment::budgets::CachedBytes;
 
 /// The limit on the total size of all logs' tail caches.
 static KEPT_BYTES_MAX: AtomicUsize = AtomicUsize::new(64 << 20);
@@ -21,10 +22,6 @@ const COPY_BYTES_MIN: usize = 16 << 10;
 const COMMITTED_BYTES_MAX: usize = COPY_BYTES_MIN;
 /// Records below the high watermark are cached only while the total size of all tail caches is within this limit.
 const KEPT_FOR_CONSUMERS_BYTES_MAX: usize = 4 << 20;
-
-/// The total size of a broker's tail caches.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct CachedBytes(Arc<AtomicUsize>);
 
 /// Lowers the limit on the total memory that the logs of this process use to cache their newest records. The initial
 /// limit is 64 MiB.

@@ -37,6 +37,10 @@ pub(crate) struct Shared {
     /// The number of segment splits, each of which moves batches to a new segment. A reader retries if it changes
     /// during a read.
     pub(crate) split_count: AtomicU64,
+    /// The number of segments that compaction has replaced. It rises while `view` is locked for that change.
+    pub(crate) compaction_count: AtomicU64,
+    /// The same for repairs, including their removal of earlier records.
+    pub(crate) repair_count: AtomicU64,
     /// The number of copies of this log in progress. While nonzero, compaction keeps tombstones and transaction
     /// markers.
     pub(crate) tombstone_holds: AtomicU64,
@@ -82,6 +86,8 @@ impl Shared {
             has_damage_changed: AtomicBool::new(false),
             damage_count,
             split_count: AtomicU64::new(0),
+            compaction_count: AtomicU64::new(0),
+            repair_count: AtomicU64::new(0),
             tombstone_holds: AtomicU64::new(0),
         }
     }

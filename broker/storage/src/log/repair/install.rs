@@ -3,6 +3,7 @@
 
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use wire::ids::Offset;
 
@@ -122,6 +123,7 @@ impl Log {
         let mut view = self.shared.write();
         let at = view.older.partition_point(|segment| segment.base_offset < base_offset);
         view.older.splice(at..at + usize::from(replaces), [new.clone()]);
+        self.shared.repair_count.fetch_add(1, Ordering::AcqRel);
         patch.runs.splice(&mut view.epochs);
         view.trim_epochs();
         drop(view);

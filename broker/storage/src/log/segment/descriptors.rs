@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use rustix::fs::Stat;
 use rustix::process::{Resource, getrlimit};
 
-use crate::log::Budgets;
+use super::budgets::Budgets;
 use crate::log::io::DiskFile;
 use crate::simulation;
 

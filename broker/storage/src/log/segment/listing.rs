@@ -74,13 +74,16 @@ impl Listing {
         self.others.iter().any(|name| name.ends_with(SWAP))
     }
 
-    /// Returns the base offsets of lost segments: those that have a non-empty index, but neither a `.log` file nor a
-    /// `.log.deleted` file.
+    /// Returns the base offsets of lost segments: those that have a non-empty index and no `.log` file, unless their
+    /// deletion was interrupted. A deletion renames the `.log` file first. If the index has a `.deleted` file too,
+    /// these belong to an earlier segment that compaction has replaced.
     pub(crate) fn orphans(&self, dir: &Path) -> Result<BTreeSet<Offset>, FileError> {
         let mut orphans = BTreeSet::new();
         for &(offset, kind) in self.indexes.iter().filter(|(offset, _)| !self.segments.contains(offset)) {
-            let deleted = Kind::Log.path_with(Path::new(""), offset, DELETED);
-            if !self.has(&deleted.to_string_lossy()) && io::size_bytes(&kind.path(dir, offset))? > 0 {
+            let is_deleted =
+                |kind: Kind| self.has(&kind.path_with(Path::new(""), offset, DELETED).to_string_lossy());
+            let is_interrupted = is_deleted(Kind::Log) && !is_deleted(kind);
+            if !is_interrupted && io::size_bytes(&kind.path(dir, offset))? > 0 {
                 orphans.insert(offset);
             }
         }

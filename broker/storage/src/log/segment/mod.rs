@@ -1,6 +1,7 @@
 //! A log segment: its batches and their indexes.
 
 pub(super) mod batches;
+pub(super) mod budgets;
 pub(super) mod descriptors;
 pub(super) mod file;
 pub(super) mod headers;

@@ -234,6 +234,11 @@ impl Log {
         now_ms: i64,
     ) -> Result<(), FileError> {
         segment.hold_open()?;
+        // Remove what compaction has left of an earlier segment with this base offset. After a crash within the
+        // renames below, it would make this one look lost.
+        for kind in Kind::SEGMENT.into_iter().rev().filter(|_| self.config.compact) {
+            io::remove_to_free(&kind.path_with(&self.dir, segment.base_offset, DELETED))?;
+        }
         Kind::SEGMENT
             .into_iter()
             .try_for_each(|kind| self.discard_file(kind, segment.base_offset, now_ms))?;

@@ -2,22 +2,26 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-use super::read::tail_cache::CachedBytes;
-use super::segment::descriptors::Pool;
+use super::descriptors::Pool;
 
 /// Lets a log find its budgets from its path. Two brokers in one process share no entry.
 static BY_DIRECTORY: Mutex<BTreeMap<PathBuf, Weak<Budgets>>> = Mutex::new(BTreeMap::new());
+
+/// The total size of a broker's tail caches.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CachedBytes(pub(in crate::log) Arc<AtomicUsize>);
 
 /// What the logs of one log directory share.
 #[derive(Debug)]
 pub(crate) struct Budgets {
     pub(super) descriptors: Pool,
     /// Shared with the broker's other directories.
-    pub(super) cached_bytes: CachedBytes,
+    pub(in crate::log) cached_bytes: CachedBytes,
 }
 
 impl Budgets {
@@ -37,7 +41,7 @@ impl Budgets {
     }
 
     /// The budgets of the log in `folder`. A directory that no broker has opened counts as the only one.
-    pub(super) fn of_log(folder: &Path) -> Arc<Self> {
+    pub(in crate::log) fn of_log(folder: &Path) -> Arc<Self> {
         let directory = folder.parent().unwrap_or(folder);
         let mut by_directory = BY_DIRECTORY.lock();
         if let Some(budgets) = by_directory.get(directory).and_then(Weak::upgrade) {
