@@ -102,6 +102,21 @@ async fn after_the_loss_of_all_disks_topics_are_rebuilt_from_the_store() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_rebuild_does_not_undo_a_trim_within_a_segment() {
+    let store = Store::new();
+    let cluster = store.start(1).await;
+    write_offloaded(&cluster, "t", &[1], 4).await;
+    let stored_start = || fs::read(&store.objects("/start")[0]).unwrap();
+    let before = stored_start();
+    delete_before(&cluster, "t", 2).await;
+    until("the store has the new start", async || stored_start() != before).await;
+    let cluster = lose_all_disks(cluster, &store, 1).await;
+    plimsoll(&cluster, &["rebuild-topics"]).await.unwrap();
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(2..12));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_rebuild_names_lost_segments_and_takes_another_name_if_the_old_one_is_used() {
     let store = Store::new();
     let cluster = store.start(1).await;
