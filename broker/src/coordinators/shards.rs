@@ -220,7 +220,7 @@ impl<M: CoordinatorShard> Shards<M> {
             } else if led.changed().await.is_err() {
                 return;
             }
-            if stop.is_cancelled() {
+            if stop.is_cancelled() || led.has_changed().is_err() {
                 return;
             }
         }

@@ -133,6 +133,12 @@ impl Controllers {
         }
     }
 
+    /// Waits until no controller is known to be active.
+    pub(crate) async fn until_unknown(&self) {
+        // An error means that the broker is stopping, and knows none either.
+        let _ = self.active.clone().wait_for(Option::is_none).await;
+    }
+
     /// Waits for the active controller's address.
     async fn address(&self) -> Option<Arc<str>> {
         let mut active = self.active.clone();

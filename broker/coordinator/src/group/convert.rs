@@ -59,12 +59,14 @@ impl Kind {
         }
     }
 
-    /// Converts a consumer group to a classic one once no member uses the consumer protocol.
+    /// Converts a consumer group to a classic one once no member uses the consumer protocol. A group whose
+    /// downgrade would not fit into a batch stays as it is, and goes on serving its classic members.
     pub(super) fn downgrade_if_all_classic(&mut self, context: &mut Context<'_>) {
         if let Self::Consumer(group) = self
             && group.state.members.are_all_classic()
             && group.state.members.len() <= context.config.group_size_max
             && context.topics.protocol_settings(&group.id).migration_policy.allows_downgrade()
+            && group.downgrade_bytes() <= context.records_bytes_max
         {
             let group = group.downgrade(context);
             self.replace(Self::Classic(group), context);
@@ -127,6 +129,18 @@ impl ClassicGroup {
 }
 
 impl ConsumerGroup {
+    /// Roughly the most bytes that a downgrade writes: each member's subscription, assignment and tombstones.
+    fn downgrade_bytes(&self) -> usize {
+        let size_bytes = |(member_id, member): (&StrBytes, &consumer::Member)| {
+            let protocols = member.classic_metadata.iter().flat_map(|classic| &classic.protocols);
+            let subscription_bytes =
+                protocols.map(|protocol| protocol.metadata.len()).max().unwrap_or_default();
+            let id_bytes = self.id.len() + member_id.len() + member.client.id.len();
+            2 * subscription_bytes + 8 * member.assigned.len() + 4 * (id_bytes + 64)
+        };
+        self.state.members.iter().map(size_bytes).sum()
+    }
+
     fn downgrade(&self, context: &mut Context<'_>) -> ClassicGroup {
         let mut group = ClassicGroup::new(self.id.clone(), context.wall);
         // Use the target assignment epoch as the classic generation. The group epoch is unsuitable: it was bumped

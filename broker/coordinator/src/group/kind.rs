@@ -163,9 +163,9 @@ impl Kind {
             }
             (Self::Consumer(group), Stored::Consumer(state)) if !is_replaced => group.roll_back(state),
             (Self::Streams(group), Stored::Streams(state)) if !is_replaced => group.roll_back(state, context),
-            (Self::Share(group), Stored::Share(state)) => group.roll_back(state, error, context),
+            (Self::Share(group), Stored::Share(state)) => group.roll_back(state, error.for_others(), context),
             (_, committed) => {
-                self.refuse_waiting(error.into());
+                self.refuse_waiting(error.for_others().into());
                 *self = Self::from_stored(self.id().clone(), committed, context);
                 is_rebuilt = true;
             }

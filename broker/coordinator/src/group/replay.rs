@@ -140,6 +140,9 @@ impl Groups {
         }
         for group_id in self.groups.keys().cloned().collect::<Vec<_>>() {
             self.step(&group_id, now, |kind, context| {
+                if let Kind::Classic(group) = kind {
+                    group.restart_timeouts(context.now);
+                }
                 kind.start_sessions(context);
                 kind.resume(context);
             });

@@ -271,7 +271,7 @@ impl Transactions {
             let next = match known.status {
                 Status::Prepare(decision) => Some(known.complete(decision, now)),
                 Status::Ongoing => {
-                    tracing::info!(transactional_id = %id, producer = %known.producer.id, "transaction timed out: aborted");
+                    tracing::info!(transactional_id = %id, producer = %known.producer.id, "transaction timed out: aborting");
                     Some(known.fence(self.version.bumps_epochs(), now))
                 }
                 Status::Empty | Status::Complete(_) => None,
@@ -343,6 +343,9 @@ impl CoordinatorShard for Transactions {
         let Some(slot) = self.slots.get_mut(&id) else { return };
         debug_assert!(slot.writing, "a transactional id is not replaced while its change is written");
         slot.writing = false;
+        if appended == Err(AppendError::TooLarge) {
+            tracing::warn!(transactional_id = %id, "cannot write the transaction's state: it exceeds max.message.bytes");
+        }
 
         match (appended, next) {
             (Ok(_), Some(next)) => {

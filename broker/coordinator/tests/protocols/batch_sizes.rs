@@ -71,8 +71,12 @@ fn an_oversized_join_fails_alone() {
     let mut harness = Harness::with_small_batches();
     let large =
         join("large").with_subscribed_topic_names(Some(vec![StrBytes::from("t".repeat(BYTES_MAX)).into()]));
-    let joins = [join("a"), join("b"), large, join("c")].map(|request| start(&mut harness, request));
+    let [a, b, large] = [join("a"), join("b"), large].map(|request| start(&mut harness, request));
+    let (reply, mut read) = Reply::channel();
+    harness.groups.after_changes(&GROUP.into(), reply);
+    let joins = [a, b, large, start(&mut harness, join("c"))];
     harness.append_what_fits();
+    assert_eq!(read.try_recv(), Ok(Err(CoordinatorNotAvailable)));
     let codes = joins.map(|mut joined| joined.try_recv().unwrap().error_code);
     assert_eq!(codes, [0, 0, InvalidCommitOffsetSize.code(), CoordinatorNotAvailable.code()]);
 }
@@ -112,4 +116,17 @@ fn a_deletion_fails_if_one_of_its_batches_does() {
     assert_eq!(deleted.try_recv(), Ok(Err(CoordinatorNotAvailable)));
     harness.start_delete();
     assert_eq!(harness.offsets_after_failover(), 0);
+}
+
+#[test]
+fn members_that_join_behind_a_deletion_take_several_batches() {
+    let mut harness = Harness::with_small_batches();
+    harness.commit(MANUAL, ("t", 0), PLAIN).unwrap();
+    harness.start_delete();
+    let request = |number: i32| join("").with_member_id(number.to_string().into());
+    let joins: Vec<_> = (0..COUNT).map(|number| start(&mut harness, request(number))).collect();
+    harness.append_what_fits();
+    assert!(joins.into_iter().all(|mut joined| joined.try_recv().unwrap().error_code == 0));
+    harness.reload();
+    assert_eq!(harness.consumer_members().len(), COUNT as usize);
 }

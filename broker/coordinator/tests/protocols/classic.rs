@@ -172,3 +172,23 @@ fn offset_delete_reads_a_subscription_that_lacks_later_fields() {
     harness.finish(joined);
     assert_eq!(harness.groups.topics_in_use(&GROUP.into()), Ok(["t".to_owned()].into()));
 }
+
+#[test]
+fn a_member_has_its_whole_session_after_a_slow_load() {
+    let (mut harness, joined) = Harness::with_classic_leader();
+    let synced = harness.sync(&joined, SUBSCRIPTION);
+    harness.finish(synced);
+    harness.reload();
+    harness.now += 60_000;
+    harness.groups.loaded(harness.now);
+    harness.wait(1);
+    assert_eq!(harness.classic_heartbeat(&joined), Ok(()));
+}
+
+#[test]
+fn a_group_whose_downgrade_is_too_large_stays_a_consumer_group() {
+    let (mut harness, _) = Harness::with_mixed_group();
+    harness.groups.set_batch_bytes_max(400);
+    send(&mut harness, beat("new", -1));
+    assert_eq!((harness.group_types(), harness.consumer_members().len()), (vec!["consumer".to_owned()], 1));
+}

@@ -38,9 +38,19 @@ async fn create(broker: &Broker, client: Option<&RequestContext>, names: Vec<Str
     }
     let timeout_ms = i32::try_from(WAIT_TIMEOUT.as_millis()).unwrap_or(i32::MAX);
     let request = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms);
-    let response = match client {
-        Some(client) => create_topics_for(&broker.controllers, client, &request).await,
-        None => broker.controllers.call(request).await.map_err(Into::into),
+    let call = async {
+        match client {
+            Some(client) => create_topics_for(&broker.controllers, client, &request).await,
+            None => broker.controllers.call(request).await.map_err(Into::into),
+        }
+    };
+    // The connection's later requests wait for this one, so do not wait for an election.
+    let response = tokio::select! {
+        biased;
+        () = broker.controllers.until_unknown() => {
+            return tracing::debug!(?names, "cannot auto-create topics without an active controller");
+        }
+        response = call => response,
     };
     let response = match response {
         Ok(response) => response,

@@ -66,6 +66,15 @@ impl ClassicGroup {
         group
     }
 
+    /// Gives the members their whole timeouts. They could not reach the group while it was being loaded.
+    pub(crate) fn restart_timeouts(&mut self, now: Millis) {
+        self.members.update_all(|_, member| member.renew_session(now));
+        if let State::PreparingRebalance { .. } = self.state {
+            self.state =
+                State::PreparingRebalance { ends_at: now + self.rebalance_timeout_ms(), first: None };
+        }
+    }
+
     fn restore_member(&mut self, recorded: &MemberMetadata, now: Millis) {
         let assignor = self.protocol.clone().unwrap_or_default();
         let member = Member {

@@ -44,6 +44,8 @@ pub(crate) fn non_empty(written: Written) -> Result<(), ResponseError> {
 /// A response that waits for a commit.
 struct Response {
     renewal: Option<Renewal>,
+    /// Whether its request has changed nothing, and only waits for another's change.
+    only_waits: bool,
     send: Box<dyn FnOnce(Written) + Send + Sync>,
 }
 
@@ -59,6 +61,32 @@ struct Write {
     state: Stored,
     is_replacement: bool,
     responses: Vec<Response>,
+}
+
+impl Write {
+    fn merge(mut self, mut later: Self) -> Self {
+        self.responses.append(&mut later.responses);
+        Self {
+            state: later.state,
+            is_replacement: self.is_replacement || later.is_replacement,
+            responses: self.responses,
+        }
+    }
+}
+
+/// The number of `queued` changes that fit into one batch, but at least one, and their records.
+fn fitting(
+    queued: &VecDeque<Write>,
+    changes_to: impl Fn(&Stored, bool) -> Vec<Record>,
+    fits: impl Fn(&[Record]) -> bool,
+) -> (usize, Vec<Record>) {
+    let records = |count: usize| {
+        let is_replacement = queued.iter().take(count).any(|write| write.is_replacement);
+        queued.get(count - 1).map(|last| changes_to(&last.state, is_replacement)).unwrap_or_default()
+    };
+    let counts = Vec::from_iter(1..=queued.len());
+    let count = counts.partition_point(|count| fits(&records(*count))).max(1);
+    (count, records(count))
 }
 
 /// A failed write, after which the group must return to [`Runtime::committed`].
@@ -77,7 +105,7 @@ pub(crate) struct Runtime {
     queued: VecDeque<Write>,
     /// The responses that depend on changes newer than those.
     waiting: Vec<Response>,
-    /// Whether the group was deleted or changed its type since the last write began. If so, the next write must
+    /// Whether the group was deleted or changed its type since the last change ended. If so, its write must
     /// replace all of the group's records instead of writing only those that changed.
     is_replaced: bool,
     /// The previous classic group, kept while its deletion or conversion to another type is uncommitted. A rollback
@@ -101,12 +129,12 @@ impl Runtime {
     }
 
     pub(crate) fn is_committed(&self, latest: &Stored) -> bool {
-        !self.is_writing() && !self.is_replaced && self.committed.is_same(latest)
+        !self.is_writing() && !self.is_replacing() && self.committed.is_same(latest)
     }
 
     /// Whether a deletion or a change of type is not committed yet.
     pub(crate) fn is_replacing(&self) -> bool {
-        self.is_replaced || self.writing.as_ref().is_some_and(|write| write.is_replacement)
+        self.is_replaced || self.writing.iter().chain(&self.queued).any(|write| write.is_replacement)
     }
 
     /// Notes that the group was deleted or has changed its type. The next write removes its former records.
@@ -124,12 +152,12 @@ impl Runtime {
         if let Some(renewal) = &renewal {
             self.sessions.suspend(&renewal.member_id);
         }
-        self.waiting.push(Response { renewal, send: Box::new(send) });
+        self.waiting.push(Response { renewal, only_waits: false, send: Box::new(send) });
     }
 
     /// Whether some changes wait for a later write than the one in flight.
     pub(crate) fn has_backlog(&self) -> bool {
-        !self.queued.is_empty() || self.is_replaced
+        !self.queued.is_empty()
     }
 
     /// Returns the records to append if `latest` differs from the committed state and no write is in flight.
@@ -149,53 +177,53 @@ impl Runtime {
         }
 
         let fits = |records: &[Record]| records.iter().map(Record::bytes_max).sum::<usize>() <= room_bytes;
-        let mut changes = self.committed.changes(&latest, self.is_replaced, group_id, topics);
-        while tombstones.is_empty() && !self.queued.is_empty() && !fits(&changes) {
-            let changes_to = |state: &Stored| self.committed.changes(state, false, group_id, topics);
-            let count = self.queued.partition_point(|write| fits(&changes_to(&write.state))).max(1);
-            let state = self.queued.get(count - 1)?.state.clone();
-            let records = changes_to(&state);
-            let responses = self.queued.drain(..count).flat_map(|write| write.responses).collect();
-            if !records.is_empty() {
-                self.writing = Some(Write { state, is_replacement: false, responses });
+        loop {
+            let is_replacement = self.is_replacing();
+            let changes = self.committed.changes(&latest, is_replacement, group_id, topics);
+            let (write, records) = if !tombstones.is_empty() || self.queued.is_empty() || fits(&changes) {
+                self.is_replaced = false;
+                tombstones.extend(changes);
+                let responses = self.take_later_responses();
+                (Write { state: latest.clone(), is_replacement, responses }, std::mem::take(&mut tombstones))
+            } else {
                 self.end_change(&latest);
+                let changes_to = |state: &Stored, is_replacement| {
+                    self.committed.changes(state, is_replacement, group_id, topics)
+                };
+                let (count, records) = fitting(&self.queued, changes_to, fits);
+                (self.queued.drain(..count).reduce(Write::merge)?, records)
+            };
+            if !records.is_empty() {
+                self.writing = Some(write);
                 return Some(records);
             }
-            self.committed = state;
-            self.send(responses, Ok(()), now);
-            changes = self.committed.changes(&latest, self.is_replaced, group_id, topics);
+            self.committed = write.state;
+            self.replaced_classic.take_if(|_| write.is_replacement || self.queued.is_empty());
+            self.send(write.responses, Ok(()), now);
+            if self.queued.is_empty() {
+                return None;
+            }
         }
-
-        let is_replacement = std::mem::take(&mut self.is_replaced);
-        tombstones.extend(changes);
-        let responses = self.take_later_responses();
-        if tombstones.is_empty() {
-            self.committed = latest;
-            self.replaced_classic = None;
-            self.send(responses, Ok(()), now);
-            return None;
-        }
-
-        self.writing = Some(Write { state: latest, is_replacement, responses });
-        Some(tombstones)
     }
 
     /// Notes that a write can end at the `latest` state, and ties the waiting responses to that state.
     pub(crate) fn end_change(&mut self, latest: &Stored) {
-        if self.is_replaced {
-            return;
+        let is_replacement = std::mem::take(&mut self.is_replaced);
+        let mut change =
+            Write { state: latest.clone(), is_replacement, responses: std::mem::take(&mut self.waiting) };
+        if let Some(last) = self.queued.back_mut().or(self.writing.as_mut())
+            && !is_replacement
+            && last.state.is_same(latest)
+        {
+            change.responses.iter_mut().for_each(|response| response.only_waits = true);
+            return last.responses.append(&mut change.responses);
         }
-        let is_full = self.queued.len() >= CHANGES_MAX;
-        match self.queued.back_mut().or(self.writing.as_mut()) {
-            Some(last) if is_full || last.state.is_same(latest) => {
-                last.state = latest.clone();
-                last.responses.append(&mut self.waiting);
-            }
-            _ => {
-                let responses = std::mem::take(&mut self.waiting);
-                self.queued.push_back(Write { state: latest.clone(), is_replacement: false, responses });
-            }
+        if self.queued.len() >= CHANGES_MAX
+            && let Some(last) = self.queued.pop_back()
+        {
+            change = last.merge(change);
         }
+        self.queued.push_back(change);
     }
 
     /// Forgets the changes that are newer than the write in flight, and returns their responses.
@@ -215,22 +243,23 @@ impl Runtime {
             return Ok(());
         };
 
+        let is_replaced = self.is_replacing() || is_replacement;
+        self.is_replaced = false;
         self.send(responses, written, now);
         let later = self.take_later_responses();
         self.send(later, Err(error.for_others()), now);
-        let is_replaced = std::mem::take(&mut self.is_replaced) || is_replacement;
         Err(Failure { error, is_replaced })
     }
 
     fn send(&mut self, responses: Vec<Response>, written: Written, now: Millis) {
-        for Response { renewal, send } in responses {
+        for Response { renewal, only_waits, send } in responses {
             if let Some(mut renewal) = renewal {
                 if written.is_err() {
                     renewal.revocation = Revocation::Unchanged;
                 }
                 self.sessions.resume(&renewal, now);
             }
-            send(written);
+            send(if only_waits { written.map_err(AppendError::for_others) } else { written });
         }
     }
 }

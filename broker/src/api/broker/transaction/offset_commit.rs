@@ -1,5 +1,6 @@
 //! TxnOffsetCommit: commits a group's offsets as part of a transaction.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use coordinator::group::Commit;
@@ -84,7 +85,14 @@ async fn commit_as(
     }
     let partition =
         broker.coordinators.partition_of_group(&group_id).ok_or(ResponseError::CoordinatorNotAvailable)?;
-    let leadership = broker.coordinators.leadership(&partition);
+    let topics: BTreeSet<_> = commit.offsets.iter().map(|(partition, _)| partition.topic.clone()).collect();
+    let premises = || {
+        let image = broker.image();
+        let topic_ids: Vec<_> =
+            topics.iter().map(|name| image.topic(name.as_str()).map(|it| it.id)).collect();
+        (broker.coordinators.leadership(&partition), topic_ids)
+    };
+    let before = premises();
     let admission =
         broker.coordinators.admit(verification, vec![partition.clone()]).await.into_values().next();
     let pass = match admission {
@@ -101,8 +109,9 @@ async fn commit_as(
         None => None,
     };
     let step = |groups: &mut coordinator::group::Groups, reply: Reply<_>, now| {
-        // Another leader may have written the transaction's marker since the verification began.
-        if broker.coordinators.leadership(&partition) != leadership {
+        // Another leader may have written the transaction's marker since the verification began, or a topic may have been
+        // created again under its name.
+        if premises() != before {
             return reply.send(Err(ResponseError::NotCoordinator));
         }
         groups.commit_with_version(commit, version, reply, now);
