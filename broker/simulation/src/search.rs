@@ -11,7 +11,7 @@ use crate::plan::Plan;
 use crate::run;
 use crate::world::log::BRANCHES;
 
-const KNOWN_FAILURES: &str = include_str!("../../../ci/known-failures.txt");
+const KNOWN_FAILURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../ci/known-failures.txt");
 
 #[derive(clap::Args)]
 pub(crate) struct Search {
@@ -47,8 +47,8 @@ struct Totals {
 
 /// The seeds that ci/known-failures.txt lists.
 pub(crate) fn known_failures() -> BTreeSet<u64> {
-    let seeds =
-        KNOWN_FAILURES.lines().filter_map(|line| line.strip_prefix("simulation ")?.split_whitespace().next());
+    let text = std::fs::read_to_string(KNOWN_FAILURES).expect("the checkout has the list");
+    let seeds = text.lines().filter_map(|line| line.strip_prefix("simulation ")?.split_whitespace().next());
     seeds.map(|seed| seed.parse().expect("a known failure of the simulation has a seed")).collect()
 }
 

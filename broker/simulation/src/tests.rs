@@ -7,12 +7,15 @@ use anyhow::ensure;
 use clap::ValueEnum as _;
 use libtest_mimic::{Arguments, Trial};
 
-use crate::check::Kind;
+use crate::check::{Kind, Outcome};
 use crate::plan::{
     Client, Cluster, Disaster, Event, Fault, Guarantee, Operation, Plan, Protocol, Role, Settings, Step,
     Target, Topic,
 };
 use crate::run;
+
+/// Seeds with small clusters. A debug build is ten times slower than that of `ci/simulate`.
+const FIXED_SEEDS: [u64; 2] = [1, 136];
 
 pub(crate) fn run() -> ExitCode {
     let mut tests = vec![
@@ -23,6 +26,9 @@ pub(crate) fn run() -> ExitCode {
         let name =
             kind.to_possible_value().map(|value| value.get_name().replace('-', "_")).unwrap_or_default();
         tests.push(test(format!("sabotage::{name}"), || is_caught(*kind)));
+    }
+    for seed in FIXED_SEEDS {
+        tests.push(test(format!("seeds::seed_{seed}"), move || run_cleanly(&Plan::generate(seed)).map(drop)));
     }
     let plans = Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");
     for entry in std::fs::read_dir(plans).expect("the crate has regressions") {
@@ -37,10 +43,15 @@ fn test(name: String, body: impl FnOnce() -> anyhow::Result<()> + Send + 'static
     Trial::test(name, || body().map_err(|error| format!("{error:#}").into()))
 }
 
-/// A plan passes if it breaks no rule, and each of its kinds of event has taken effect.
-fn passes(plan: &Plan) -> anyhow::Result<()> {
+fn run_cleanly(plan: &Plan) -> anyhow::Result<Outcome> {
     let outcome = run::in_child(plan, None, None)?;
     ensure!(outcome.findings.is_empty(), "{:#?}", outcome.findings);
+    Ok(outcome)
+}
+
+/// A plan passes if it breaks no rule, and each of its kinds of event has taken effect.
+fn passes(plan: &Plan) -> anyhow::Result<()> {
+    let outcome = run_cleanly(plan)?;
     for name in plan.steps.iter().map(|step| step.event.name()) {
         ensure!(outcome.counts.contains_key(&name), "{name} has had no effect");
     }
@@ -104,6 +115,7 @@ fn sabotaged(kind: Kind) -> Plan {
     match kind {
         Kind::RecordLost => plan.clients[0].stop_ms = Some(30_000),
         Kind::TransactionHangs => plan.clients[0].stop_ms = Some(10_000),
+        Kind::UnservedWhileFull => plan.steps.truncate(1),
         Kind::DeletedReturned => plan.topics[0].settings = settings(&[("cleanup.policy", "compact")]),
         Kind::Fenced => {
             plan.cluster.brokers = vec![2];
@@ -141,8 +153,7 @@ fn a_plan_repeats() -> anyhow::Result<()> {
         cluster.disk_delayed_percent,
         cluster.disk_delay_ms_max,
     ) = (2, 50, 20, 10);
-    let outcome = run::in_child(&plan, None, None)?;
-    ensure!(outcome.findings.is_empty(), "{:#?}", outcome.findings);
+    let outcome = run_cleanly(&plan)?;
     ensure!(run::in_child(&plan, None, None)? == outcome, "a second run differs");
     ensure!(
         run::in_child(&Plan { seed: 2, ..plan }, None, None)?.trace != outcome.trace,

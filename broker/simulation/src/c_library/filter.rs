@@ -56,10 +56,9 @@ pub(crate) fn forbid_real_system_calls() {
     assert_eq!(unsafe { libc::sigaction(libc::SIGSYS, &raw const action, std::ptr::null_mut()) }, 0);
     rustix::thread::set_no_new_privs(true).expect("privileges can be given up");
     // SAFETY: the program outlives the call, which copies it.
-    assert_eq!(
-        unsafe { libc::prctl(libc::PR_SET_SECCOMP, libc::SECCOMP_MODE_FILTER, &raw const program) },
-        0
-    );
+    let installed =
+        unsafe { libc::prctl(libc::PR_SET_SECCOMP, libc::SECCOMP_MODE_FILTER, &raw const program) };
+    assert_eq!(installed, 0);
 }
 
 /// The start of Linux's `siginfo_t` for SIGSYS.

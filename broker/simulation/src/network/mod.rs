@@ -152,7 +152,11 @@ impl Network {
             self.deliver(packet);
         }
         self.stack.egress_all(&mut packets);
-        packets.into_iter().fold(false, |has_delivered, packet| self.send(packet) || has_delivered)
+        let mut has_delivered = false;
+        for packet in packets {
+            has_delivered |= self.send(packet);
+        }
+        has_delivered
     }
 
     /// Queues a packet. A bare acknowledgement is delivered at once if it can be, since that saves half the steps of

@@ -246,7 +246,7 @@ impl World {
     pub(super) async fn probe(&'static self, duration_ms: u64) -> Result<(), String> {
         let session = &mut Session::new(self, OBSERVER, None);
         let deadline_ms = clock::now_ms() + duration_ms;
-        self.sabotage_probe();
+        self.sabotage_probe(duration_ms);
         let left_ms = || deadline_ms.saturating_sub(clock::now_ms());
         for partition in self.partitions().into_iter().take(10) {
             let options = Options { reads_committed: true, rack: None, fetch_bytes_max: 1 };

@@ -43,10 +43,13 @@ impl World {
         }
     }
 
-    pub(super) fn sabotage_probe(&self) {
+    pub(super) fn sabotage_probe(&self, duration_ms: u64) {
         if self.sabotages(Kind::UnservedWhileFull) {
-            network::change_link(address(OBSERVER), address(self.plan.cluster.brokers[0]), |link| {
-                link.cuts += 1
+            let (from, to) = (address(OBSERVER), address(self.plan.cluster.brokers[0]));
+            network::change_link(from, to, |link| link.cuts += 1);
+            tokio::task::spawn_local(async move {
+                clock::sleep(duration_ms + 1000).await;
+                network::change_link(from, to, |link| link.cuts -= 1);
             });
         }
     }
