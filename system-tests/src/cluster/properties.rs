@@ -113,6 +113,9 @@ pub(super) fn node(
     set("transaction.state.log.min.isr", "1".into());
     set("share.coordinator.state.topic.replication.factor", copies.to_string());
     set("share.coordinator.state.topic.min.isr", "1".into());
+    if layout.properties.contains_key("replica.selector.class") && role != Role::Controller {
+        set("broker.rack", format!("rack-{id}"));
+    }
     all.extend(layout.properties.clone());
     all
 }
