@@ -83,7 +83,7 @@ const WORKING: &[(&str, i64, i64)] = &[
     ("roll.ms", 5000, i64::MAX),
     ("segment.ms", 1000, i64::MAX),
     ("max.compaction.lag", 1000, i64::MAX),
-    ("min.compaction.lag", 0, 60_000),
+    ("min.compaction.lag", 0, 1000),
     ("index.size", 48, i32::MAX as i64),
     ("segment.index", 24, i32::MAX as i64),
     ("flush.interval.ms", 0, i64::MAX),

@@ -37,10 +37,12 @@ impl World {
         let _hold = self.kill(node);
         self.note_loss(node, true);
         self.mount_new_disk(node, mount);
+        self.node(node, |node| node.awaits_format = true);
         clock::sleep(duration_ms).await;
         while !self.format(node, self.plan.cluster.quorum, "--ignore-formatted").await {
             clock::sleep(5000).await;
         }
+        self.node(node, |node| node.awaits_format = false);
         Some(())
     }
 

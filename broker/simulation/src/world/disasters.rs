@@ -11,7 +11,7 @@ use crate::{clients, network};
 
 impl World {
     pub(super) fn take_snapshots(&self, nodes: &[NodeId]) -> Option<()> {
-        for node in nodes {
+        for node in nodes.iter().filter(|node| !self.node(**node, |node| node.awaits_format)) {
             let copy =
                 |(mount, disk)| (mount, os::with(|kernel| os::disk::Disk::snapshot(&kernel.disks[disk])));
             let disks = self.disks(*node).into_iter().map(copy).collect();

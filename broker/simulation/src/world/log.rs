@@ -59,14 +59,19 @@ impl World {
                 report(Kind::Panic, format!("machine {node} {text}"));
             } else if text.starts_with("this controller is the active one") {
                 self.health.borrow_mut().active_controller = node;
+            } else if text.starts_with("memory budget") {
+                self.node(node, |node| node.is_registered = false);
+            } else if text.starts_with("broker state changed from=Registering") {
+                self.node(node, |node| node.is_registered = true);
             } else if let Some(Ok(broker)) =
                 text.strip_prefix("fencing broker: heartbeat session expired broker=").map(str::parse)
             {
                 let session_ms = self.plan.cluster.number("broker.session.timeout.ms") as u64;
-                if self
-                    .health
-                    .borrow()
-                    .is_undisturbed_since(broker, time_ms.saturating_sub(session_ms + 15_000))
+                if self.node(broker, |node| node.is_registered)
+                    && self
+                        .health
+                        .borrow()
+                        .is_undisturbed_since(broker, time_ms.saturating_sub(session_ms + 15_000))
                 {
                     report(
                         Kind::Fenced,

@@ -34,6 +34,10 @@ pub(super) struct Node {
     /// A disk that a disaster has replaced.
     pub(super) old_disk: Option<DiskId>,
     pub(super) is_reconfigured: bool,
+    /// Whether it has a new disk that is not formatted yet.
+    pub(super) awaits_format: bool,
+    /// Whether its process has registered as a broker. Until then, a session under its id is an earlier process's.
+    pub(super) is_registered: bool,
     pub(super) is_retired: bool,
 }
 

@@ -61,9 +61,9 @@ fn a_slow_move_keeps_deleted_keys_deleted_and_aborted_records_aborted() {
 fn a_move_keeps_a_key_deleted_whose_tombstone_a_repair_removes() {
     let written =
         [COMPACTED, put(0), put(1), put(2), Produce(Batch { value_bytes: None, ..RECORD }), CatchUp];
-    let expiry = [put(3), put(4), CatchUp, COMPACT, Wait { is_long: true }].repeat(3);
+    let expiry = [put(3), put(4), CatchUp, COMPACT, Wait { is_long: true }].repeat(4);
     let repaired = [
-        CorruptBatch { node: 1, choice: 3, zeroes: false },
+        CorruptBatch { node: 1, choice: 30, zeroes: false },
         Scrub { node: 1 },
         Repair { node: 1, pauses: false },
         Resume { node: 1, work: sequence::Work::Move, steps: None },

@@ -1,6 +1,7 @@
 //! ShareGroupHeartbeat: membership and assignment in a share group.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use coordinator::group::{Groups, ShareHeartbeat, is_blank};
 use kafka_protocol::ResponseError;
@@ -10,6 +11,9 @@ use kafka_protocol::protocol::StrBytes;
 use crate::api::broker::Broker;
 use crate::api::broker::group::{await_write, client};
 use crate::network::RequestContext;
+
+/// A join gets longer than a write, because it may have to wait for `__share_group_state` to be created.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
@@ -37,8 +41,13 @@ pub(in crate::api::broker) async fn handle(
         groups.share_heartbeat(ShareHeartbeat { request, client, reply }, now);
     };
     let response = broker.coordinators.ask_groups(&group_id, step);
-    // Do not apply the write timeout to a join, which may have to wait for `__share_group_state` to be created.
-    let response = if joins { response.await } else { await_write(broker, response).await };
+    let response = if joins {
+        tokio::time::timeout(JOIN_TIMEOUT, response)
+            .await
+            .unwrap_or(Err(ResponseError::CoordinatorNotAvailable))
+    } else {
+        await_write(broker, response).await
+    };
     response.unwrap_or_else(|error| refused(error, None))
 }
 
