@@ -7,6 +7,7 @@ use anyhow::Context as _;
 use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
 use tracing::Level;
 
+use crate::c_library::heap;
 use crate::check::{self, Finding, Kind, Outcome};
 use crate::os::process::ProcessId;
 use crate::os::{self, threads, watchdog};
@@ -42,6 +43,7 @@ pub(crate) fn here(plan: Plan, log_level: Option<Level>, cpu: Option<usize>) -> 
     // Tokio opens its process-wide socket for signals with the first runtime that has an I/O driver.
     drop(tokio::runtime::Builder::new_current_thread().enable_io().build()?);
     watchdog::start(on_spin);
+    heap::reserve().context("reserving the addresses of the heap")?;
     // Handing over between threads is several times faster on one CPU, and without preemption by the woken thread.
     let mut cpus = CpuSet::new();
     cpus.set(cpu.unwrap_or_else(sched_getcpu));
@@ -70,6 +72,7 @@ pub(crate) fn here(plan: Plan, log_level: Option<Level>, cpu: Option<usize>) -> 
 }
 
 fn simulate(plan: Plan, mut random: Random) -> anyhow::Result<()> {
+    heap::set_takes_turns(true);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
     c_library::forbid_real_system_calls();
     os::with(|kernel| {

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use tracing::field::Field;
 use tracing::{Event, Level, Metadata, span};
 
+use crate::c_library::heap;
 use crate::os::{clock, threads};
 
 /// The machine that wrote a line. The main thread has none.
@@ -56,6 +57,8 @@ impl tracing::Subscriber for Collector {
     }
 
     fn event(&self, event: &Event<'_>) {
+        // Showing the log must not move the run's own allocations.
+        let takes_turns = heap::set_takes_turns(false);
         let mut text = String::new();
         event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
             let _ = if field.name() == "message" {
@@ -73,6 +76,7 @@ impl tracing::Subscriber for Collector {
             mix_bytes(line.text.as_bytes());
             LINES.lock().expect("logging does not panic").push(line);
         }
+        heap::set_takes_turns(takes_turns);
     }
 
     fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {

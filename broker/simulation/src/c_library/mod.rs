@@ -38,6 +38,7 @@ mod arguments;
 mod clock;
 mod contents;
 mod filter;
+pub(crate) mod heap;
 mod metadata;
 mod names;
 mod process;

@@ -9,7 +9,7 @@ use std::task::{Poll, Waker};
 
 use super::process::ProcessId;
 use super::{Kernel, MachineId, clock, watchdog, with};
-use crate::c_library::real_futex;
+use crate::c_library::{heap, real_futex};
 use crate::trace;
 
 pub(crate) type ThreadId = usize;
@@ -91,6 +91,7 @@ pub(crate) fn caller() -> Caller {
 pub(crate) fn begin(thread: Caller) {
     thread.gate.pass();
     CURRENT.set(Some(thread));
+    heap::set_takes_turns(true);
 }
 
 /// Ends the calling thread's part in the simulation.
@@ -102,6 +103,7 @@ pub(crate) fn end() {
         kernel.next_to_run()
     });
     CURRENT.set(None);
+    heap::set_takes_turns(false);
     next.open();
 }
 
