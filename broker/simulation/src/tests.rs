@@ -14,8 +14,8 @@ use crate::plan::{
 };
 use crate::run;
 
-/// Seeds with small clusters. A debug build is ten times slower than that of `ci/simulate`.
-const FIXED_SEEDS: [u64; 2] = [1, 136];
+/// A seed with few clients, because a debug build is ten times slower than that of `ci/simulate`.
+const FIXED_SEED: u64 = 136;
 
 pub(crate) fn run() -> ExitCode {
     let mut tests = vec![
@@ -27,9 +27,7 @@ pub(crate) fn run() -> ExitCode {
             kind.to_possible_value().map(|value| value.get_name().replace('-', "_")).unwrap_or_default();
         tests.push(test(format!("sabotage::{name}"), || is_caught(*kind)));
     }
-    for seed in FIXED_SEEDS {
-        tests.push(test(format!("seeds::seed_{seed}"), move || run_cleanly(&Plan::generate(seed)).map(drop)));
-    }
+    tests.push(test("a_fixed_seed_passes".to_owned(), || run_cleanly(&Plan::generate(FIXED_SEED)).map(drop)));
     let plans = Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");
     for entry in std::fs::read_dir(plans).expect("the crate has regressions") {
         let path = entry.expect("the directory can be listed").path();

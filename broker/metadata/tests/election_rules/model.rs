@@ -293,14 +293,14 @@ fn check(model: Elections) {
 
 #[test]
 #[ignore = "long"]
-fn long_no_sequence_of_stops_and_crashes_loses_a_committed_record() {
+fn soak_no_sequence_of_stops_and_crashes_loses_a_committed_record() {
     check(Elections::SMALL);
 }
 
 /// With that sabotage, the controller ranks logs by their last epoch alone, as Raft does.
 #[test]
 #[ignore = "long"]
-fn long_the_check_finds_the_loss_when_logs_are_not_compared() {
+fn soak_the_check_finds_the_loss_when_logs_are_not_compared() {
     let model = Elections { reported_start: i64::MAX, ..Elections::SMALL };
     model
         .checker()
