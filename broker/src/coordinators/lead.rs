@@ -122,15 +122,25 @@ pub(super) async fn write<M: CoordinatorShard>(
         // The batches reach the log in the order of `packs`, because `join_all` first polls its futures in order.
         let appends = packs.iter().map(|pack| append(shard, replica, pack.incoming(), pack.origin, epoch));
         let outcomes = join_all(appends).await;
+        let mut unknown = None;
         shard.with(|machine, now| {
             for (pack, outcome) in packs.into_iter().zip(outcomes) {
-                let outcome = outcome?;
+                // From an unknown outcome on, the state machine only sends its clients away before it is discarded.
+                let outcome = match outcome {
+                    Ok(outcome) if unknown.is_none() => outcome,
+                    outcome => {
+                        unknown = unknown.take().or(outcome.err());
+                        Err(AppendError::NotLeader)
+                    }
+                };
                 for (at, then) in pack.completions {
                     machine.appended(then, outcome.map(|first| first.plus(at)), now);
                 }
             }
-            Ok(())
-        })?;
+        });
+        if let Some(unknown) = unknown {
+            return Err(unknown);
+        }
     }
 }
 
