@@ -404,7 +404,7 @@ impl Relocation {
     }
 
     /// Renames the caught-up future log to its final name, and reopens it. Both log directories briefly have the
-    /// partition; after a crash, the longer log is used.
+    /// partition; after a crash, the one that is further ahead is used.
     fn complete(&self, source: &Partition, copy: &Partition) -> Result<Arc<Partition>, MoveError> {
         let config = source.log().as_ref().map(|log| log.config().clone()).ok_or(PartitionError::Closed)?;
         let history = source.reader().history();
