@@ -98,11 +98,10 @@ unsafe extern "C" fn realloc(block: *mut c_void, size_bytes: usize) -> *mut c_vo
     };
     let new = malloc(size_bytes);
     if !new.is_null() {
-        // SAFETY: both blocks have that many bytes, and the caller gives up the old one.
-        unsafe {
-            std::ptr::copy_nonoverlapping(block.cast::<u8>(), new.cast(), old_bytes.min(size_bytes));
-            free(block);
-        }
+        // SAFETY: both blocks have that many bytes.
+        unsafe { std::ptr::copy_nonoverlapping(block.cast::<u8>(), new.cast(), old_bytes.min(size_bytes)) };
+        // SAFETY: the caller gives up the old block.
+        unsafe { free(block) };
     }
     new
 }
