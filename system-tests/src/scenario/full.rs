@@ -93,14 +93,15 @@ impl TestContext {
     }
 }
 
-/// Whether the replica of `partition` on `node` is in a saturated (full) log directory. False if the node does not
-/// respond.
+/// Whether the replica of `partition` on `node` is in a saturated (full) log directory, or has no log and only such
+/// directories to create it in. A power loss takes a log that never had a record. False if the node does not respond.
 fn is_saturated(cluster: &Cluster, node: i32, topic: &str, partition: &PartitionView) -> bool {
-    let state = || {
-        let index = cluster.directory_of(node, &format!("{topic}-{}", partition.partition)).ok()??;
-        let node = cluster.nodes().iter().find(|found| found.id == node)?;
-        let path = node.directories.get(index)?.path();
-        Cluster::states_at(node.address.ip()).into_iter().find(|(found, _)| found == path)
+    let Ok(holder) = cluster.directory_of(node, &format!("{topic}-{}", partition.partition)) else {
+        return false;
     };
-    state().is_some_and(|(_, state)| state == "saturated")
+    let Some(node) = cluster.nodes().iter().find(|found| found.id == node) else { return false };
+    let states = Cluster::states_at(node.address.ip());
+    let mut candidates =
+        node.directories.iter().enumerate().filter(|(index, _)| holder.is_none_or(|holder| holder == *index));
+    candidates.all(|(_, disk)| states.iter().any(|(path, state)| path == disk.path() && state == "saturated"))
 }
