@@ -6,31 +6,6 @@ use std::path::{Path, PathBuf};
 
 use crate::cluster::{Cluster, until};
 
-/// Runs a command against a broker. Returns its output, or its error output if it fails.
-async fn plimsoll(cluster: &Cluster, broker: i32, arguments: &[&str]) -> Result<String, String> {
-    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_plimsoll"));
-    let output = command
-        .args(arguments)
-        .arg("--broker")
-        .arg(cluster.address(broker).to_string())
-        .output()
-        .await
-        .unwrap();
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
-}
-
-async fn strays(cluster: &Cluster, broker: i32) -> Vec<String> {
-    let report = plimsoll(cluster, broker, &["log-dirs", "--json"]).await.unwrap();
-    let report: serde_json::Value = serde_json::from_str(&report).unwrap();
-    report["strays"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|stray| stray["path"].as_str().unwrap().to_owned())
-        .collect()
-}
-
 /// Starts two brokers and produces "a" to the topic "t" on broker 2. Also returns broker 2's log directory.
 async fn with_topic() -> (Cluster, PathBuf) {
     let mut cluster = Cluster::start_with(2, |_| vec![("log.segment.delete.delay.ms", "0".to_owned())]).await;
@@ -71,11 +46,11 @@ async fn deleting_a_topic_frees_its_log_and_none_of_the_operators_files() {
     for path in &foreign {
         assert_eq!(names(path), ["saved.tmp"]);
         assert_eq!(fs::read(path.join("saved.tmp")).unwrap(), records);
-        let refused = plimsoll(&cluster, 2, &["log-dirs", "--delete-stray", path.to_str().unwrap()]).await;
+        let refused = cluster.plimsoll(2, &["log-dirs", "--delete-stray", path.to_str().unwrap()]).await;
         assert!(refused.unwrap_err().contains("no stray log"));
     }
-    let stray = strays(&cluster, 2).await.remove(0);
-    plimsoll(&cluster, 2, &["log-dirs", "--adopt-stray", &stray, "--as", "restored"]).await.unwrap();
+    let stray = cluster.strays(2).await.remove(0);
+    cluster.plimsoll(2, &["log-dirs", "--adopt-stray", &stray, "--as", "restored"]).await.unwrap();
     assert_eq!(cluster.read_all("restored").await, ["a"]);
     cluster.stop().await;
 }
@@ -88,10 +63,10 @@ async fn a_stray_survives_restarts_until_it_is_deleted_by_command() {
         cluster.stop_member(2).await;
         cluster.start_member(2).await;
     }
-    let stray = strays(&cluster, 2).await.remove(0);
-    assert!(plimsoll(&cluster, 2, &["log-dirs"]).await.unwrap().contains(&format!("--adopt-stray {stray}")));
-    plimsoll(&cluster, 2, &["log-dirs", "--delete-stray", &stray]).await.unwrap();
-    assert!(!Path::new(&stray).exists() && strays(&cluster, 2).await.is_empty());
+    let stray = cluster.strays(2).await.remove(0);
+    assert!(cluster.plimsoll(2, &["log-dirs"]).await.unwrap().contains(&format!("--adopt-stray {stray}")));
+    cluster.plimsoll(2, &["log-dirs", "--delete-stray", &stray]).await.unwrap();
+    assert!(!Path::new(&stray).exists() && cluster.strays(2).await.is_empty());
     assert_eq!(cluster.read_all("t").await, ["a"]);
     cluster.stop().await;
 }
@@ -111,8 +86,8 @@ async fn a_log_without_topic_id_waits_for_the_operator_if_its_name_was_reused() 
         async || cluster.partition("t", 2).await.is_some_and(|it| !it.offline_replicas.is_empty());
     until("the replica is offline", is_offline).await;
     cluster.produce("t", "refused", 100).await.unwrap_err();
-    let stray = strays(&cluster, 2).await.remove(0);
-    plimsoll(&cluster, 2, &["log-dirs", "--adopt-stray", &stray]).await.unwrap();
+    let stray = cluster.strays(2).await.remove(0);
+    cluster.plimsoll(2, &["log-dirs", "--adopt-stray", &stray]).await.unwrap();
     cluster.produce_until_accepted("t", "c", 100).await;
     assert_eq!(cluster.read_all("t").await, ["b", "c"]);
     cluster.stop().await;
@@ -137,12 +112,12 @@ async fn topics_are_rebuilt_from_the_most_complete_replica() {
     }
 
     cluster.stop_member(3).await;
-    let refused = plimsoll(&cluster, 1, &["rebuild-topics"]).await.unwrap_err();
+    let refused = cluster.plimsoll(1, &["rebuild-topics"]).await.unwrap_err();
     assert!(refused.contains("broker 3 is unavailable"), "{refused}");
     cluster.start_member(3).await;
-    let plan = plimsoll(&cluster, 3, &["rebuild-topics", "--dry-run"]).await.unwrap();
-    assert!(plan.contains("t-0: replicas [3, 2]") && strays(&cluster, 3).await.len() == 1, "{plan}");
-    plimsoll(&cluster, 3, &["rebuild-topics"]).await.unwrap();
+    let plan = cluster.plimsoll(3, &["rebuild-topics", "--dry-run"]).await.unwrap();
+    assert!(plan.contains("t-0: replicas [3, 2]") && cluster.strays(3).await.len() == 1, "{plan}");
+    cluster.plimsoll(3, &["rebuild-topics"]).await.unwrap();
     cluster.until_partition("both replicas are in sync", "t", |it| it.isr_nodes.len() == 2).await;
     cluster.stop_member(3).await;
     cluster.produce_until_accepted("t", "c", 100).await;

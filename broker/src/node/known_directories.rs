@@ -4,12 +4,15 @@
 //! its partitions at offset 0, and could write acknowledged records where a later mount hides them. To tell them
 //! apart, each directory holds a file that lists the node's other directories.
 
+use std::collections::BTreeSet;
 use std::fs;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use storage::MetaProperties;
 
 use crate::config::ConfigError;
+use crate::replica::RemovedDirectories;
 
 /// The file that lists the node's other directories: a line with the format version, then one path per line.
 const FILE: &str = ".plimsoll_directories";
@@ -34,16 +37,46 @@ pub(super) fn check(log_dirs: &[PathBuf], all: &[PathBuf], cluster_id: &str) -> 
     Err(ConfigError::new("log.dirs", &lost.to_string_lossy(), advice))
 }
 
-/// Writes a file into each directory in `all` that lists the rest of them. A failed write is only logged.
-pub(super) fn record(all: &[PathBuf]) {
-    for directory in all.iter().filter(|_| all.len() > 1) {
-        let others = all.iter().filter(|other| *other != directory);
-        let content =
-            others.fold(format!("{VERSION}\n"), |text, other| format!("{text}{}\n", other.display()));
-        if read(directory) != content
-            && let Err(error) = fs::write(directory.join(FILE), content)
-        {
+/// Records the configured directories. Those that are no longer configured may hold a partition's only log, so they
+/// stay listed until the result is called.
+pub(super) fn update(all: Vec<PathBuf>) -> Option<RemovedDirectories> {
+    let removed = removed(&all);
+    record(&all, &removed);
+    if removed.is_empty() {
+        return None;
+    }
+    tracing::info!(?removed, "directories were removed from this node's configuration");
+    Some(Box::new(move || record(&all, &BTreeSet::new())))
+}
+
+fn removed(all: &[PathBuf]) -> BTreeSet<PathBuf> {
+    let listed = all.iter().map(|directory| read(directory));
+    let listed = listed.flat_map(|text| text.lines().skip(1).map(PathBuf::from).collect::<Vec<_>>());
+    listed.filter(|path| !all.contains(path)).collect()
+}
+
+/// Writes a file into each directory in `all` that lists the rest of them, and the `removed` ones. A failed write is
+/// only logged.
+fn record(all: &[PathBuf], removed: &BTreeSet<PathBuf>) {
+    for directory in all {
+        let others = all.iter().filter(|other| *other != directory).chain(removed);
+        let paths: String = others.map(|other| format!("{}\n", other.display())).collect();
+        let (present, content) = (read(directory), format!("{VERSION}\n{paths}"));
+        let is_current = present == content || present.is_empty() && paths.is_empty();
+        if !is_current && let Err(error) = replace(directory, &content) {
             tracing::warn!(path = %directory.display(), %error, "cannot record the node's other directories");
         }
     }
+}
+
+/// Keeps the old list if the disk is full or the power fails.
+fn replace(directory: &Path, content: &str) -> io::Result<()> {
+    let temporary = directory.join(format!("{FILE}.tmp"));
+    let written = fs::File::create(&temporary).and_then(|mut file| {
+        file.write_all(content.as_bytes())?;
+        file.sync_all()?;
+        fs::rename(&temporary, directory.join(FILE))
+    });
+    // Ignore a second error: the first one is reported.
+    written.inspect_err(|_| drop(fs::remove_file(&temporary)))
 }

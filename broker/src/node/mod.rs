@@ -254,6 +254,7 @@ impl RunningBroker {
 
         metrics.starting("loading the log directories");
         let logs = open_logs(&config, &levels, &cluster_id, defaults.clone(), &ballast).await?;
+        let removed_directories = known_directories::update(directories(&config));
 
         let (ready, is_ready) = watch::channel(false);
         let lifecycle = LifecycleConfig {
@@ -275,13 +276,14 @@ impl RunningBroker {
         let metadata = lifecycle.metadata();
         security.broker_credentials.follow(move || Arc::clone(&metadata.borrow().image));
 
-        let replicas = ReplicaManager::start(
+        let replicas = ReplicaManager::start_with(
             settings::replica(&config, &node, defaults),
             Arc::clone(&logs),
             &lifecycle,
             ready,
+            tiering.as_ref().map(|tiering| tiering.storage()),
+            removed_directories,
         );
-        tiering.iter().for_each(|tiering| tiering.attach(&replicas));
         replicas.set_fetcher_count(settings::replica_fetchers(&config));
 
         let coordinators = Coordinators::start(CoordinatorConfig::new(&config, &node), &replicas, &lifecycle);
@@ -429,7 +431,6 @@ async fn open_logs(
     ballast.begin_opening();
     let logs = LogManager::start_with(storage, with_logs).await?;
     ballast.opened(&logs);
-    known_directories::record(&directories(config));
 
     logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));
     logs.set_io_threads(settings::io_threads(config, levels));

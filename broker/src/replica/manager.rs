@@ -2,14 +2,18 @@
 
 mod damage;
 mod disposition;
+mod found_epochs;
 mod local_log;
 pub(super) mod log_report;
 mod log_start;
+mod lost_log;
 mod reconcile;
+mod removed_replicas;
 mod repair;
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use metadata::image::ConfigResource;
@@ -23,7 +27,10 @@ use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 
+use self::found_epochs::FoundEpochs;
 use self::log_report::LogReporter;
+pub(crate) use self::lost_log::RemovedDirectories;
+use self::removed_replicas::RemovedReplicas;
 use super::directories::{self, Placed};
 use super::error::ReplicaError;
 use super::fetcher::{FetcherConfig, FetcherContext};
@@ -31,7 +38,7 @@ use super::fetcher_memory::ResponseMemory;
 use super::fetchers::Fetchers;
 use super::isr_changer::{self, Proposal};
 use super::partition::Partition;
-use super::remote::{RemoteStorage, SharedRemoteStorage};
+use super::remote::RemoteStorage;
 use super::role::{Assignment, Event};
 use super::saturation::ReplicaView;
 use super::throttle::Throttles;
@@ -71,9 +78,13 @@ pub struct ReplicaManager {
     reconciled: watch::Sender<usize>,
     proposals: mpsc::UnboundedSender<Proposal>,
     placed: mpsc::UnboundedSender<Placed>,
+    found_epochs: FoundEpochs,
+    removed_replicas: RemovedReplicas,
+    /// Whether a directory has left `log.dirs`, and some replica has had no log since.
+    has_removed_directories: AtomicBool,
     fetchers: Fetchers,
     throttles: Arc<Throttles>,
-    remote: SharedRemoteStorage,
+    remote: Option<Arc<RemoteStorage>>,
     ready: watch::Sender<bool>,
     /// Limits how many logs are repaired concurrently.
     repairs: tokio::sync::Semaphore,
@@ -90,6 +101,18 @@ impl ReplicaManager {
         logs: Arc<LogManager>,
         lifecycle: &Lifecycle,
         ready: watch::Sender<bool>,
+    ) -> Arc<Self> {
+        Self::start_with(config, logs, lifecycle, ready, None, None)
+    }
+
+    /// Like [`Self::start`], for a node that may have remote storage, or directories that have left `log.dirs`.
+    pub(crate) fn start_with(
+        config: ReplicaConfig,
+        logs: Arc<LogManager>,
+        lifecycle: &Lifecycle,
+        ready: watch::Sender<bool>,
+        remote: Option<Arc<RemoteStorage>>,
+        removed: Option<RemovedDirectories>,
     ) -> Arc<Self> {
         let (proposals, proposed) = mpsc::unbounded_channel();
         let (placed, unreported) = mpsc::unbounded_channel();
@@ -123,7 +146,10 @@ impl ReplicaManager {
             reconciled: watch::Sender::new(0),
             proposals,
             placed,
-            remote: Arc::default(),
+            found_epochs: FoundEpochs::default(),
+            removed_replicas: RemovedReplicas::default(),
+            has_removed_directories: AtomicBool::new(removed.is_some()),
+            remote,
             ready,
             repairs: tokio::sync::Semaphore::new(repair::REPAIRS_MAX),
             tasks,
@@ -137,7 +163,11 @@ impl ReplicaManager {
             controllers: lifecycle.controllers(),
             broker_status: lifecycle.broker_status(),
         };
-        manager.spawn(Arc::clone(&manager).run(reporter));
+        manager.spawn(Arc::clone(&manager).run(reporter, removed));
+        manager.spawn(
+            Arc::clone(&manager).send_found_epochs(lifecycle.controllers(), lifecycle.broker_status()),
+        );
+        manager.spawn(Arc::clone(&manager).check_removed_replicas());
         manager.spawn(Arc::clone(&manager).start_reconciliations(unreconciled));
         manager.spawn(Arc::clone(&manager).tick());
         manager.spawn(Arc::clone(&manager).follow_log_starts());
@@ -199,12 +229,7 @@ impl ReplicaManager {
 
     /// The broker's remote storage, if it has any.
     pub(crate) fn tier(&self) -> Option<&tiered::Tier> {
-        self.remote.get().map(|storage| &*storage.tier)
-    }
-
-    /// Sets the remote storage that replicas use. Calls after the first have no effect.
-    pub(crate) fn use_remote_storage(&self, storage: Arc<RemoteStorage>) {
-        self.remote.get_or_init(|| storage);
+        self.remote.as_ref().map(|storage| &*storage.tier)
     }
 
     /// The replication quotas.
@@ -219,7 +244,7 @@ impl ReplicaManager {
         partitions.values().flat_map(HashMap::values).cloned().collect()
     }
 
-    async fn run(self: Arc<Self>, mut reporter: LogReporter) {
+    async fn run(self: Arc<Self>, mut reporter: LogReporter, removed: Option<RemovedDirectories>) {
         let mut metadata = self.metadata.clone();
         let mut directories = self.logs.watch_directories();
         let has_caught_up =
@@ -234,6 +259,9 @@ impl ReplicaManager {
         long_work::over_partitions(&applied, || self.reconcile_all(&applied));
         self.spawn(reporter.run());
         self.spawn(Arc::clone(&self).report_ready());
+        if let Some(removed) = removed {
+            self.spawn(Arc::clone(&self).forget_removed_directories(removed));
+        }
         loop {
             tokio::select! {
                 changed = metadata.changed() => {

@@ -30,6 +30,7 @@ pub(crate) use dirty_partitions::{DirtyPartitions, Subscription};
 pub use error::ReplicaError;
 pub use fetch::{FollowerSessions, Sessions};
 pub use fetcher::FetcherConfig;
+pub(crate) use manager::RemovedDirectories;
 pub use manager::{ReplicaConfig, ReplicaManager};
 pub(crate) use partition::PendingAppend;
 pub use partition::{Acks, Appending, Partition};

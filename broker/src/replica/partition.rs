@@ -17,7 +17,7 @@ use super::dirty_partitions::{Subscribers, WakePolicy};
 use super::error::ReplicaError;
 use super::isr_changer::Proposal;
 use super::purgatory::{OffsetSnapshot, Purgatory};
-use super::remote::{RemotePart, SharedRemoteStorage};
+use super::remote::{RemotePart, RemoteStorage};
 use super::role::{Assignment, Event, Following, Leadership, Role};
 use super::statistics::Traffic;
 use super::throttle::Throttled;
@@ -58,7 +58,7 @@ impl Partition {
         log: PartitionLog,
         proposals: mpsc::UnboundedSender<Proposal>,
         traffic: Arc<Traffic>,
-        remote: SharedRemoteStorage,
+        remote: Option<Arc<RemoteStorage>>,
     ) -> Arc<Self> {
         Arc::new(Self {
             id,

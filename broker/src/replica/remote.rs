@@ -34,13 +34,11 @@ struct Waits {
     search: Duration,
 }
 
-/// The broker's remote storage, shared by all replicas. Never set on a broker without tiered storage.
-pub(super) type SharedRemoteStorage = Arc<OnceLock<Arc<RemoteStorage>>>;
-
 /// A replica's tiered storage state.
 #[derive(Debug)]
 pub(super) struct RemotePart {
-    storage: SharedRemoteStorage,
+    /// `None` on a broker without tiered storage.
+    storage: Option<Arc<RemoteStorage>>,
     log: OnceLock<Arc<RemoteLog>>,
     /// Locked by the task that resets a follower's log to the leader's local log start offset.
     pub(super) restarting: Arc<tokio::sync::Mutex<()>>,
@@ -79,7 +77,7 @@ impl RemoteStorage {
 }
 
 impl RemotePart {
-    pub(super) fn new(storage: SharedRemoteStorage) -> Self {
+    pub(super) fn new(storage: Option<Arc<RemoteStorage>>) -> Self {
         Self { storage, log: OnceLock::new(), restarting: Arc::default() }
     }
 }
@@ -87,7 +85,7 @@ impl RemotePart {
 impl Partition {
     /// The remote part of the log; `None` on a broker without tiered storage.
     pub(crate) fn remote_log(&self) -> Option<&Arc<RemoteLog>> {
-        let storage = self.remote.storage.get()?;
+        let storage = self.remote.storage.as_ref()?;
         Some(self.remote.log.get_or_init(|| storage.tier.log(self.log().clone())))
     }
 
@@ -109,11 +107,11 @@ impl Partition {
 
     /// `remote.fetch.max.wait.ms`, if a fetch from this offset needs remote storage.
     pub(super) fn remote_wait(&self, from: Offset) -> Option<Duration> {
-        Some(self.remote.storage.get().filter(|_| self.is_offloaded(from))?.waits.lock().fetch)
+        Some(self.remote.storage.as_ref().filter(|_| self.is_offloaded(from))?.waits.lock().fetch)
     }
 
     fn reading_remote(&self) -> Result<(&RemoteStorage, &Arc<RemoteLog>), ResponseError> {
-        let found = self.remote.storage.get().map(Arc::as_ref).zip(self.remote_log());
+        let found = self.remote.storage.as_deref().zip(self.remote_log());
         found.ok_or_else(|| {
             tracing::error!(partition = %self.name(), "cannot read remote records: remote.log.storage.system.enable is off");
             ResponseError::KafkaStorageError

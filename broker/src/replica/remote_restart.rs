@@ -34,8 +34,13 @@ impl Partition {
             return Ok(());
         }
         let leader_has = |epoch, end| async move { leader.end_of(epoch).await >= Some(end) };
-        let restart = remote.find_restart(start, local_start, leader_has).await?;
+        let mut restart = remote.find_restart(start, local_start, leader_has).await?;
         let offset = restart.history.end;
+        let epoch_end = leader.end_of(restart.history.epoch_at(offset.plus(-1))).await;
+        // An epoch ends with the segment if the partition was rebuilt from remote storage.
+        if epoch_end.is_none_or(|end| end == offset) {
+            restart.producers = restart.producers.without_open_transactions();
+        }
         self.continue_after(following, restart).await?;
         tracing::info!(partition = %self.name(), %start, %offset, "truncated fully, and continuing after the remote records");
         Ok(())

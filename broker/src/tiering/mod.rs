@@ -71,9 +71,9 @@ impl Tiering {
         Ok(Some(Arc::new(tiering)))
     }
 
-    /// Lets the replicas read remote records.
-    pub(crate) fn attach(&self, replicas: &ReplicaManager) {
-        replicas.use_remote_storage(Arc::clone(&self.storage));
+    /// What the replicas need to read remote records.
+    pub(crate) fn storage(&self) -> Arc<RemoteStorage> {
+        Arc::clone(&self.storage)
     }
 
     /// Runs the maintenance of the remote store and of each replica, until the future is dropped.

@@ -89,6 +89,9 @@ impl Tiering {
                 let Some((remote, policy, situation)) = self.work_of(&partition, &policies, me) else {
                     continue;
                 };
+                if let Some(found) = remote.latest_epoch().filter(|found| *found > situation.leader_epoch) {
+                    replicas.report_epoch(partition.id(), found);
+                }
                 let key = (partition.id().topic_id, partition.name().partition);
                 let mut round = earlier.remove(&key);
                 round.take_if(|round| round.is_over(&policy, &situation, self.interval));

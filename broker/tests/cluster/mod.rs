@@ -8,6 +8,10 @@ pub(crate) use crate::wait::until;
 use broker::config::Properties;
 use broker::node::Node;
 use kafka_protocol::ResponseError;
+use kafka_protocol::messages::AlterPartitionReassignmentsRequest;
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
@@ -155,6 +159,38 @@ impl Cluster {
                 node.stop().await;
             }
         }
+    }
+
+    /// Runs a command against a broker. Returns its output, or its error output if it fails.
+    pub(crate) async fn plimsoll(&self, broker: i32, arguments: &[&str]) -> Result<String, String> {
+        let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_plimsoll"));
+        command.args(arguments).args(["--broker", &self.address(broker).to_string()]);
+        let output = command.output().await.unwrap();
+        let text = |bytes| String::from_utf8(bytes).unwrap();
+        if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+    }
+
+    /// The paths of a broker's stray logs.
+    pub(crate) async fn strays(&self, broker: i32) -> Vec<String> {
+        let report = self.plimsoll(broker, &["log-dirs", "--json"]).await.unwrap();
+        let report: serde_json::Value = serde_json::from_str(&report).unwrap();
+        let strays = report["strays"].as_array().unwrap();
+        strays.iter().map(|stray| stray["path"].as_str().unwrap().to_owned()).collect()
+    }
+
+    /// Reassigns a topic's only partition, and waits until that is complete.
+    pub(crate) async fn reassign(&self, topic: &str, replicas: &[i32]) {
+        let ids: Vec<_> = replicas.iter().map(|id| (*id).into()).collect();
+        let partitions = vec![ReassignablePartition::default().with_replicas(Some(ids.clone()))];
+        let topics =
+            vec![ReassignableTopic::default().with_name(topic_name(topic)).with_partitions(partitions)];
+        let request =
+            AlterPartitionReassignmentsRequest::default().with_topics(topics).with_timeout_ms(30_000);
+        let response = self.client(1).await.call(request).await.unwrap();
+        assert_eq!(response.responses[0].partitions[0].error_code, 0, "{response:?}");
+        let is_done =
+            |it: &MetadataResponsePartition| it.replica_nodes == ids && it.isr_nodes.len() == ids.len();
+        self.until_partition("the reassignment is complete", topic, is_done).await;
     }
 
     /// Connects to a member.
@@ -368,6 +404,11 @@ impl Cluster {
 }
 
 impl Member {
+    /// Sets a property for the next start.
+    pub(crate) fn set(&mut self, key: &str, value: String) {
+        self.extra.insert(key.to_owned(), value);
+    }
+
     /// Sets the broker's disk quota so that only `bytes` remain free.
     pub(crate) fn leave_free(&self, bytes: u64) {
         let used = self.disk.status().unwrap().mount.used_bytes;

@@ -162,7 +162,7 @@ async fn staging_files_of_interrupted_writes_are_deleted() {
     let kept = [
         // Cleanup must keep this upload: its records have no other remote copy, and it may still finish.
         partition.join(format!("uploads/{:020}_{:020}_{upload}#1", 12, 8)),
-        partition.join(format!("segments/{}_99_{:032x}#1", fields[..5].join("_"), 7)),
+        partition.join(format!("segments/{}_{}_{:032x}#1", fields[..5].join("_"), i32::MAX, 7)),
         partition.join("segments/notes#1"),
         root.join("probes/2#1"),
     ];

@@ -3,6 +3,7 @@
 
 mod configuration;
 mod copies;
+mod histories;
 mod reads;
 mod recovery;
 mod replicas;

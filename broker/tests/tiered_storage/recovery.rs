@@ -10,15 +10,6 @@ use super::tiered::*;
 use crate::cluster::{Cluster, Member, fetch, until};
 use crate::disk_pressure::support::*;
 
-/// Runs a command against the first broker. Returns its output, or its error output if it fails.
-async fn plimsoll(cluster: &Cluster, arguments: &[&str]) -> Result<String, String> {
-    let mut command = tokio::process::Command::new(PLIMSOLL);
-    command.args(arguments).args(["--broker", &cluster.address(1).to_string()]);
-    let output = command.output().await.unwrap();
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
-}
-
 /// Starts one broker, writes four segments to `t`, and waits until three are in remote storage.
 async fn with_copies(store: &Store) -> Cluster {
     let cluster = store.start(1).await;
@@ -29,7 +20,7 @@ async fn with_copies(store: &Store) -> Cluster {
 }
 
 /// Stops the cluster, and starts one with the same id on new disks.
-async fn lose_all_disks(cluster: Cluster, store: &Store, brokers: i32) -> Cluster {
+pub(super) async fn lose_all_disks(cluster: Cluster, store: &Store, brokers: i32) -> Cluster {
     let cluster_id = storage::MetaProperties::read(disk(&cluster, 1).path()).unwrap().unwrap().cluster_id;
     cluster.stop().await;
     let mut cluster = Cluster { members: Vec::new(), controller: String::new() };
@@ -49,7 +40,7 @@ async fn a_damaged_segment_waits_for_the_store_and_is_repaired_from_it() {
     let client = cluster.client(1).await;
     until("the damage is met", async || fetch(&client, "t", 0).await.error_code != 0).await;
 
-    let refused = plimsoll(&cluster, &["log-dirs", "--drop-damaged", "t-0"]).await.unwrap_err();
+    let refused = cluster.plimsoll(1, &["log-dirs", "--drop-damaged", "t-0"]).await.unwrap_err();
     assert!(refused.contains("may still exist on remote storage"), "{refused}");
     store.repair();
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..16));
@@ -68,7 +59,7 @@ async fn a_confirmed_removal_gives_up_only_the_records_without_a_copy() {
             async || json(cluster.address(1), &[]).await["directories"][0]["detached"][0].is_object();
         until("the log is detached", is_noticed).await;
 
-        plimsoll(&cluster, &["log-dirs", "--confirm-removal", "t-0"]).await.unwrap();
+        cluster.plimsoll(1, &["log-dirs", "--confirm-removal", "t-0"]).await.unwrap();
         restart(&mut cluster, 1).await;
         until_offset(&cluster, 1, "t", EARLIEST_LOCAL, local_start).await;
         append(&cluster, "t", 16..17).await;
@@ -86,10 +77,10 @@ async fn after_the_loss_of_all_disks_topics_are_rebuilt_from_the_store() {
     store.until_segments(2).await;
     let mut cluster = lose_all_disks(cluster, &store, 2).await;
 
-    let plan = plimsoll(&cluster, &["rebuild-topics", "--dry-run"]).await.unwrap();
+    let plan = cluster.plimsoll(1, &["rebuild-topics", "--dry-run"]).await.unwrap();
     assert!(plan.contains("offsets 5 to 11 from remote storage"), "{plan}");
     assert_eq!(json(cluster.address(1), &[]).await["strays"], serde_json::json!([]));
-    plimsoll(&cluster, &["rebuild-topics"]).await.unwrap();
+    cluster.plimsoll(1, &["rebuild-topics"]).await.unwrap();
     cluster.until_partition("both replicas are in sync", "t", |it| it.isr_nodes.len() == 2).await;
     append(&cluster, "t", 12..24).await;
     store.until_segments(4).await;
@@ -97,7 +88,7 @@ async fn after_the_loss_of_all_disks_topics_are_rebuilt_from_the_store() {
         assert_eq!(consume(&cluster, "t").await, Vec::from_iter(5..24));
         restart(&mut cluster, id).await;
     }
-    assert!(plimsoll(&cluster, &["rebuild-topics"]).await.unwrap().contains("no other topic"));
+    assert!(cluster.plimsoll(1, &["rebuild-topics"]).await.unwrap().contains("no other topic"));
     cluster.stop().await;
 }
 
@@ -111,7 +102,7 @@ async fn a_rebuild_does_not_undo_a_trim_within_a_segment() {
     delete_before(&cluster, "t", 2).await;
     until("the store has the new start", async || stored_start() != before).await;
     let cluster = lose_all_disks(cluster, &store, 1).await;
-    plimsoll(&cluster, &["rebuild-topics"]).await.unwrap();
+    cluster.plimsoll(1, &["rebuild-topics"]).await.unwrap();
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(2..12));
     cluster.stop().await;
 }
@@ -125,9 +116,9 @@ async fn a_rebuild_names_lost_segments_and_takes_another_name_if_the_old_one_is_
     fs::remove_file(&store.objects("/segments/")[1]).unwrap();
     write(&cluster, "t", &[1], 1).await;
 
-    let refused = plimsoll(&cluster, &["rebuild-topics"]).await.unwrap_err();
+    let refused = cluster.plimsoll(1, &["rebuild-topics"]).await.unwrap_err();
     let id = refused.split("--topic-id ").nth(1).unwrap().split(' ').next().unwrap();
-    let done = plimsoll(&cluster, &["rebuild-topics", "--topic-id", id, "--as", "old"]).await.unwrap();
+    let done = cluster.plimsoll(1, &["rebuild-topics", "--topic-id", id, "--as", "old"]).await.unwrap();
     assert!(done.contains("offsets 0 to 3 and 8 to 11"), "{done}");
     let from_eight = librdkafka::consume(cluster.address(1), "old", 8).await;
     assert_eq!(Vec::from_iter(from_eight.iter().map(|record| &record.key)), ["8", "9", "10", "11"]);
@@ -169,7 +160,7 @@ async fn a_stray_that_is_adopted_under_another_name_keeps_its_remote_records() {
 async fn a_disk_that_returns_after_a_rebuild_gives_its_local_records_to_a_new_topic() {
     let store = Store::new();
     let (mut cluster, survivor) = lose_all_but_one_disk(&store).await;
-    plimsoll(&cluster, &["rebuild-topics"]).await.unwrap();
+    cluster.plimsoll(1, &["rebuild-topics"]).await.unwrap();
     adopt_as(&mut cluster, survivor, "tail").await;
     for _ in 0..2 {
         assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..8));

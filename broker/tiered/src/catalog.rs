@@ -24,6 +24,8 @@ pub(crate) struct Catalog {
     epochs: HashMap<UploadId, Vec<(LeaderEpoch, Offset)>>,
     /// Segments with an object missing from the store. Their records do not count as uploaded.
     broken: HashSet<UploadId>,
+    /// The highest leader epoch of any segment or upload that has been in the catalog.
+    pub(crate) latest_epoch: Option<LeaderEpoch>,
     /// The log start offset recorded in the store's `start` object.
     pub(crate) recorded_start: Option<Offset>,
 }
@@ -61,6 +63,7 @@ fn ending_from(segments: &BTreeSet<Segment>, end: Offset) -> impl DoubleEndedIte
 impl Catalog {
     pub(crate) fn insert(&mut self, segment: Segment) {
         if self.segments.insert(segment) {
+            self.latest_epoch = self.latest_epoch.max(Some(segment.last_epoch.max(segment.id.epoch)));
             self.by_length.entry(length_class(&segment)).or_default().insert(segment);
             self.size_bytes = self.size_bytes.saturating_add(segment.size_bytes);
         }

@@ -14,6 +14,7 @@ use wire::ids::{BrokerEpoch, BrokerId, Offset};
 use wire::records::metadata::{MetadataRecord, ProducerIdsRecord};
 
 use super::draft::{ApiError, Draft, Rules};
+use super::epoch_floor::EpochFloors;
 use super::features::bootstrap_with;
 use super::growth::{Growth, Share, surely_fits};
 use super::sessions::Sessions;
@@ -268,6 +269,7 @@ impl Active {
         let alive: Vec<BrokerId> =
             image.brokers().filter(|broker| !broker.fenced).map(|broker| broker.id).collect();
         self.sessions.restart(alive.into_iter(), self.began.elapsed());
+        self.sessions.epoch_floors = EpochFloors::new(&image, self.rules.time(), rand::random());
     }
 
     /// Handles requests in as few batches as possible, and responds after each batch is committed.

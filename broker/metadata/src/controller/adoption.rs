@@ -23,7 +23,7 @@ const TAG: i32 = 10_000;
 pub struct Adoption {
     /// The topic id in the logs' `partition.metadata`.
     pub topic_id: TopicId,
-    /// A leader epoch above every epoch in the logs.
+    /// A leader epoch above every epoch in the logs. The partitions start in a later one.
     pub leader_epoch: LeaderEpoch,
 }
 
@@ -48,10 +48,13 @@ impl Adoption {
         draft: &mut Draft<'_>,
         topic: &CreatableTopic,
     ) -> Result<CreatableTopicResult, ApiError> {
-        let has_room = (0..i32::MAX / 2).contains(&self.leader_epoch.0);
-        if self.topic_id.0.as_u128() < 100 || !has_room || topic.assignments.is_empty() {
+        // A disk that is missing now may return with later epochs than those that were found.
+        let unused = draft.sessions.epoch_floors.after(self.leader_epoch, draft.rules.time());
+        let is_valid =
+            self.topic_id.0.as_u128() >= 100 && self.leader_epoch.0 >= 0 && !topic.assignments.is_empty();
+        let (true, Some(leader_epoch)) = (is_valid, unused) else {
             return Err(invalid("adoption needs a topic id, a leader epoch and an assignment".to_owned()));
-        }
+        };
 
         let present = match draft.image().topic_by_id(self.topic_id) {
             Some(known) if known.name.as_str() == topic.name.as_str() => known.partitions.len(),
@@ -66,7 +69,7 @@ impl Adoption {
                     "partition {index} is assigned, but {expected} is the next one"
                 )));
             }
-            self.add_partition(
+            Self { leader_epoch, ..self }.add_partition(
                 draft,
                 index,
                 assignment.broker_ids.iter().map(|id| BrokerId(id.0)).collect(),

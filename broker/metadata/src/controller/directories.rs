@@ -7,6 +7,7 @@ use wire::ids::{BrokerEpoch, BrokerId, DirectoryId, TopicId};
 
 use super::draft::{ApiError, Draft};
 use super::eligibility::Loss;
+use super::found_epoch::FoundEpoch;
 use super::log_history::LogHistory;
 use super::log_report::LogReport;
 use super::partition::Election;
@@ -23,6 +24,9 @@ pub fn assign_replicas(
     draft.check_epoch(broker, BrokerEpoch(request.broker_epoch))?;
     let malformed =
         |error| ApiError::new(ResponseError::InvalidRequest, format!("malformed log report: {error}"));
+    for found in FoundEpoch::read(&request).map_err(malformed)? {
+        found.move_past(draft, broker);
+    }
     if let Some(reports) = LogReport::read(&request).map_err(malformed)? {
         draft.apply_log_reports(broker, reports, LogHistory::read(&request).map_err(malformed)?);
     }

@@ -35,7 +35,13 @@ pub(super) enum Share {
 impl Share {
     /// `image` includes `records`.
     pub(super) fn of(records: &[MetadataRecord], image: &MetadataImage) -> Self {
+        // An election that skips leader epochs writes the whole partition again.
+        let is_change = |record: &MetadataRecord| match record {
+            MetadataRecord::Partition(partition) => partition.partition_epoch > 0,
+            other => matches!(other, MetadataRecord::PartitionChange(_)),
+        };
         let is_relief = |record: &MetadataRecord| match record {
+            _ if is_change(record) => true,
             MetadataRecord::Config(config) => {
                 config.resource_type == BROKER_RESOURCE
                     || config.value.as_ref().is_none_or(|it| it.len() <= SHORT_VALUE_BYTES)
@@ -44,10 +50,9 @@ impl Share {
             MetadataRecord::Partition(partition) => {
                 image.topic_by_id(partition.topic_id).is_some_and(|topic| topic.name.is_internal())
             }
-            MetadataRecord::PartitionChange(_) => true,
             _ => false,
         };
-        if records.iter().all(|record| matches!(record, MetadataRecord::PartitionChange(_))) {
+        if records.iter().all(is_change) {
             Self::Reassignment
         } else if records.iter().all(is_relief) {
             Self::Relief

@@ -1,5 +1,5 @@
 //! The active controller's logic. Each request is a function from the metadata and the broker sessions to
-//! records and a response. Nothing here blocks, writes or reads a clock.
+//! records and a response. Nothing here blocks or writes, and the time comes from the caller.
 
 mod active;
 mod adoption;
@@ -13,7 +13,9 @@ mod draft;
 mod duplicates;
 mod elect_leaders;
 mod eligibility;
+mod epoch_floor;
 mod features;
+mod found_epoch;
 mod growth;
 mod incarnation;
 mod log_history;
@@ -42,7 +44,9 @@ pub use directories::assign_replicas;
 pub use draft::{ApiError, Draft, EffectiveConfig, Rules};
 pub use duplicates::duplicates;
 pub use elect_leaders::elect_leaders;
+pub use epoch_floor::SKIPPED_EPOCHS_MIN;
 pub use features::{bootstrap, update_features, update_features_of};
+pub use found_epoch::FoundEpoch;
 pub use incarnation::incarnation_id;
 pub use log_history::LogHistory;
 pub use log_report::{LOG_REPORT_FEATURE, LogEnd, LogReport, LogState};

@@ -1,7 +1,7 @@
 //! Computes a partition's next ISR, ELR and leader.
 
 use wire::ids::{BrokerId, DirectoryId, TopicId};
-use wire::records::metadata::PartitionChangeRecord;
+use wire::records::metadata::{PartitionChangeRecord, PartitionRecord};
 
 use super::draft::Draft;
 use super::eligibility::{self, Loss};
@@ -59,7 +59,15 @@ impl Draft<'_> {
         eligibility::prune(&mut next, min_isr);
         self.debug_check(&before, &next, min_isr);
         let Some(change) = difference(&before, &next) else { return false };
-        self.push(PartitionChangeRecord { partition_id: index, topic_id: topic, ..change });
+        let floor = self.sessions.epoch_floors.of(topic);
+        if change.leader.0 >= 0 && before.leader_epoch < floor {
+            // A change record can only increment the epoch.
+            let mut raised = before;
+            raised.apply(change);
+            self.push(PartitionRecord { leader_epoch: floor, ..raised.to_record(topic, index) });
+        } else {
+            self.push(PartitionChangeRecord { partition_id: index, topic_id: topic, ..change });
+        }
         true
     }
 

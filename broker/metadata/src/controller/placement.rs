@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use kafka_protocol::ResponseError;
-use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, TopicId};
+use wire::ids::{BrokerId, DirectoryId, TopicId};
 use wire::records::metadata::PartitionRecord;
 
 use super::draft::{ApiError, Draft};
@@ -190,7 +190,7 @@ impl Draft<'_> {
             replicas,
             isr,
             leader,
-            leader_epoch: LeaderEpoch(0),
+            leader_epoch: self.sessions.epoch_floors.of(topic_id),
             partition_epoch: 0,
             ..PartitionRecord::default()
         });

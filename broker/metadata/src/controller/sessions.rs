@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use wire::ids::{BrokerId, Offset, TopicId};
 
+use super::epoch_floor::EpochFloors;
 use super::log_history::LogHistory;
 use super::log_report::LogReport;
 
@@ -34,6 +35,8 @@ pub struct Sessions {
     /// Whether a pause set by the `movements.held` config may have kept a reassignment from completing. Initially
     /// true, so that a new controller checks.
     pub(super) has_held_reassignments: bool,
+    /// Set when the controller becomes active.
+    pub(super) epoch_floors: EpochFloors,
 }
 
 impl Sessions {
@@ -41,7 +44,12 @@ impl Sessions {
     /// heartbeat.
     #[must_use]
     pub fn new(timeout: Duration) -> Self {
-        Self { timeout, contacts: BTreeMap::new(), has_held_reassignments: true }
+        Self {
+            timeout,
+            contacts: BTreeMap::new(),
+            has_held_reassignments: true,
+            epoch_floors: EpochFloors::default(),
+        }
     }
 
     /// Begins a session for each of the brokers, and forgets all others.

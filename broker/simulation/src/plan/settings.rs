@@ -64,6 +64,7 @@ const WORKING: &[(&str, i64, i64)] = &[
     ("connections.max.idle", 10_000, -1),
     ("shutdown.wait", 0, 15_000),
     ("rebalance.delay", 0, 10_000),
+    ("copy.lag", 0, 1000),
     ("fill.warning", 0, 3_600_000),
     ("fill.window", 1000, 60_000),
     ("num.partitions", 1, 3),

@@ -190,6 +190,15 @@ async fn adopt(
 ) -> anyhow::Result<()> {
     let Found { strays, mut stored } = found;
     let mut strays = brokers.inspect(strays).await?;
+    // `--adopt-stray` names a log, so another one must not take its place.
+    if !matches!(options.only, Some(Selection::Like(_))) {
+        stored_id(&strays)?;
+        let left;
+        (strays, left) = plan::best_of_each_broker(strays);
+        for StrayLog { broker, path, .. } in left {
+            println!("{} stays a stray: broker {broker} has a later log of its partition", path.display());
+        }
+    }
     let name = options.new_name.as_deref().unwrap_or(name);
     let existing = describe(admin, name).await?;
 

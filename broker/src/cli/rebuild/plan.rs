@@ -27,6 +27,18 @@ pub(super) enum PlanError {
     NoBrokerFree(i32),
 }
 
+/// Splits off the strays whose broker has a better log of the same partition: one with a later leader epoch, or a
+/// longer one.
+pub(super) fn best_of_each_broker(mut strays: Vec<StrayLog>) -> (Vec<StrayLog>, Vec<StrayLog>) {
+    let mut best = BTreeMap::new();
+    let mut left = Vec::new();
+    strays.sort_by(|a, b| (a.end, &a.path).cmp(&(b.end, &b.path)));
+    for stray in strays {
+        left.extend(best.insert((stray.broker, stray.partition), stray));
+    }
+    (best.into_values().collect(), left)
+}
+
 /// Plans which replicas to restore from remote storage. A partition is restored if its remote log in `stored`
 /// extends beyond all its local stray logs. It gets enough new replicas to reach `replicas`, and at least one.
 pub(super) fn from_store(
@@ -120,5 +132,12 @@ mod tests {
         );
         let twice = [stray(0, 1, 0, 1), stray(0, 1, 0, 2)];
         assert_eq!(assignments(&twice, 0, true), Err(PlanError::Duplicate { broker: 1, partition: 0 }));
+    }
+
+    #[test]
+    fn of_two_logs_on_one_broker_the_later_epoch_beats_the_longer_log() {
+        let (later, longer, other) = (stray(0, 1, 7, 10), stray(0, 1, 3, 99), stray(0, 2, 1, 1));
+        let strays = vec![later.clone(), longer.clone(), other.clone()];
+        assert_eq!(best_of_each_broker(strays), (vec![later, other], vec![longer]));
     }
 }

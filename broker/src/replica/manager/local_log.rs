@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use metadata::{MetadataImage, PartitionImage};
-use storage::{DirectoryUnavailable, Stray};
-use wire::ids::{DirectoryId, TopicIdPartition, TopicPartition};
+use storage::{DirectoryUnavailable, LogIdentity, Stray};
+use wire::ids::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
 
 use super::ReplicaManager;
 use super::disposition::{Disposition, decide};
@@ -12,14 +12,15 @@ use crate::replica::role::Event;
 
 impl ReplicaManager {
     /// Keeps, repairs, deletes or renames the local log of partition `name`, according to the metadata. Returns
-    /// whether the partition still has a local log.
+    /// whether the partition still has a local log to serve from.
     pub(super) async fn reconcile_log(
         &self,
         name: &TopicPartition,
         image: &MetadataImage,
     ) -> Result<bool, DirectoryUnavailable> {
         let Some(identity) = self.logs.identify(name).await? else { return Ok(false) };
-        match decide(image, self.config.node_id, name, identity) {
+        let Some(disposition) = self.disposition(name, identity, image) else { return Ok(false) };
+        match disposition {
             Disposition::Keep => Ok(true),
             Disposition::RepairTopicId(topic_id) => {
                 if let Some(log) = self.logs.get(name) {
@@ -43,6 +44,47 @@ impl ReplicaManager {
         }
     }
 
+    /// What to do with a local log; `None` while that depends on an answer from its leader.
+    fn disposition(
+        &self,
+        name: &TopicPartition,
+        log: LogIdentity,
+        image: &MetadataImage,
+    ) -> Option<Disposition> {
+        let decided = decide(image, self.config.node_id, name, log);
+        if self.get(name.topic.as_str(), name.partition).is_some() {
+            return Some(decided);
+        }
+        let is_empty = self.logs.get(name).is_some_and(|log| log.start_offset() == log.end_offset());
+        let is_unwritten =
+            self.logs.get(name).is_some_and(|log| log.end_offset() == Offset(0) && !log.has_holes());
+        let is_topic_deleted = log.topic_id.is_some_and(|id| image.removals().deleted_topic(id).is_some());
+        match decided {
+            Disposition::Delete if !is_topic_deleted && !is_empty => self.removed_replicas.disposition(name),
+            // A power loss took the topic id of a new log.
+            Disposition::Stray if log.topic_id.is_none() && is_unwritten => Some(Disposition::Delete),
+            Disposition::Keep if self.has_displaced_replica(name, log, image) => Some(Disposition::Stray),
+            _ => Some(decided),
+        }
+    }
+
+    /// Whether start-up chose this log over the replica's own, for its later leader epoch. That happens when a disk
+    /// returns with a history that a rebuild has left behind.
+    fn has_displaced_replica(&self, name: &TopicPartition, log: LogIdentity, image: &MetadataImage) -> bool {
+        let Some(topic_id) = log.topic_id else { return false };
+        let Some(partition) = image.partition(topic_id, name.partition) else { return false };
+        if log.latest_epoch <= Some(partition.leader_epoch) {
+            return false;
+        }
+        let assigned = partition.directory_of(self.config.node_id);
+        let id = TopicIdPartition { topic_id, topic_partition: name.clone() };
+        let Some(own) = self.own_strays(&id, assigned).pop().and_then(|stray| stray.directory()) else {
+            return false;
+        };
+        assigned.is_some_and(|assigned| own.is_named_by(assigned))
+            && self.logs.get(name).is_some_and(|log| log.directory() != own)
+    }
+
     fn stop_replica(&self, name: &TopicPartition) {
         let removed = {
             let mut partitions = self.partitions.write();
@@ -57,8 +99,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Finds a stray log that belongs to this replica: same topic id and partition, in the assigned directory.
-    pub(super) fn own_stray(&self, id: &TopicIdPartition, assigned: Option<DirectoryId>) -> Option<Stray> {
+    /// The stray logs that belong to this replica: same topic id and partition, in the assigned directory.
+    pub(super) fn own_strays(&self, id: &TopicIdPartition, assigned: Option<DirectoryId>) -> Vec<Stray> {
         let name = &id.topic_partition;
         let is_unplaced = matches!(assigned, Some(DirectoryId::UNASSIGNED | DirectoryId::LOST));
         let is_own = |stray: &Stray| {
@@ -67,8 +109,20 @@ impl ReplicaManager {
                 && (is_unplaced
                     || stray.directory().zip(assigned).is_some_and(|(own, id)| own.is_named_by(id)))
         };
-        let rank = |stray: &Stray| (stray.partition == *name, stray.size_bytes);
-        self.logs.strays(is_own).into_iter().max_by_key(rank)
+        self.logs.strays(is_own)
+    }
+
+    /// Of several strays, the one with the latest leader epoch, and then the longest. `rebuild-topics` expects this
+    /// choice.
+    async fn best_stray(&self, name: &TopicPartition, mut strays: Vec<Stray>) -> Option<Stray> {
+        if strays.len() < 2 {
+            return strays.pop();
+        }
+        let mut ranked = Vec::new();
+        for stray in strays {
+            ranked.push(((stray.partition == *name, self.logs.stray_end(&stray).await.ok()), stray));
+        }
+        ranked.into_iter().max_by_key(|(rank, _)| *rank).map(|(_, stray)| stray)
     }
 
     /// Puts the replica's log back into use if it was set aside as a stray earlier.
@@ -89,7 +143,7 @@ impl ReplicaManager {
             return true;
         }
         let assigned = wanted.directory_of(me);
-        let problem = if let Some(stray) = self.own_stray(id, assigned) {
+        let problem = if let Some(stray) = self.best_stray(name, self.own_strays(id, assigned)).await {
             tracing::info!(partition = %name, path = %stray.path.display(), "adopting a stray log");
             let config = self.topic_config(name.topic.as_str(), image).0;
             self.logs.adopt_stray(&stray, name, config).await.err().map(|error| error.to_string())

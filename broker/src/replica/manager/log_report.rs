@@ -85,7 +85,7 @@ impl<'a> StoredLogs<'a> {
 
     /// Whether the replica's log was set aside as a stray and is about to be put back into use.
     fn may_be_stray(&self, id: &TopicIdPartition, assigned: DirectoryId) -> bool {
-        self.manager.own_stray(id, Some(assigned)).is_some()
+        !self.manager.own_strays(id, Some(assigned)).is_empty()
     }
 
     /// Whether a log that was not found may be in an offline log directory, given the directory id that the metadata
@@ -145,7 +145,7 @@ impl<'a> StoredLogs<'a> {
     }
 }
 
-fn log_end(log: &PartitionLog) -> LogEnd {
+pub(super) fn log_end(log: &PartitionLog) -> LogEnd {
     let offset = log.end_offset();
     if offset == Offset(0) {
         return LogEnd::EMPTY;

@@ -21,8 +21,8 @@ use crate::replica::partition::Partition;
 use crate::replica::role::Event;
 use crate::replica::saturation::{ReplicaView, has_reserve};
 
-/// The delay before retrying a log creation that failed in an online directory.
-const CREATE_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The delay before reconciling a partition again, after a failure whose end causes no event.
+pub(super) const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum number of reconciliation tasks that have been spawned but not yet polled. Tasks that have started and
 /// are waiting for a disk do not count.
 const UNSTARTED_MAX: usize = 64;
@@ -87,7 +87,7 @@ impl ReplicaManager {
 
     /// Schedules a partition's reconciliation. Each runs in its own task, so that a hung directory blocks no
     /// other partition.
-    pub(super) fn reconcile(self: &Arc<Self>, partition: TopicPartition) {
+    pub(super) fn reconcile(&self, partition: TopicPartition) {
         match self.reconciling().entry(partition.clone()) {
             Entry::Occupied(mut again) => {
                 again.insert(true);
@@ -141,7 +141,10 @@ impl ReplicaManager {
         };
         if let Some((topic_id, partition)) = wanted {
             let id = TopicIdPartition { topic_id, topic_partition: name.clone() };
-            if has_log || self.adopt_stray(&id, partition, &image).await {
+            if !has_log && !self.adopt_stray(&id, partition, &image).await {
+                return;
+            }
+            if self.logs.contains(name) || self.may_create_log(&id, partition, &image).await {
                 self.host(id, partition, &image).await;
             }
         }
@@ -162,6 +165,20 @@ impl ReplicaManager {
             },
         };
 
+        if !self.continue_from_store(&partition, wanted, image).await {
+            return;
+        }
+        if let Some(found) = partition.log().latest_epoch().filter(|found| *found > wanted.leader_epoch) {
+            // Equal epochs stand for equal records only if the partition never uses this one again.
+            if self.report_epoch(&id, found) {
+                tracing::warn!(
+                    partition = %name, %found, leader_epoch = %wanted.leader_epoch,
+                    "the log has a later leader epoch than the metadata, as after a restore from backup; the replica \
+                     waits until a Plimsoll controller has moved past it"
+                );
+            }
+            return;
+        }
         let fitness = self.handle_damage(&partition, wanted, image).await;
         partition.throttled().configure(image, name, me);
 
@@ -232,7 +249,7 @@ impl ReplicaManager {
             log,
             self.proposals.clone(),
             traffic,
-            Arc::clone(&self.remote),
+            self.remote.clone(),
         );
         of_topic.insert(name.partition, Arc::clone(&partition));
         Some(partition)
@@ -263,7 +280,7 @@ impl ReplicaManager {
         // A failure in an online directory means that file descriptors ran out. Retry after a delay, because no
         // directory state change will trigger a retry.
         if matches!(&error, CreateError::Unavailable(why) if why.state == State::Online) {
-            tokio::time::sleep(CREATE_RETRY_DELAY).await;
+            tokio::time::sleep(RETRY_DELAY).await;
             self.reconcile(name.clone());
         }
     }

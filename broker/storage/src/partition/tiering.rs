@@ -24,6 +24,15 @@ impl ProducerSnapshot {
     pub fn decode(content: &[u8]) -> Option<Self> {
         Producers::decode(content).map(Self)
     }
+
+    /// Takes the open transactions as ended. Use this for a remote segment's snapshot if the log may not have the
+    /// records that followed the segment, and so lack the markers. Only decided records are uploaded, and the segment
+    /// lists which of them were aborted.
+    #[must_use]
+    pub fn without_open_transactions(mut self) -> Self {
+        self.0.forget_transactions();
+        self
+    }
 }
 
 impl PartitionLog {

@@ -44,12 +44,16 @@ impl RemoteLog {
             self.delete_segments(expired, situation).await?;
             return if recorded.is_ok() { recorded } else { self.record_start(start).await };
         }
-        let is_trimmed = {
+        let is_outdated = {
             let catalog = self.catalog.read();
-            catalog.recorded_start < Some(start) && catalog.holding(start.plus(-1)).next().is_some()
+            // A rebuild would bring back the deleted part of a segment.
+            let is_trimmed =
+                catalog.recorded_start < Some(start) && catalog.holding(start.plus(-1)).next().is_some();
+            // The start is from the history that a restore left behind, and a rebuild would skip the new records.
+            is_trimmed || catalog.recorded_start > Some(self.log.end_offset())
         };
-        // A rebuild would bring back the deleted part of a segment. The next round retries a failed write.
-        if is_trimmed && let Err(error) = self.record_start(start).await {
+        // The next round retries a failed write.
+        if is_outdated && let Err(error) = self.record_start(start).await {
             tracing::debug!(partition = %self.log.topic_partition(), %error, "cannot store the log start offset");
         }
         self.delete_segments(expired, situation).await

@@ -16,7 +16,7 @@ use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock};
 use storage::PartitionLog;
-use wire::ids::Offset;
+use wire::ids::{LeaderEpoch, Offset};
 
 pub use read::RemoteRecords;
 pub use restart::Restart;
@@ -85,6 +85,12 @@ impl RemoteLog {
     pub fn copied_end(&self) -> Option<Offset> {
         let history = self.log.history();
         self.is_listed().then(|| self.catalog.read().copied_end(history.local_start, &history))
+    }
+
+    /// The highest leader epoch in which a known remote segment was written or uploaded.
+    #[must_use]
+    pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
+        self.catalog.read().latest_epoch
     }
 
     /// Returns the replica's tiering status from memory, without contacting the object store.

@@ -51,7 +51,13 @@ impl RemoteLog {
         let history = self.log.history();
         let fits = |segment: &Segment| segment.end == offset && history.ends_with(offset, segment.last_epoch);
         let segment = self.catalog.read().ending_from(offset).copied().find(fits)?;
-        ProducerSnapshot::decode(&self.tier.store.get(&self.paths.snapshot(segment.id), None).await.ok()?)
+        let content = self.tier.store.get(&self.paths.snapshot(segment.id), None).await.ok()?;
+        let producers = ProducerSnapshot::decode(&content)?;
+        if history.epoch_at(offset) == segment.last_epoch {
+            Some(producers)
+        } else {
+            Some(producers.without_open_transactions())
+        }
     }
 
     async fn restart_after(&self, segment: &Segment, start: Offset) -> Result<Restart, RemoteError> {

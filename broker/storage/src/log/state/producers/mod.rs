@@ -154,6 +154,10 @@ impl Producers {
         self.0.iter().map(|(id, producer)| (*id, producer))
     }
 
+    pub(crate) fn forget_transactions(&mut self) {
+        self.0.values_mut().for_each(|producer| producer.transaction_start = None);
+    }
+
     pub(in crate::log) fn len(&self) -> usize {
         self.0.len()
     }

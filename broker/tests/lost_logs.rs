@@ -1,0 +1,70 @@
+//! A partition whose only log is in a directory that has left `log.dirs` does not start again at offset 0.
+
+use std::path::PathBuf;
+
+use quotafs::QuotaDir;
+
+use crate::cluster::{Cluster, until};
+use crate::disk_pressure::support::start_with_two_disks;
+
+async fn restart_with(cluster: &mut Cluster, directories: &[PathBuf]) {
+    cluster.stop_member(1).await;
+    let paths: Vec<_> = directories.iter().map(|path| path.to_str().unwrap()).collect();
+    cluster.member(1).set("log.dirs", paths.join(","));
+    cluster.start_member(1).await;
+}
+
+/// Puts `kept` on the first disk, and `t` on the second.
+async fn with_a_topic_on_each_disk() -> (Cluster, [QuotaDir; 2], [PathBuf; 2]) {
+    let (cluster, disks) = start_with_two_disks().await;
+    for (topic, disk) in ["kept", "t"].into_iter().zip(&disks) {
+        cluster.create_topic_on(topic, &[1]).await;
+        cluster.produce_until_accepted(topic, "old", 100).await;
+        assert!(disk.path().join(format!("{topic}-0")).exists());
+    }
+    let paths = disks.each_ref().map(|disk| disk.path().to_owned());
+    (cluster, disks, paths)
+}
+
+async fn assert_offline(cluster: &Cluster) {
+    cluster.produce_until_accepted("kept", "new", 100).await;
+    cluster.until_partition("it is offline", "t", |it| it.offline_replicas.len() == 1).await;
+    assert!(cluster.produce("t", "new", 100).await.unwrap_err().error.is_retriable());
+    let status = cluster.plimsoll(1, &["status", "--json"]).await.unwrap();
+    assert!(status.contains("partitions offline: 1"), "{status}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_partition_is_offline_until_its_directory_returns() {
+    let (mut cluster, _disks, [first, second]) = with_a_topic_on_each_disk().await;
+    let other = tempfile::tempdir().unwrap();
+    for directories in
+        [vec![first.clone()], vec![first.clone()], vec![first.clone(), other.path().to_owned()]]
+    {
+        restart_with(&mut cluster, &directories).await;
+        assert_offline(&cluster).await;
+    }
+    cluster.create_topic_on("created", &[1]).await;
+    cluster.produce_until_accepted("created", "new", 100).await;
+
+    restart_with(&mut cluster, &[first, other.path().to_owned(), second]).await;
+    cluster.produce_until_accepted("t", "new", 100).await;
+    assert_eq!(cluster.read_all("t").await, ["old", "new"]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unclean_election_starts_it_empty_and_the_directory_is_forgotten() {
+    let (mut cluster, _disks, [first, second]) = with_a_topic_on_each_disk().await;
+    restart_with(&mut cluster, std::slice::from_ref(&first)).await;
+    assert_offline(&cluster).await;
+    cluster.configure((2, "t"), "unclean.leader.election.enable", "true").await;
+    cluster.produce_until_accepted("t", "new", 100).await;
+    let known = || std::fs::read_to_string(first.join(".plimsoll_directories")).unwrap();
+    until("the directory is forgotten", async || !known().contains(second.to_str().unwrap())).await;
+
+    restart_with(&mut cluster, &[first, second]).await;
+    assert_eq!(cluster.read_all("t").await, ["new"]);
+    assert_eq!(cluster.strays(1).await.len(), 1);
+    cluster.stop().await;
+}

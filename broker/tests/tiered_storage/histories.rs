@@ -1,0 +1,130 @@
+//! Tests that a tiered partition has one history after a restore, a rebuild, or the loss of its local logs.
+
+use kafka_protocol::messages::EndTxnRequest;
+use quotafs::fault::{Effect, ErrorNumber, Operation};
+use rustix::io::Errno;
+use storage::MetaProperties;
+
+use super::recovery::lose_all_disks;
+use super::tiered::*;
+use crate::cluster::{Cluster, fetch, until};
+use crate::disk_pressure::support::{RECORD_BYTES, consume, disk, write};
+use crate::one_node::{ask, locate, text};
+use crate::producer_ids::new_producer;
+use crate::requests::support::{init, request, transactional};
+use crate::restore::{FAR_AHEAD, Snapshot, start, stop, use_far_epoch};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_cluster_reads_and_rebuilds_its_own_records() {
+    for is_original_ahead in [false, true] {
+        let store = Store::new();
+        let mut cluster = store.start(1).await;
+        write_offloaded(&cluster, "t", &[1], 2).await;
+        stop(&mut cluster, &[1]).await;
+        let snapshot = Snapshot::take(&cluster, 1);
+        if is_original_ahead {
+            use_far_epoch(disk(&cluster, 1).path());
+        }
+        start(&mut cluster, &[1]).await;
+        append(&cluster, "t", 100..116).await;
+        until_offset(&cluster, 1, "t", EARLIEST_LOCAL, 20).await;
+        stop(&mut cluster, &[1]).await;
+
+        snapshot.restore(&cluster);
+        start(&mut cluster, &[1]).await;
+        let is_past = |epoch: i32| (epoch > FAR_AHEAD) == is_original_ahead;
+        cluster.until_partition("its epoch is past the store's", "t", |it| is_past(it.leader_epoch)).await;
+        append(&cluster, "t", 8..20).await;
+        until_offset(&cluster, 1, "t", EARLIEST_LOCAL, 16).await;
+        assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..20));
+
+        let cluster = lose_all_disks(cluster, &store, 1).await;
+        cluster.plimsoll(1, &["rebuild-topics"]).await.unwrap();
+        assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..16));
+        cluster.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn brokers_without_disks_continue_after_the_store_once_it_answers() {
+    let store = Store::new();
+    let mut cluster = store.start(3).await;
+    write_offloaded(&cluster, "t", &[2, 3], 3).await;
+    stop(&mut cluster, &[3, 2]).await;
+    cluster.members.truncate(1);
+    store.inject(Effect::Errno(ErrorNumber(Errno::IO)), [Operation::Open]);
+    let cluster_id = MetaProperties::read(disk(&cluster, 1).path()).unwrap().unwrap().cluster_id;
+    for id in [2, 3] {
+        cluster.add_member(id, &cluster_id, store.settings()).await;
+    }
+    let both_have_logs = async || [2, 3].iter().all(|id| disk(&cluster, *id).path().join("t-0").exists());
+    until("both have new logs", both_have_logs).await;
+    cluster
+        .until_partition("it is offline", "t", |it| it.isr_nodes.is_empty() && it.offline_replicas.len() == 2)
+        .await;
+
+    store.repair();
+    assert_eq!(cluster.produce_to_new_leader("t", "8", 100).await.unwrap(), 8);
+    cluster.until_partition("both are in sync", "t", |it| it.isr_nodes.len() == 2).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..9));
+    cluster.stop().await;
+}
+
+/// Offloads a segment that begins a transaction whose marker is only on the local disk.
+async fn offload_half_a_transaction(cluster: &Cluster) {
+    write(cluster, "t", &[1], 0).await;
+    append(cluster, "t", 0..1).await;
+    let client = cluster.client(1).await;
+    locate(&client, 1, "id").await;
+    let producer = ask(&client, init("id", (-1, -1)), |response| response.error_code).await;
+    let (id, epoch) = (producer.producer_id, producer.producer_epoch);
+    let produced =
+        client.call_at(request(Some("id"), "t", [transactional((id.0, epoch), 0)]), 12).await.unwrap();
+    assert_eq!(produced.responses[0].partition_responses[0].error_code, 0);
+    append(cluster, "t", 2..6).await;
+    let commit = EndTxnRequest::default().with_transactional_id(text("id")).with_committed(true);
+    ask(&client, commit.with_producer_id(id).with_producer_epoch(epoch), |response| response.error_code)
+        .await;
+    alter(cluster, "t", &OFFLOAD).await.unwrap();
+    until_offset(cluster, 1, "t", EARLIEST_LOCAL, 5).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rebuilt_partition_that_moves_has_no_old_producer_or_open_transaction() {
+    let store = Store::new();
+    let single = ["transaction.state.log.replication.factor", "transaction.state.log.min.isr"];
+    let settings = [store.settings(), single.map(|key| (key, "1".to_owned())).into()].concat();
+    let cluster = Cluster::start_with(1, |_| settings.clone()).await;
+    offload_half_a_transaction(&cluster).await;
+    let old_id = new_producer(&cluster, 1).await;
+
+    let cluster = lose_all_disks(cluster, &store, 2).await;
+    assert!(new_producer(&cluster, 1).await > old_id);
+    cluster.plimsoll(1, &["rebuild-topics", "--replication-factor", "1"]).await.unwrap();
+    cluster.reassign("t", &[2]).await;
+    assert_eq!(cluster.produce_to_new_leader("t", "5", RECORD_BYTES).await.unwrap(), 5);
+    assert_eq!(fetch(&cluster.client(2).await, "t", 6).await.last_stable_offset, 6);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_returning_disk_with_later_epochs_does_not_replace_the_rebuilt_log() {
+    let store = Store::new();
+    let mut cluster = store.start(2).await;
+    write_offloaded(&cluster, "t", &[2], 3).await;
+    stop(&mut cluster, &[2]).await;
+    let old = cluster.members.pop().unwrap();
+    use_far_epoch(old.disk.path());
+
+    let mut cluster = lose_all_disks(cluster, &store, 2).await;
+    cluster.plimsoll(1, &["rebuild-topics", "--replication-factor", "1"]).await.unwrap();
+    cluster.reassign("t", &[2]).await;
+    append(&cluster, "t", 100..101).await;
+    stop(&mut cluster, &[2]).await;
+    let both = format!("{},{}", disk(&cluster, 2).path().display(), old.disk.path().display());
+    cluster.member(2).set("log.dirs", both);
+    start(&mut cluster, &[2]).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter((0..8).chain([100])));
+    assert!(cluster.strays(2).await[0].starts_with(old.disk.path().to_str().unwrap()));
+    cluster.stop().await;
+}
