@@ -33,6 +33,7 @@ pub use manager::{
     spare_files,
 };
 pub use partition::{
-    AppendPermit, PartitionError, PartitionLog, Piece, Prepared, ProducerSnapshot, Queued, QueuedAppend,
-    Records, Repair, RepairError, Repairer, Sources, StoredRecords, Supply, Transfer, Unsupplied,
+    AppendPermit, Edition, PartitionError, PartitionLog, Piece, Prepared, ProducerSnapshot, Queued,
+    QueuedAppend, Records, Repair, RepairError, Repairer, Sources, StoredRecords, Supply, Transfer,
+    Unsupplied,
 };

@@ -44,7 +44,7 @@ pub use read::time_search::TimedOffset;
 pub use read::view::Offsets;
 pub use read::{LogReader, ReadError};
 pub use repair::Truncated;
-pub(crate) use repair::{Patch, Remaining, Superseded};
+pub(crate) use repair::{Patch, Remaining, Superseded, Traces};
 pub use retention::{PendingDeletions, Reclaimed};
 pub(crate) use segment::budgets::Budgets;
 pub use segment::transaction_index::AbortedTransaction;

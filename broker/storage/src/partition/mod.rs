@@ -37,7 +37,7 @@ pub use queued::{Queued, QueuedAppend};
 pub use records::{Records, StoredRecords};
 pub use repair::Repair;
 pub use repairer::{Prepared, RepairError, Repairer, Sources, Supply, Unsupplied};
-pub use tiering::ProducerSnapshot;
+pub use tiering::{Edition, ProducerSnapshot};
 pub use transfer::{Piece, Transfer};
 
 use crate::clock::now_ms;
@@ -172,7 +172,7 @@ impl PartitionLog {
         queued.await
     }
 
-    /// Runs `work` on a read thread, concurrently with writes. It is run again if a segment is split or the log is
+    /// Runs `work` on a read thread, concurrently with writes. It is run again if a segment is replaced or the log is
     /// moved during the read.
     async fn read_with<T: Send + 'static>(
         &self,

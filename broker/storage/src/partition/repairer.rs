@@ -13,7 +13,7 @@ use wire::ids::Offset;
 pub use sources::{Sources, Supply};
 
 use super::{PartitionError, PartitionLog, Repair};
-use crate::log::without_dropped;
+use crate::log::{Traces, without_dropped};
 use sources::TrackedSources;
 
 const FETCH_BYTES: usize = 1 << 20;
@@ -57,6 +57,8 @@ pub struct Repairer<'a, S> {
     sources: TrackedSources<S>,
     unsupplied: Unsupplied,
     dropped: Vec<Range<Offset>>,
+    /// What the earlier patches have found out about the log's compaction.
+    traces: Option<Traces>,
 }
 
 /// The replacement batches for one damaged range, written but not yet installed in the log.
@@ -92,7 +94,7 @@ impl Prepared {
 impl<'a, S: Sources> Repairer<'a, S> {
     /// Creates a repairer that tries `sources` in order.
     pub const fn new(log: &'a PartitionLog, sources: S, unsupplied: Unsupplied) -> Self {
-        Self { log, sources: TrackedSources::new(sources), unsupplied, dropped: Vec::new() }
+        Self { log, sources: TrackedSources::new(sources), unsupplied, dropped: Vec::new(), traces: None }
     }
 
     /// The damaged offset ranges that this repair has permanently dropped so far.

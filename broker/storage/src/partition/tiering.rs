@@ -1,9 +1,11 @@
 //! The operations that tiered storage needs of a log.
 
+use std::sync::{Arc, Weak};
+
 use bytes::Bytes;
 use wire::ids::{LeaderEpoch, Offset};
 
-use super::{LogError, PartitionError, PartitionLog};
+use super::{LogError, Partition, PartitionError, PartitionLog};
 use crate::clock::now_ms;
 use crate::directory::Access;
 use crate::log::{History, LocalSegment, Log, LogReader, Producers};
@@ -35,7 +37,29 @@ impl ProducerSnapshot {
     }
 }
 
+/// The batches of a log at some moment, apart from appends, truncations and deletions.
+#[derive(Clone, Debug)]
+pub struct Edition {
+    place: Weak<Partition>,
+    content_count: u64,
+}
+
 impl PartitionLog {
+    /// The log's present edition, for [`was_rewritten_since`](Self::was_rewritten_since).
+    #[must_use]
+    pub fn edition(&self) -> Edition {
+        let place = self.place();
+        Edition { content_count: place.reader.content_count(), place: Arc::downgrade(&place) }
+    }
+
+    /// Whether a compaction or a repair may have replaced batches since `edition`. If so, batches, aborted
+    /// transactions and producer snapshots from before and after need not fit together.
+    #[must_use]
+    pub fn was_rewritten_since(&self, edition: &Edition) -> bool {
+        let now = self.edition();
+        !now.place.ptr_eq(&edition.place) || now.content_count != edition.content_count
+    }
+
     /// The first offset on the local disk. Records from the [start](Self::start_offset) up to it are only in
     /// remote storage.
     #[must_use]

@@ -55,6 +55,18 @@ impl Keys {
         }
     }
 
+    /// Records `offset` unless the key already has a lower one.
+    pub(in crate::log) fn lower(&mut self, key: &[u8], offset: Offset) {
+        if !self.precedes(key, offset) {
+            self.insert(key, offset);
+        }
+    }
+
+    /// Whether the map has `key` at an offset before `offset`.
+    pub(in crate::log) fn precedes(&self, key: &[u8], offset: Offset) -> bool {
+        self.get(key).is_some_and(|found| found < offset)
+    }
+
     pub(in crate::log) fn contains(&self, key: &[u8]) -> bool {
         self.get(key).is_some()
     }

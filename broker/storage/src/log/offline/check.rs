@@ -22,6 +22,7 @@ use crate::log::segment::lookup::names_batch_in;
 use crate::log::segment::transaction_index::{self, AbortedTransaction};
 use crate::log::state::damage::{Damage, DamageList};
 use crate::log::state::epoch_rebuild::EpochRuns;
+use crate::log::state::producers::Producers;
 use crate::log::state::replay::State;
 
 const LEGACY_BYTES_MAX: usize = 16 << 20;
@@ -170,8 +171,8 @@ impl PartitionCheck<'_> {
 
         let mut aborted = Vec::new();
         let mut is_whole = true;
-        if let Some(state) = State::load(self.dir, base_offset)? {
-            self.state = state;
+        if let Some(producers) = Producers::load(self.dir, base_offset)? {
+            self.state = State::of(producers, base_offset);
         }
         for entry in BatchIter::new(&file, &bounds) {
             match entry? {
@@ -287,7 +288,7 @@ impl PartitionCheck<'_> {
 
     fn side_files(&mut self) -> Result<(), FileError> {
         for &offset in self.listing.snapshots.range(..=self.evidence.synced) {
-            if State::load(self.dir, offset)?.is_none() {
+            if Producers::load(self.dir, offset)?.is_none() {
                 self.derived(Kind::Snapshot.path(self.dir, offset), "the producer snapshot is unreadable");
             }
         }

@@ -20,6 +20,7 @@ use crate::log::segment::batches::{BatchIter, Bounds, Entry, Fault, Hole};
 use crate::log::segment::indexer::Indexer;
 use crate::log::segment::tail::{Tail, read_tail};
 use crate::log::segment::{Segment, transaction_index};
+use crate::log::state::compacted::Segments;
 use crate::log::state::damage::{Damage, DamageList};
 use crate::log::state::epoch_rebuild::EpochRuns;
 use crate::log::state::replay::{State, replay};
@@ -75,7 +76,7 @@ impl Recovery<'_> {
             return Ok(None);
         }
         let tail = read_tail(active, self.config, self.now_ms)?;
-        let state = replay(self.dir, segments, self.snapshots, end_offset, self.damage)?;
+        let state = self.replay(segments, end_offset)?;
         Ok(Some(Found { end_offset, tail, state }))
     }
 
@@ -89,7 +90,7 @@ impl Recovery<'_> {
         let first = segments.partition_point(|segment| segment.base_offset <= from).saturating_sub(1);
         let (checked, mut rest) = segments.split_at(first);
         let end_offset = rest.first().map_or(Offset(0), |segment| segment.base_offset);
-        let state = replay(self.dir, checked, self.snapshots, end_offset, self.damage)?;
+        let state = self.replay(checked, end_offset)?;
         let mut found = Found { end_offset, tail: Tail::new(self.config, self.now_ms), state };
 
         let mut runs = EpochRuns::default();
@@ -102,8 +103,9 @@ impl Recovery<'_> {
             // records.
             let end =
                 later.first().map_or(found.end_offset.max(self.damage.end_offset()), |it| it.base_offset);
+            let log = Segments { dir: self.dir, segments, end_offset: end, compacted_end: self.gaps_until };
             if self.damage.find(&(segment.base_offset..end)).is_some()
-                && let Some(state) = State::load(self.dir, end)?
+                && let Some(state) = log.load_state(end, self.damage)?
             {
                 found.state = state;
             }
@@ -113,6 +115,11 @@ impl Recovery<'_> {
         let removed = segments.split_off(segments.len() - rest.len());
         self.remove(&removed, found.end_offset.max(self.damage.end_offset()))?;
         Ok(found)
+    }
+
+    fn replay(&mut self, segments: &[Arc<Segment>], end_offset: Offset) -> Result<State, FileError> {
+        let log = Segments { dir: self.dir, segments, end_offset, compacted_end: self.gaps_until };
+        replay(log, self.snapshots, self.damage)
     }
 
     /// Verifies one segment and rebuilds its indexes. Returns false if the segment was truncated at an unfinished

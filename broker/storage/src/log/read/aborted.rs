@@ -4,6 +4,7 @@
 
 use std::io::{Error, ErrorKind};
 use std::ops::{ControlFlow, Range};
+use std::sync::atomic::Ordering;
 
 use wire::ids::Offset;
 
@@ -12,6 +13,7 @@ use super::segment_view::{SegmentView, Verified};
 use super::view::Shared;
 use crate::FileError;
 use crate::log::segment::transaction_index::{AbortedTransaction, Aborts, merge};
+use crate::log::state::compacted::Segments;
 use crate::log::state::damage::Damage;
 use crate::log::state::replay::State;
 
@@ -32,9 +34,10 @@ pub(crate) fn between(
             state = derive(shared, &view, state, |_| ControlFlow::Continue(()))?;
             segment = view.segment;
             if !segment.transactions.is_known_from(segment.base_offset) {
-                // The segment was truncated or moved during the scan, so its aborted transactions are still unknown.
+                // The log was truncated, repaired or moved during the scan, so the aborts are still unknown.
                 // Fail so that the reader retries, because an incomplete list would expose aborted records.
-                let changed = Error::new(ErrorKind::NotFound, "it was truncated or moved meanwhile");
+                let changed =
+                    Error::new(ErrorKind::NotFound, "it was truncated, repaired or moved meanwhile");
                 return Err(FileError::of("read", &segment.log.path())(changed));
             }
         }
@@ -67,7 +70,8 @@ pub(crate) fn derive(
     mut observer: impl FnMut(&Verified) -> ControlFlow<()>,
 ) -> Result<Option<State>, FileError> {
     let segment = &view.segment;
-    let snapshot = State::load(segment.log.folder(), segment.base_offset)?;
+    let repair_count = shared.repair_count.load(Ordering::Acquire);
+    let snapshot = load_state(shared, segment.base_offset)?;
     let mut state = snapshot.or(state).map_or_else(|| state_at(shared, segment.base_offset), Ok)?;
     let mut derived = Vec::new();
     let mut holes = Vec::new();
@@ -105,7 +109,10 @@ pub(crate) fn derive(
     let end = view.bounds.offsets.end;
     let open = state.producers.iter().filter_map(|(_, producer)| producer.transaction_start);
     let stable = open.min().unwrap_or(end);
-    segment.transactions.learn(aborts, undecided, end, stable, || !view.is_truncated(&shared.read()));
+    // A repair of an earlier segment may have changed the state that the scan began with.
+    let is_current =
+        || !view.is_truncated(&shared.read()) && shared.repair_count.load(Ordering::Acquire) == repair_count;
+    segment.transactions.learn(aborts, undecided, end, stable, is_current);
     Ok(Some(state))
 }
 
@@ -140,11 +147,23 @@ fn complete(
     Ok(Aborts { entries: merge(derived, stored), is_complete })
 }
 
+/// Reads the producer snapshot at `offset`, without the transactions that compaction has removed since. `None` if it is
+/// missing or damaged.
+pub(crate) fn load_state(shared: &Shared, offset: Offset) -> Result<Option<State>, FileError> {
+    let view = shared.read();
+    let segments: Vec<_> = view.segments().cloned().collect();
+    let (active, damage) = (view.active.clone(), view.damage.clone());
+    let (end_offset, compacted_end) = (view.end_offset, view.compacted_end());
+    drop(view);
+    Segments { dir: active.log.folder(), segments: &segments, end_offset, compacted_end }
+        .load_state(offset, &damage)
+}
+
 /// Rebuilds the producer and transaction state before `offset` by replaying from the nearest snapshot at a
 /// segment's base offset.
 pub(crate) fn state_at(shared: &Shared, offset: Offset) -> Result<State, FileError> {
     let segments: Vec<_> = shared.read().segments().filter(|it| it.base_offset <= offset).cloned().collect();
-    let mut snapshots = segments.iter().rev().map(|it| State::load(it.log.folder(), it.base_offset));
+    let mut snapshots = segments.iter().rev().map(|it| load_state(shared, it.base_offset));
     let mut state = snapshots.find_map(Result::transpose).transpose()?.unwrap_or_default();
     let from = state.snapshot.unwrap_or(Offset(0));
     for view in shared.views_from(from).take_while(|view| view.segment.base_offset < offset) {

@@ -68,13 +68,13 @@ impl LogReader {
         Self(shared)
     }
 
-    /// Runs `read`, and retries it if a segment was split in the meantime, because the read may have missed the
-    /// batches that moved to the new segment.
+    /// Runs `read`, and retries it if a segment was replaced in the meantime. The read may have missed batches that
+    /// moved to another segment, or have combined batches with state that was derived from other ones.
     pub(crate) fn consistently<T>(&self, read: impl Fn(&Self) -> T) -> T {
         loop {
-            let before = self.0.split_count.load(Ordering::Acquire);
+            let before = self.0.rewrite_count();
             let result = read(self);
-            if self.0.split_count.load(Ordering::Acquire) == before {
+            if self.0.rewrite_count() == before {
                 return result;
             }
         }
@@ -84,11 +84,15 @@ impl LogReader {
     /// between which it stays the same have seen one version of them.
     pub(crate) fn version(&self, from: Offset) -> (u64, Offset) {
         let view = self.0.read();
-        let changes = view.generation + self.0.compaction_count.load(Ordering::Acquire) + self.repair_count();
-        (changes, view.start_offset.max(from))
+        (view.generation + self.content_count(), view.start_offset.max(from))
     }
 
-    /// The number of segments that repairs have replaced since the log was opened.
+    /// A value that changes whenever a compaction or a repair replaces batches.
+    pub(crate) fn content_count(&self) -> u64 {
+        self.0.compaction_count.load(Ordering::Acquire) + self.repair_count()
+    }
+
+    /// A value that changes whenever a repair replaces a segment.
     pub(crate) fn repair_count(&self) -> u64 {
         self.0.repair_count.load(Ordering::Acquire)
     }

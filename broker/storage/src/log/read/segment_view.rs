@@ -35,7 +35,7 @@ impl View {
         let bounds = Bounds::new(segment.base_offset, Some(end), segment.size_bytes());
         SegmentView {
             bounds: Bounds { epochs: self.epochs.clone(), ..bounds },
-            may_be_compacted: self.may_be_compacted || end <= self.first_dirty.max(self.gaps_until),
+            may_be_compacted: self.may_be_compacted || end <= self.compacted_end(),
             generation: (!self.is_truncating).then_some(self.generation),
             segment,
             cuts,

@@ -39,7 +39,8 @@ pub(crate) struct Shared {
     pub(crate) split_count: AtomicU64,
     /// The number of segments that compaction has replaced. It rises while `view` is locked for that change.
     pub(crate) compaction_count: AtomicU64,
-    /// The same for repairs, including their removal of earlier records.
+    /// The same for repairs, including their removal of earlier records. It rises again when a repair has replaced the
+    /// state that was derived from the segment.
     pub(crate) repair_count: AtomicU64,
     /// The number of copies of this log in progress. While nonzero, compaction keeps tombstones and transaction
     /// markers.
@@ -103,6 +104,17 @@ impl Shared {
         self.read().damage.find(&damage.offsets).cloned().unwrap_or(damage)
     }
 
+    /// A value that changes whenever a compaction, a repair or a split replaces a segment.
+    pub(crate) fn rewrite_count(&self) -> u64 {
+        let counts = [&self.compaction_count, &self.repair_count, &self.split_count];
+        counts.iter().map(|count| count.load(Ordering::Acquire)).sum()
+    }
+
+    /// A value that changes whenever a segment is replaced or truncated.
+    pub(crate) fn segments_version(&self) -> u64 {
+        self.read().generation + self.rewrite_count()
+    }
+
     pub(crate) fn note_damage_change(&self) {
         self.has_damage_changed.store(true, Ordering::Release);
     }
@@ -139,6 +151,11 @@ impl View {
     /// The end of the records that are only in remote storage, if there are any.
     pub(crate) fn offloaded_end(&self) -> Option<Offset> {
         (self.log_start() < self.start_offset).then_some(self.start_offset)
+    }
+
+    /// The offset up to which compaction may have removed batches.
+    pub(crate) fn compacted_end(&self) -> Offset {
+        self.first_dirty.max(self.gaps_until)
     }
 
     pub(crate) fn set_remote_start(&mut self, offset: Offset) {

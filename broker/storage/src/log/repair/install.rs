@@ -1,5 +1,4 @@
-//! Starts and installs patches, which replace damaged ranges, and recomputes the state that was derived without
-//! the damaged records.
+//! Starts and installs patches, which replace damaged ranges.
 
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
@@ -7,19 +6,18 @@ use std::sync::atomic::Ordering;
 
 use wire::ids::Offset;
 
+use super::replay::{Doubt, Replay};
 use super::{Patch, temporary_file};
 use crate::FileError;
 use crate::log::names::{Kind, SWAP};
-use crate::log::read::aborted;
 use crate::log::read::segment_view::{SegmentView, first_hole};
 use crate::log::read::view::Shared;
 use crate::log::segment::batches::Hole;
 use crate::log::segment::indexer::Indexer;
-use crate::log::segment::listing::Listing;
 use crate::log::segment::truncate::truncate_segment;
 use crate::log::segment::{Segment, swap};
 use crate::log::state::epoch_rebuild::EpochRuns;
-use crate::log::state::producers::{Producers, SMALL_SNAPSHOT_BYTES};
+use crate::log::state::producers::Producers;
 use crate::log::{Log, io};
 
 impl Log {
@@ -41,7 +39,7 @@ impl Log {
         let start_offset = self.shared.read().start_offset;
         let Some((old, hole)) = first_hole(&self.shared, &(offsets.start.max(start_offset)..offsets.end))?
         else {
-            return self.clear_damage(offsets.clone(), false).map(|()| None);
+            return self.clear_readable(offsets).map(|()| None);
         };
         self.new_patch(old, hole).map(Some)
     }
@@ -67,6 +65,7 @@ impl Log {
             has_transactional_batch: false,
             repairs: true,
             indexer: None,
+            replay: None,
             base_offset,
             old,
             hole,
@@ -83,14 +82,10 @@ impl Log {
                 && view.segment_at(patch.old.segment.base_offset).1 == patch.old.bounds.offsets.end
         };
         let Some(indexer) = patch.indexer.take().filter(|_| is_current) else { return Ok(false) };
-        let epochs = self.shared.read().epochs.clone();
+        patch.replay_log()?;
         self.swap_in(patch, indexer)?;
         if patch.repairs {
-            // Rebuild the producer state if the replacement batches may affect a transaction, or if they changed the
-            // leader epochs. Changed epochs mean that the damaged records were uncommitted, and have been replaced
-            // with a later leader's different records.
-            let changes_producers = patch.may_change_transactions() || self.shared.read().epochs != epochs;
-            self.clear_damage(patch.hole.offsets.start..patch.next_offset, changes_producers)?;
+            self.clear_damage(patch.hole.offsets.start..patch.next_offset, patch.replay.take())?;
         }
         self.assert_invariants();
         Ok(true)
@@ -152,29 +147,25 @@ impl Log {
         swap::complete(&self.dir, patch.base_offset)
     }
 
-    /// Marks `offsets` as readable again, after recomputing the state that was derived while they were damaged.
-    fn clear_damage(&mut self, offsets: Range<Offset>, changes_producers: bool) -> Result<(), FileError> {
-        let (cleared, end_offset, segments) = {
-            let view = self.shared.read();
-            (view.damage.within(offsets.clone()), view.end_offset, view.segments_from(offsets.start))
-        };
+    /// Removes `offsets` from the damage list, although no patch has just replaced them. A repair may have been
+    /// interrupted after its patch was swapped in, so the derived state is checked.
+    fn clear_readable(&mut self, offsets: &Range<Offset>) -> Result<(), FileError> {
+        let is_tainted = self.shared.read().damage.taints(offsets);
+        let doubt = if is_tainted { Doubt::Everything } else { Doubt::Transactions };
+        let mut replay = Replay::begin(&self.shared, &self.dir, offsets.start, doubt)?;
+        replay.cover(offsets.end);
+        replay.advance(|_| {})?;
+        self.clear_damage(offsets.clone(), Some(replay))
+    }
 
-        let is_reloaded = changes_producers || cleared.0.iter().any(|damage| damage.taints_producers);
-        if is_reloaded {
-            let snapshots = Listing::read(&self.dir)?.snapshots;
-            let transactions = self.reload_producers(offsets.start, end_offset)?;
-            self.shared.write().transactions = transactions;
-            for segment in &segments {
-                segment.transactions.invalidate();
-                // Rewrite the segment's producer snapshot if it had one before the repair, or if the snapshot is
-                // small. Segments that were split off on a full disk omit large snapshots to save space, so do not
-                // add them here.
-                if snapshots.contains(&segment.base_offset)
-                    || self.producers.snapshot_bytes() <= SMALL_SNAPSHOT_BYTES
-                {
-                    self.ensure_snapshot(segment.base_offset)?;
-                }
-            }
+    /// Marks `offsets` as readable again, after replacing the state that was derived while they were damaged.
+    fn clear_damage(&mut self, offsets: Range<Offset>, replay: Option<Replay>) -> Result<(), FileError> {
+        let (end_offset, segments) = {
+            let view = self.shared.read();
+            (view.end_offset, view.segments_from(offsets.start))
+        };
+        if let Some(replay) = replay {
+            self.install_replay(replay).inspect_err(|error| self.poison_after(error))?;
         }
 
         // Clear the cached aborted transactions that the damage left incomplete, so that the next reader rescans
@@ -199,25 +190,7 @@ impl Log {
         view.damage.0.extend(later.0);
         drop(view);
         self.shared.note_damage_change();
-
-        if is_reloaded {
-            self.rebuild_transaction_indexes(offsets.start)?;
-        }
         self.save_damage()
-    }
-
-    /// Rebuilds the `.txnindex` files from `from` on. They must be correct, because they are the only record of an
-    /// abort if its marker is damaged later.
-    fn rebuild_transaction_indexes(&self, from: Offset) -> Result<(), FileError> {
-        for view in self.shared.views_from(from).filter(|view| view.segment.transactions.file().is_some()) {
-            if self.shared.read().damage.find(&(from..view.bounds.offsets.end)).is_some() {
-                break;
-            }
-            if aborted::recorded(&self.shared, &view)?.is_complete {
-                io::unless_full(view.segment.transactions.rebuild_file().map(drop))?;
-            }
-        }
-        Ok(())
     }
 }
 

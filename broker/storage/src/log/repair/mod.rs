@@ -5,16 +5,19 @@ mod in_place;
 mod install;
 mod power_loss;
 mod prune;
+mod replay;
 mod scrub;
 mod superseded;
+mod traces;
 
 pub use power_loss::Truncated;
 pub(crate) use prune::Remaining;
 pub(crate) use superseded::Superseded;
+pub(crate) use traces::Traces;
 
 use std::io::IoSlice;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -36,6 +39,7 @@ use super::state::damage::Damage;
 use super::state::epoch_rebuild::EpochRuns;
 use super::write::filler::{self, Markers};
 use crate::FileError;
+use replay::{Doubt, Replay};
 
 const COPY_BYTES: usize = 1 << 20;
 /// The most records that one repair step fetches for a compacted log. This bounds the memory for their keys.
@@ -74,10 +78,16 @@ pub(crate) struct Patch {
     repairs: bool,
     /// The index entries of the new segment file. They are set once the file is complete and synced.
     indexer: Option<Indexer>,
+    /// The state that follows from the replacement batches, once it was computed.
+    replay: Option<Replay>,
+}
+
+fn temporary_path(dir: &Path, kind: Kind, offset: Offset) -> PathBuf {
+    kind.path_with(dir, offset, &format!(".{:08x}.tmp", rand::random::<u32>()))
 }
 
 fn temporary_file(dir: &Path, base_offset: Offset) -> Result<DiskFile, FileError> {
-    DiskFile::create(Kind::Log.path_with(dir, base_offset, &format!(".{:08x}.tmp", rand::random::<u32>())))
+    DiskFile::create(temporary_path(dir, Kind::Log, base_offset))
 }
 
 /// Filters the batch's records by `keeps`. `None` if all are kept, or the batch cannot be decoded.
@@ -298,6 +308,54 @@ impl Patch {
         self.has_transactional_batch && (self.has_dropped || may_differ)
     }
 
+    /// What the patch may prove wrong in the log's derived state, if anything.
+    fn doubt(&self) -> Option<Doubt> {
+        if !self.repairs {
+            return None;
+        }
+        let view = self.shared.read();
+        // Changed epochs mean that the damaged records were uncommitted, and are replaced with a later leader's
+        // different records.
+        if view.damage.taints(&(self.hole.offsets.start..self.next_offset)) || self.changes_epochs(&view) {
+            return Some(Doubt::Everything);
+        }
+        self.may_change_transactions().then_some(Doubt::Transactions)
+    }
+
+    fn changes_epochs(&self, view: &View) -> bool {
+        let mut epochs = view.epochs.clone();
+        self.runs.splice(&mut epochs);
+        epochs.advance_start(view.log_start());
+        epochs != view.epochs
+    }
+
+    /// Takes the replay of the patch, or begins one if there is none that is still valid. `None` if the derived state
+    /// is right without one.
+    fn take_replay(&mut self) -> Result<Option<Replay>, FileError> {
+        let earlier = self.replay.take();
+        let Some(doubt) = self.doubt() else { return Ok(None) };
+        if let Some(replay) = earlier.filter(|replay| replay.is_valid_for(doubt)) {
+            return Ok(Some(replay));
+        }
+        let dir = self.old.segment.log.folder();
+        let mut replay = Replay::begin(&self.shared, dir, self.hole.offsets.start, doubt)?;
+        self.for_each_batch(|batch| {
+            replay.add(batch);
+            Ok(())
+        })?;
+        replay.end_patch(self.next_offset..self.hole.offsets.end);
+        Ok(Some(replay))
+    }
+
+    /// Brings the replay up to date with the log, if the patch needs one.
+    fn replay_log(&mut self) -> Result<(), FileError> {
+        if let Some(mut replay) = self.take_replay()? {
+            replay.advance(|_| {})?;
+            self.replay = Some(replay);
+        }
+        Ok(())
+    }
+
     /// The offset after the last replacement batch written so far.
     pub(crate) const fn end_offset(&self) -> Offset {
         self.next_offset
@@ -354,6 +412,7 @@ impl Patch {
         self.next_offset = batch.header.next_offset();
         self.records += u64::from(batch.header.record_count.unsigned_abs());
         self.runs.add(&batch.header);
+        self.replay = None;
         self.has_dropped |= filler::is_dropped(&batch.header);
         self.has_transactional_batch |= batch.header.attributes.is_transactional();
         Ok(())
@@ -363,7 +422,8 @@ impl Patch {
         if self.base_offset == self.old.segment.base_offset { self.hole.bytes.start } else { 0 }
     }
 
-    /// Copies the rest of the old segment around the new batches, and syncs the result.
+    /// Copies the rest of the old segment around the new batches, syncs the result, and computes the state that
+    /// follows from it.
     pub(crate) fn finish(&mut self) -> Result<(), FileError> {
         if !self.is_installable() {
             return Ok(());
@@ -375,7 +435,7 @@ impl Patch {
         self.file.sync()?;
         let bounds = Bounds::new(self.base_offset, Some(self.old.bounds.offsets.end), size_bytes);
         self.indexer = Some(Indexer::of(&self.file, &bounds, &self.config)?);
-        Ok(())
+        self.replay_log()
     }
 
     fn copy(&self, from: Range<u64>, to: u64) -> Result<(), FileError> {

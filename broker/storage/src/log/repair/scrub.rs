@@ -22,6 +22,8 @@ pub(crate) struct Scrubbed {
     indexer: Option<Indexer>,
     /// The producer state at the end of the segment, or `None` if the scrub was interrupted.
     producers: Option<Producers>,
+    /// The log's repair count before the scrub. A repair of an earlier segment can change the producer state.
+    repair_count: u64,
 }
 
 impl Scrubbed {
@@ -40,6 +42,7 @@ impl LogReader {
         mut pace: impl FnMut(usize) -> ControlFlow<()>,
     ) -> Result<Option<Scrubbed>, FileError> {
         let Some(view) = self.0.views_from(offset).next() else { return Ok(None) };
+        let repair_count = self.repair_count();
         let segment = &view.segment;
         let is_closed = !Arc::ptr_eq(segment, &self.0.read().active);
 
@@ -61,7 +64,7 @@ impl LogReader {
         // which batches get an entry. Treat the index on disk as truncated only if it is more than a quarter shorter.
         let is_wrong = !check.wrong(is_closed).is_empty() || offsets.len() < indexer.entries() * 3 / 4;
         let producers = state.map(|state| state.producers);
-        Ok(Some(Scrubbed { indexer: is_wrong.then_some(indexer), producers, view }))
+        Ok(Some(Scrubbed { indexer: is_wrong.then_some(indexer), producers, repair_count, view }))
     }
 }
 
@@ -72,7 +75,8 @@ impl Log {
         let segment = &scrubbed.view.segment;
         let end_offset = scrubbed.end_offset();
         let is_unchanged = scrubbed.view.is_current(&self.shared.read())
-            && segment.size_bytes() == scrubbed.view.bounds.size_bytes;
+            && segment.size_bytes() == scrubbed.view.bounds.size_bytes
+            && self.reader().repair_count() == scrubbed.repair_count;
         let Some(producers) = scrubbed.producers.as_ref().filter(|_| is_unchanged) else { return Ok(()) };
         if !self.reader().damage().is_empty() {
             return self.save_damage();

@@ -1,6 +1,6 @@
 //! Limits and helpers for decoding the records of a stored batch.
 
-use wire::batch::{Batch, KeyedRecord, Marker, RecordError};
+use wire::batch::{Batch, BatchHeader, KeyedRecord, Marker, NO_TIMESTAMP, RecordError};
 
 /// The limit on a batch's decompressed size. A larger batch is rejected on produce. If one is already in the log, it
 /// is never rewritten.
@@ -18,4 +18,9 @@ pub(crate) fn marker(batch: &Batch) -> Result<Option<Marker>, RecordError> {
     }
     const MARKER_BYTES_MAX: usize = 1024;
     Ok(batch.records(MARKER_BYTES_MAX)?.first().and_then(Marker::from_record))
+}
+
+/// Whether the batch is a placeholder for damaged records that were dropped, as opposed to compacted away.
+pub(crate) fn is_dropped(header: &BatchHeader) -> bool {
+    header.record_count == 0 && !header.has_producer() && header.max_timestamp_ms == NO_TIMESTAMP
 }

@@ -268,6 +268,25 @@ impl TransactionIndex {
         self.write(&entries)
     }
 
+    /// Replaces the file's entries from the marker at `from` on, if the segment has a file and they differ.
+    pub(crate) fn replace_in_file(
+        &self,
+        from: Offset,
+        replacement: impl Iterator<Item = AbortedTransaction>,
+    ) -> Result<(), FileError> {
+        if self.file().is_none() {
+            return Ok(());
+        }
+        let stored = self.read_file()?;
+        let kept = stored.iter().take_while(|entry| entry.last_offset < from).count();
+        let replacement: Vec<_> = replacement.collect();
+        if stored.get(kept..) == Some(&replacement) {
+            return Ok(());
+        }
+        self.keep(kept)?;
+        self.write(&replacement)
+    }
+
     /// Takes over the entries of `old`, this segment's previous index, whose file was deleted.
     pub(crate) fn inherit(&self, old: &Self) -> Result<(), FileError> {
         let stored = old.read_file()?;

@@ -110,6 +110,13 @@ impl DamageList {
         self.0.iter().any(|damage| damage.taints_producers && overlap(&damage.offsets, offsets))
     }
 
+    /// Notes that the producer state was computed without the damaged ranges that overlap `offsets`.
+    pub(crate) fn taint(&mut self, offsets: &Range<Offset>) {
+        for damage in self.0.iter_mut().filter(|damage| overlap(&damage.offsets, offsets)) {
+            damage.taints_producers = true;
+        }
+    }
+
     /// Adds `damage` to the list, merging it with any ranges that it overlaps. Returns true if it includes offsets
     /// that were not yet known to be damaged.
     pub(crate) fn add(&mut self, mut damage: Damage) -> bool {

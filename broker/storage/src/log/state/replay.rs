@@ -1,12 +1,11 @@
 //! Computes a log's producer state from a snapshot and the batches after it.
 
 use std::collections::BTreeSet;
-use std::path::Path;
-use std::sync::Arc;
 
 use wire::batch::Batch;
 use wire::ids::{Offset, ProducerId};
 
+use super::compacted::Segments;
 use super::damage::{Damage, DamageList};
 use super::origin::Origin;
 use super::producers::Producers;
@@ -14,7 +13,6 @@ use super::transactions::Transactions;
 use crate::FileError;
 use crate::log::io;
 use crate::log::names::Kind;
-use crate::log::segment::Segment;
 use crate::log::segment::batches::{Bounds, Entry, Fault};
 use crate::log::segment::records::marker;
 use crate::log::segment::transaction_index::AbortedTransaction;
@@ -29,11 +27,6 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// Reads the snapshot at `offset`; `None` if it is missing or damaged.
-    pub(crate) fn load(dir: &Path, offset: Offset) -> Result<Option<Self>, FileError> {
-        Ok(Producers::load(dir, offset)?.map(|producers| Self::of(producers, offset)))
-    }
-
     /// Builds the state from the `producers` of the snapshot at `offset`.
     pub(crate) fn of(producers: Producers, offset: Offset) -> Self {
         let mut transactions = Transactions::default();
@@ -58,16 +51,15 @@ impl State {
     }
 }
 
-/// Replays `segments` to compute the producer state at their `end_offset`. Adds any damaged ranges found to
+/// Replays `log` to compute the producer state at its end. Adds any damaged ranges found to
 /// `damage`.
 pub(crate) fn replay(
-    dir: &Path,
-    segments: &[Arc<Segment>],
+    log: Segments<'_>,
     snapshots: &BTreeSet<Offset>,
-    end_offset: Offset,
     damage: &mut DamageList,
 ) -> Result<State, FileError> {
-    let mut state = latest_snapshot(dir, snapshots, end_offset)?;
+    let Segments { segments, end_offset, .. } = log;
+    let mut state = latest_snapshot(log, snapshots, damage)?;
     let from = state.snapshot.unwrap_or(Offset(0));
 
     let ends = segments.iter().skip(1).map(|segment| segment.base_offset).chain([end_offset]);
@@ -90,12 +82,16 @@ pub(crate) fn replay(
     Ok(state)
 }
 
-fn latest_snapshot(dir: &Path, snapshots: &BTreeSet<Offset>, end: Offset) -> Result<State, FileError> {
-    for &offset in snapshots.range(..=end).rev() {
-        if let Some(state) = State::load(dir, offset)? {
+fn latest_snapshot(
+    log: Segments<'_>,
+    snapshots: &BTreeSet<Offset>,
+    damage: &DamageList,
+) -> Result<State, FileError> {
+    for &offset in snapshots.range(..=log.end_offset).rev() {
+        if let Some(state) = log.load_state(offset, damage)? {
             return Ok(state);
         }
-        let path = Kind::Snapshot.path(dir, offset);
+        let path = Kind::Snapshot.path(log.dir, offset);
         tracing::warn!(path = %path.display(), "a producer snapshot is damaged: the state is rebuilt from the log");
         io::remove(&path)?;
     }

@@ -2,6 +2,7 @@
 //! high watermark.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use wire::ids::Offset;
 
@@ -28,6 +29,14 @@ impl Transactions {
             last_offset: ended.marker_offset,
             last_stable_offset,
         })
+    }
+
+    /// Replaces the transactions whose markers are among `offsets` with the ended transactions of `other`.
+    pub(crate) fn replace_ended(&mut self, offsets: &Range<Offset>, other: &Self) {
+        self.0.retain(|_, marker| marker.is_none_or(|marker| !offsets.contains(&marker)));
+        for (first_offset, marker) in other.0.iter().filter(|(_, marker)| marker.is_some()) {
+            self.0.entry(*first_offset).or_insert(*marker);
+        }
     }
 
     /// The first offsets of the transactions that have no marker yet.

@@ -15,7 +15,7 @@ pub(super) fn config() -> LogConfig {
     LogConfig { compact: true, delete: false, delete_retention_ms: 1_000, ..config }
 }
 
-fn compact(log: &mut Log, now_ms: i64) -> Result<bool, CompactionError> {
+pub(super) fn compact(log: &mut Log, now_ms: i64) -> Result<bool, CompactionError> {
     let Some(plan) = log.plan_compaction(now_ms)? else { return Ok(false) };
     let compacted = plan.run(1 << 20, &AtomicBool::new(false))?;
     Ok(log.install(compacted, now_ms)?)

@@ -14,6 +14,7 @@ mod reclamation;
 mod records;
 mod repair;
 mod restore;
+mod rewritten;
 mod shared_reads;
 mod upgrade;
 mod validation;

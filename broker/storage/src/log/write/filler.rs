@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
-use wire::batch::{BatchBuilder, BatchHeader, Batches, Marker, NO_TIMESTAMP};
+use wire::batch::{BatchBuilder, BatchHeader, Batches, Marker};
 use wire::ids::Offset;
 
 use crate::log::read::outcome::{Interrupted, Outcome};
+pub(crate) use crate::log::segment::records::is_dropped;
 
 /// Builds an empty placeholder batch that spans `offsets` offsets. Pass a real timestamp if it replaces compacted
 /// records, and `NO_TIMESTAMP` if it replaces damaged records that were dropped.
@@ -26,11 +27,6 @@ pub(crate) fn compacted(old: &BatchHeader) -> Bytes {
 pub(crate) fn rest_of(empty: &BatchHeader, offset: Offset) -> Bytes {
     let new = header((empty.next_offset().0 - offset.0) as i32, empty.max_timestamp_ms);
     BatchBuilder::like(&BatchHeader { base_offset: offset, leader_epoch: empty.leader_epoch, ..new }).build()
-}
-
-/// Whether the batch is a placeholder for damaged records that were dropped, as opposed to compacted away.
-pub(crate) fn is_dropped(header: &BatchHeader) -> bool {
-    header.record_count == 0 && !header.has_producer() && header.max_timestamp_ms == NO_TIMESTAMP
 }
 
 /// Returns the leading `batches`, stopping before the first empty placeholder that stands for damaged records that

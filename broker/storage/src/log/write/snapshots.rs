@@ -6,6 +6,7 @@ use crate::FileError;
 use crate::log::names::Kind;
 use crate::log::read::aborted;
 use crate::log::segment::listing::Listing;
+use crate::log::state::compacted::Segments;
 use crate::log::state::producers::Producers;
 use crate::log::state::replay::replay;
 use crate::log::state::transactions::Transactions;
@@ -42,7 +43,9 @@ impl Log {
         }
         let segments: Vec<_> = self.shared.read().segments().cloned().collect();
         let mut damage = self.shared.read().damage.clone();
-        let state = replay(&self.dir, &segments, &snapshots, end, &mut damage)?;
+        let compacted_end = self.shared.read().compacted_end();
+        let log = Segments { dir: &self.dir, segments: &segments, end_offset: end, compacted_end };
+        let state = replay(log, &snapshots, &mut damage)?;
         for damage in damage.0 {
             if damage.taints_producers {
                 // The damaged range may have held a commit or abort marker, which the replay could not read. Clear

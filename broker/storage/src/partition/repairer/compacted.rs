@@ -9,7 +9,7 @@ use wire::batch::{Batch, BatchHeader, Batches};
 use wire::ids::Offset;
 
 use super::{FETCH_BYTES, Prepared, RepairError, Repairer, Sources};
-use crate::log::{Remaining, Superseded};
+use crate::log::{Patch, Remaining, Superseded};
 use crate::partition::Repair;
 
 /// The next part of a source's log.
@@ -38,9 +38,12 @@ impl<S: Sources> Repairer<'_, S> {
         }
 
         let committed = prepared.committed;
-        let Some(found) = prepared.repair.write(move |patch| patch.find_superseded(committed)).await? else {
-            return Ok(());
-        };
+        let mut traces = self.traces.take();
+        let find =
+            move |patch: &mut Patch| Ok((patch.find_superseded(committed, &mut traces)?, traces.take()));
+        let found;
+        (found, self.traces) = prepared.repair.write(find).await?;
+        let Some(found) = found else { return Ok(()) };
         let found = Arc::new(Mutex::new(found));
         for source in &prepared.suppliers {
             self.read_later_records(*source, &mut prepared.repair, &found).await?;

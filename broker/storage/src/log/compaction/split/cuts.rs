@@ -14,7 +14,6 @@ use crate::log::read::aborted;
 use crate::log::segment::Segment;
 use crate::log::segment::headers::{HeaderIter, LocatedHeader};
 use crate::log::state::producers::{Producers, SMALL_SNAPSHOT_BYTES};
-use crate::log::state::replay::State;
 use crate::log::{Log, io};
 
 /// The number of files in each new segment: the log file and two indexes. Each may waste part of a block.
@@ -135,11 +134,7 @@ impl Split {
         // Track the producer state during the scan, so that the new segments can get producer snapshots. Skip this if
         // the split prepares a repair (`gain_bytes` is `None`), because the state after a damaged range is unknown.
         let (from, mut state) = if self.gain_bytes.is_some() {
-            let snapshot = State::load(&self.dir, self.base_offset)?;
-            (
-                self.base_offset,
-                Some(snapshot.map_or_else(|| aborted::state_at(&self.shared, self.base_offset), Ok)?),
-            )
+            (self.base_offset, Some(aborted::state_at(&self.shared, self.base_offset)?))
         } else {
             let view = self.shared.read().view_at(self.base_offset);
             self.aborted = aborted::recorded(&self.shared, &view)?.entries;

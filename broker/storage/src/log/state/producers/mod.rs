@@ -2,7 +2,7 @@
 
 mod snapshot;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use wire::batch::{BatchHeader, Marker, NO_SEQUENCE, NO_TIMESTAMP};
 use wire::ids::{Offset, ProducerEpoch, ProducerId};
@@ -170,6 +170,18 @@ impl Producers {
     pub(in crate::log) fn in_transactions(&self) -> Self {
         let open = self.0.iter().filter(|(_, producer)| producer.transaction_start.is_some());
         Self(open.map(|(id, producer)| (*id, producer.clone())).collect())
+    }
+
+    /// The first offset of each open transaction.
+    pub(in crate::log) fn transaction_starts(&self) -> BTreeMap<ProducerId, Offset> {
+        self.iter().filter_map(|(id, producer)| Some((id, producer.transaction_start?))).collect()
+    }
+
+    /// Ends the producer's transaction without a marker.
+    pub(in crate::log) fn forget_transaction(&mut self, id: ProducerId) {
+        if let Some(producer) = self.0.get_mut(&id) {
+            producer.transaction_start = None;
+        }
     }
 
     /// The offsets of the batch that `header` duplicates, when a producer retries after a lost response.

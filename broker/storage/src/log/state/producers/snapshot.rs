@@ -28,6 +28,15 @@ impl Producers {
         written.inspect_err(|_| drop(io::remove(&path)))
     }
 
+    /// Writes the state to a new file at `path`, and syncs it. No file is left after an error.
+    pub(in crate::log) fn save_synced(&self, path: &Path) -> Result<(), FileError> {
+        let written = DiskFile::create(path.to_owned()).and_then(|file| {
+            file.write_at(&mut [IoSlice::new(&self.encode())], 0)?;
+            file.sync_new()
+        });
+        written.inspect_err(|_| drop(io::remove(path)))
+    }
+
     /// Reads a snapshot; `None` when it is damaged, so that an older one is taken.
     pub(in crate::log) fn load(dir: &Path, offset: Offset) -> Result<Option<Self>, FileError> {
         Ok(io::read(&Kind::Snapshot.path(dir, offset))?.and_then(|content| Self::decode(&content)))
