@@ -36,8 +36,8 @@ pub enum RemoteError {
     /// The offset is before the log's start.
     #[error("offset {0} was deleted")]
     Deleted(Offset),
-    /// The local log was truncated while its records were being uploaded.
-    #[error("the log was truncated while it was copied")]
+    /// The local log was truncated, compacted, repaired or moved while its records were being uploaded.
+    #[error("the log was truncated or rewritten while it was copied")]
     Truncated,
     /// The local log failed.
     #[error(transparent)]

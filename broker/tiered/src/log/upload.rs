@@ -124,9 +124,11 @@ impl RemoteLog {
     async fn try_upload(&self, intent: Intent, pace: Pace<'_>) -> Result<(), RemoteError> {
         let store = &self.tier.store;
         let history = self.log.history();
+        let edition = self.log.edition();
         let uploaded = self.upload_data(&intent, pace).await.and_then(|(draft, snapshot_bytes)| {
             let is_unchanged =
-                self.log.history().ends_with(intent.end, history.epoch_at(intent.end.plus(-1)));
+                self.log.history().ends_with(intent.end, history.epoch_at(intent.end.plus(-1)))
+                    && !self.log.was_rewritten_since(&edition);
             if is_unchanged { Ok((draft, snapshot_bytes)) } else { Err(RemoteError::Truncated) }
         });
         let (draft, snapshot_bytes) = match uploaded {
