@@ -23,6 +23,7 @@ mod placement;
 mod power_loss;
 mod real_filesystems;
 mod relocation;
+mod replicas;
 mod reserve;
 mod slow_disk;
 mod staying_online;

@@ -40,21 +40,56 @@ impl EpochRuns {
     /// Updates `epochs` to match the leader epochs seen in the batches. A lone batch whose epoch is out of order is
     /// treated as corrupt and skipped. Returns the offsets and epochs of the skipped batches.
     pub(crate) fn apply(&self, epochs: &mut Epochs) -> Vec<(Range<Offset>, LeaderEpoch)> {
+        let Some(first) = epochs.starts().next().filter(|first| self.begins_before(*first)) else {
+            return self.confirm_from(Offset(0), epochs);
+        };
+
+        // The stored epochs begin at the log start offset, so earlier batches do not contradict them. They must stay,
+        // because they alone tell which records of another replica belong into a damaged range.
+        let mut rebuilt = Epochs::default();
+        let mut damaged = self.confirm_from(Offset(0), &mut rebuilt);
+        damaged.retain(|(offsets, _)| offsets.end <= first);
+        damaged.extend(self.confirm_from(first, epochs));
+        match epochs.epoch_at(first) {
+            Some(listed) if rebuilt.epoch_at(first.plus(-1)) <= Some(listed) => {
+                // The log start offset may have gone back in a crash. A damaged range that this exposes gets the later
+                // of the epochs around it, since an earlier leader may have had other records there.
+                let earlier =
+                    rebuilt.entries().map(|(epoch, start)| (epoch.min(listed), self.end_before(start)));
+                epochs.prepend(&earlier.collect::<Vec<_>>(), first);
+            }
+            _ => *epochs = rebuilt,
+        }
+        damaged
+    }
+
+    fn begins_before(&self, offset: Offset) -> bool {
+        self.0.first().is_some_and(|run| run.offsets.start < offset)
+    }
+
+    /// The end of the last run before `offset`, or `offset` if there is none.
+    fn end_before(&self, offset: Offset) -> Offset {
+        self.0.iter().map(|run| run.offsets.end).rfind(|end| *end <= offset).unwrap_or(offset)
+    }
+
+    /// Like [`apply`](Self::apply), but ignores the offsets before `from`.
+    fn confirm_from(&self, from: Offset, epochs: &mut Epochs) -> Vec<(Range<Offset>, LeaderEpoch)> {
         let mut damaged = Vec::new();
         let mut before = self.0.first().and_then(|run| epochs.epoch_at(run.offsets.start.plus(-1)));
-        for (index, run) in self.0.iter().enumerate() {
+        for (index, run) in self.0.iter().enumerate().filter(|(_, run)| run.offsets.end > from) {
+            let start = run.offsets.start.max(from);
             let after = self.0.get(index + 1).map(|run| run.epoch).filter(|after| Some(*after) >= before);
-            let listed = epochs.epoch_at(run.offsets.start);
+            let listed = epochs.epoch_at(start);
             let is_odd = Some(run.epoch) < before
                 || after.is_some_and(|after| after < run.epoch)
                 || listed.is_some() && run.epoch < LeaderEpoch::NONE;
             if !run.is_single || !is_odd || listed == Some(run.epoch) {
-                epochs.confirm(run.epoch, run.offsets.start, run.offsets.end);
+                epochs.confirm(run.epoch, start, run.offsets.end);
                 before = Some(run.epoch);
                 continue;
             }
             if let (None, Some(after)) = (listed, after) {
-                epochs.begin(after, run.offsets.start);
+                epochs.begin(after, start);
             }
             damaged.push((run.offsets.clone(), run.epoch));
         }
