@@ -148,3 +148,28 @@ fn a_divergent_transaction_below_the_leaders_start_does_not_stay_open() {
     replica.put(&[0]);
     assert_eq!(replica.visible(2), [1]);
 }
+
+#[test]
+fn a_transaction_ends_when_its_damaged_marker_is_deleted() {
+    for deletes_first in [false, true] {
+        let (machine, _entered) = Machine::enter();
+        let mut replica = Replica::new(&machine, config(LARGE, false));
+        replica.send(2, 0, &[0]);
+        replica.end(2, true);
+        replica.put(&[1]);
+        let delete = |replica: &Replica| ready(replica.log.set_start_offset(Offset(2))).unwrap();
+        if deletes_first {
+            delete(&replica);
+        }
+        replica.corrupt(1, |batch| batch.fill(0));
+        replica.crash(|_| {});
+        if !deletes_first {
+            assert_eq!(replica.log.last_stable_offset(), Offset(0));
+            replica.restart(|_| {});
+            delete(&replica);
+        }
+        assert_eq!(replica.visible(3), [2]);
+        replica.restart(|_| {});
+        assert_eq!(replica.visible(3), [2]);
+    }
+}

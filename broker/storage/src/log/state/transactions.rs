@@ -31,6 +31,11 @@ impl Transactions {
         })
     }
 
+    /// Ends a transaction without a marker.
+    pub(crate) fn forget(&mut self, first_offset: Offset) {
+        self.0.remove(&first_offset);
+    }
+
     /// Replaces the transactions whose markers are among `offsets` with the ended transactions of `other`.
     pub(crate) fn replace_ended(&mut self, offsets: &Range<Offset>, other: &Self) {
         self.0.retain(|_, marker| marker.is_none_or(|marker| !offsets.contains(&marker)));

@@ -13,6 +13,8 @@ use crate::log::state::damage::Damage;
 impl Log {
     /// Persists the list of damaged ranges if it has changed. If the disk is full, the write is left to a later call.
     pub(in crate::log) fn save_damage(&mut self) -> Result<(), FileError> {
+        // The file leaves out deleted ranges, so this is the last chance to act on them.
+        self.end_deleted_transactions()?;
         let damage = self.shared.read().current_damage();
         if damage != self.saved_damage {
             match damage.save(&self.dir) {

@@ -7,7 +7,7 @@ use crate::log::names::Kind;
 use crate::log::read::aborted;
 use crate::log::segment::listing::Listing;
 use crate::log::state::compacted::Segments;
-use crate::log::state::producers::Producers;
+use crate::log::state::producers::{Producer, Producers};
 use crate::log::state::replay::replay;
 use crate::log::state::transactions::Transactions;
 use crate::log::{Log, io};
@@ -29,6 +29,36 @@ impl Log {
         }
         let producers = aborted::state_at(&self.shared, base_offset)?.producers;
         io::unless_full(producers.save(&self.dir, base_offset).and_then(|()| self.sync_snapshot(base_offset)))
+    }
+
+    /// Ends the transactions whose markers may have been in a damaged range that was deleted before a repair. Nothing
+    /// else would end them. Their records are deleted too, so their outcome does not matter.
+    pub(in crate::log) fn end_deleted_transactions(&mut self) -> Result<(), FileError> {
+        let view = self.shared.read();
+        let deleted = view.damage.within(Offset(0)..view.log_start());
+        drop(view);
+        let Some(last) = deleted.0.iter().rfind(|damage| damage.taints_producers) else { return Ok(()) };
+
+        let mut ended = self.producers.transaction_starts();
+        ended
+            .retain(|id, _| self.producers.get(*id).and_then(Producer::last_offset) < Some(last.offsets.end));
+        if ended.is_empty() {
+            return Ok(());
+        }
+        for (id, first_offset) in &ended {
+            self.producers.forget_transaction(*id);
+            self.shared.write().transactions.forget(*first_offset);
+        }
+        for offset in Listing::read(&self.dir)?.snapshots {
+            let Some(mut producers) = Producers::load(&self.dir, offset)? else { continue };
+            let mut stale = producers.transaction_starts();
+            stale.retain(|id, first_offset| ended.get(id) == Some(first_offset));
+            if !stale.is_empty() {
+                stale.keys().for_each(|id| producers.forget_transaction(*id));
+                io::unless_full(io::replace(&Kind::Snapshot.path(&self.dir, offset), &producers.encode()))?;
+            }
+        }
+        Ok(())
     }
 
     /// Removes the snapshots after `valid_until` and recomputes the producers. Returns the open transactions.

@@ -26,6 +26,7 @@ impl Log {
     /// uses to confirm the log start offset after a crash.
     pub(crate) fn save_start_offset(&mut self, offset: Offset) -> Result<Offset, FileError> {
         let start_offset = self.set_start_offset(offset);
+        self.end_deleted_transactions()?;
         self.save_or_remove_epochs()?;
         self.save_local_start()?;
         Ok(start_offset)

@@ -107,10 +107,9 @@ impl Log {
 
         self.tail = read_tail(&active, &self.config, now_ms)?;
         let transactions = self.reload_producers(end_offset, end_offset)?;
-        let mut view = self.shared.write();
-        view.transactions = transactions;
-        self.epochs_changed |= view.end_at(end_offset);
-        drop(view);
+        self.shared.write().transactions = transactions;
+        self.end_deleted_transactions()?;
+        self.epochs_changed |= self.shared.write().end_at(end_offset);
         self.save_local_start()?;
         self.save_damage()?;
         self.assert_invariants();
