@@ -1,4 +1,17 @@
 //! The integration tests of `tiered`, in one binary.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, reason = "a test may panic")]
+#![allow(
+    clippy::expect_used,
+    clippy::indexing_slicing,
+    clippy::panic,
+    clippy::unwrap_used,
+    reason = "a test fails by panicking"
+)]
 
+#[allow(dead_code, reason = "the tests of `storage` use the rest")]
+#[path = "../../storage/tests/replicas/machine.rs"]
+mod machine;
 mod model;
+mod remote_log;
+#[allow(dead_code, reason = "the tests of `storage` use the rest")]
+#[path = "../../storage/tests/replicas/replica.rs"]
+mod replica;

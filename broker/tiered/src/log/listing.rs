@@ -98,19 +98,32 @@ impl RemoteLog {
         if history.start >= history.local_start.min(known_from) {
             return Ok(());
         }
-        let mut candidates: Vec<_> = self.catalog.read().holding(known_from.plus(-1)).copied().collect();
-        // Prefer the segment that was uploaded in the latest leader epoch.
-        candidates.sort_by_key(|segment| std::cmp::Reverse(segment.id.epoch));
-        for segment in candidates {
-            let epochs = match self.manifest(&segment).await {
-                Err(error) if error.is_loss() => continue,
-                manifest => manifest?.epochs(),
-            };
-            let theirs = History { epochs, ..History::default() };
-            let own = history.epoch_at(known_from);
-            if own == LeaderEpoch::NONE || theirs.epoch_at(known_from.plus(-1)) <= own {
-                return Ok(self.log.prepend_epochs(theirs.epochs).await?);
+        let own = history.epoch_at(known_from);
+        let fits = |epoch| own == LeaderEpoch::NONE || epoch <= own;
+        // If the last manifests are lost, go back to an earlier one. Without epochs, no segment would count as a copy.
+        let mut later = Vec::new();
+        let mut end = known_from;
+        while end > history.start {
+            let mut candidates: Vec<_> = self.catalog.read().holding(end.plus(-1)).copied().collect();
+            // Prefer the segment that was uploaded in the latest leader epoch.
+            candidates.sort_by_key(|segment| std::cmp::Reverse(segment.id.epoch));
+            for segment in &candidates {
+                let epochs = match self.manifest(segment).await {
+                    Err(error) if error.is_loss() => continue,
+                    manifest => manifest?.epochs(),
+                };
+                let mut theirs = History { epochs, ..History::default() };
+                if fits(theirs.epoch_at(end.plus(-1))) {
+                    theirs.epochs.retain(|(_, start)| *start < end);
+                    theirs.epochs.extend(later.into_iter().rev());
+                    return Ok(self.log.prepend_epochs(theirs.epochs).await?);
+                }
             }
+            let catalog = self.catalog.read();
+            let Some(earlier) = catalog.ending_from(history.start).rfind(|it| it.end < end) else { break };
+            end = earlier.end;
+            // A segment's name has its last epoch.
+            later.extend(candidates.iter().map(|it| (it.last_epoch, end)).find(|(epoch, _)| fits(*epoch)));
         }
         Ok(())
     }
