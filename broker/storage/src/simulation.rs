@@ -1,4 +1,4 @@
-//! Runs the real storage code deterministically, for model tests.
+//! Runs the real storage code deterministically, for tests.
 //!
 //! On a thread that has [entered](enter) an [`Environment`], the environment supplies the clock and the free disk
 //! space, and can fail any file operation that makes a change. A [`LogManager`](crate::LogManager) started on such a

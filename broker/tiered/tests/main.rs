@@ -10,7 +10,6 @@
 #[allow(dead_code, reason = "the tests of `storage` use the rest")]
 #[path = "../../storage/tests/replicas/machine.rs"]
 mod machine;
-mod model;
 mod remote_log;
 #[allow(dead_code, reason = "the tests of `storage` use the rest")]
 #[path = "../../storage/tests/replicas/replica.rs"]
