@@ -12,7 +12,7 @@ use super::relocate::rename_synced;
 use super::{LogManager, Stray, checkpoints};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, checkpoint};
-use crate::log::{LastStop, Log, OpenError, has_remote_records, partition_metadata};
+use crate::log::{LastStop, Log, OpenError, has_remote_records, io, partition_metadata};
 use crate::{DirectoryUnavailable, FileError, LogConfig, PartitionLog};
 
 /// The topic id and leader epoch that are used to match a local log against the cluster metadata.
@@ -188,7 +188,9 @@ impl LogManager {
                 Some(log) => drop(logs.current.add(vec![log])),
                 None => logs.unopened().push(unopened),
             }
+            // Without its offsets, recovery would take damage in the log's last batch for an unfinished write.
             directory.outdate_checkpoints();
+            io::unless_full(directory.renew_checkpoints(|| checkpoints::offsets(directory, &logs)))?;
             checkpoint::remove(&path).map(Ok)
         };
         self.with_stray(stray, adopt).await?

@@ -54,6 +54,35 @@ fn a_hole_of_unknown_epochs_is_repaired_and_not_dropped() {
 }
 
 #[test]
+fn a_first_segment_that_is_removed_after_a_power_loss_has_damaged_it_is_repaired() {
+    let (machine, _entered) = Machine::enter();
+    let source = Replica::new(&machine, config(SMALL, false));
+    source.put(&[0, 1, 2]);
+    let mut replica = source.copy();
+    replica.crash(|folder| {
+        fs::write(path(folder, 0, "log"), "").unwrap();
+        fs::write(folder.join("leader-epoch-checkpoint"), "").unwrap();
+    });
+    replica.lose(&[(0, "log")]);
+    assert_eq!((replica.log.start_offset(), replica.damaged()), (Offset(0), vec![0, 1]));
+    replica.repair_from(&source);
+}
+
+#[test]
+fn a_crash_after_an_adoption_takes_no_damage_for_an_unfinished_write() {
+    let (machine, _entered) = Machine::enter();
+    let mut replica = Replica::new(&machine, config(SMALL, false));
+    replica.put(&[0, 1]);
+    replica.manager.run_task(Task::Checkpoint);
+    let name = replica.log.topic_partition().clone();
+    ready(replica.manager.mark_stray(&name)).unwrap();
+    let stray = replica.manager.strays(|_| true).pop().unwrap();
+    ready(replica.manager.adopt_stray(&stray, &name, config(SMALL, false))).unwrap();
+    replica.crash(|folder| edit(folder, 1, |batch| batch.fill(0)));
+    assert_eq!((replica.log.end_offset(), replica.damaged()), (Offset(2), vec![1]));
+}
+
+#[test]
 fn a_record_is_repaired_from_a_replica_that_starts_inside_its_batch() {
     let (machine, _entered) = Machine::enter();
     let source = Replica::new(&machine, config(SMALL, false));

@@ -16,6 +16,7 @@ use crate::log::io::{self, DiskFile, read_offset};
 use crate::log::names::{DELETED, Kind, TRUNCATED};
 use crate::log::segment::batches::{Hole, MAGIC, MAGIC_AT};
 use crate::log::segment::read_buffer::ReadBuffer;
+use crate::log::state::damage::DamageList;
 
 /// The number of trailing zero bytes that marks a batch as torn. A power loss leaves unwritten blocks as zeros,
 /// whereas records rarely end with this many.
@@ -124,13 +125,30 @@ pub(crate) fn confirmed_start(dir: &Path, last_stop: LastStop, epochs: &Epochs, 
 pub(crate) fn lost_start(dir: &Path, last_stop: LastStop, epochs: &Epochs, first: Offset) -> Option<Offset> {
     let start = last_stop.offsets.start;
     let is_recorded = last_stop.offsets.recovery_point >= first && epochs.starts().next() == Some(start);
-    // Kafka and Plimsoll 0.1.0 delete segments before updating the checkpoints, so a `.deleted` file indicates an
-    // interrupted deletion rather than a loss.
+    (is_recorded && start < first && !was_deleting(dir, last_stop, first)).then_some(start)
+}
+
+/// Detects that a log's oldest segment is missing after it was damaged. Returns the first damaged offset below `first`.
+/// [`lost_start`] misses this if the damage has cost the leader epochs too.
+pub(crate) fn lost_damaged_start(
+    dir: &Path,
+    last_stop: LastStop,
+    epochs: &Epochs,
+    damage: &DamageList,
+    first: Offset,
+) -> Option<Offset> {
+    let offsets = damage.within(last_stop.offsets.start..first).0.into_iter().next()?.offsets;
+    let is_trimmed = epochs.starts().next() > Some(damage.end_of_run(offsets.end));
+    (!offsets.is_empty() && !is_trimmed && !was_deleting(dir, last_stop, first)).then_some(offsets.start)
+}
+
+/// Whether a crash has interrupted the deletion of segments before `first`. Kafka and Plimsoll 0.1.0 delete segments
+/// before updating the checkpoints, so a `.deleted` file indicates that rather than a loss.
+fn was_deleting(dir: &Path, last_stop: LastStop, first: Offset) -> bool {
     let is_deleted = |name: &String| {
         name.strip_suffix(DELETED).and_then(Kind::parse).is_some_and(|(base, _)| base < first)
     };
-    let was_deleting = || !last_stop.clean && io::list(dir).is_ok_and(|names| names.iter().any(is_deleted));
-    (is_recorded && start < first && !was_deleting()).then_some(start)
+    !last_stop.clean && io::list(dir).is_ok_and(|names| names.iter().any(is_deleted))
 }
 
 /// The offsets that are only in remote storage. `local_start` comes from the `plimsoll.local-start.N` file name.

@@ -298,9 +298,11 @@ impl Opening<'_> {
     fn find_lost_segments(&mut self) -> Result<(), FileError> {
         let mut lost = self.listing.orphans(self.dir)?;
         let first = self.listing.segments.first().into_iter().chain(lost.first()).min().copied();
-        lost.extend(
-            first.and_then(|first| evidence::lost_start(self.dir, self.last_stop, &self.epochs, first)),
-        );
+        if let Some(first) = first {
+            let Self { dir, last_stop, ref epochs, ref damage, .. } = *self;
+            let damaged = || evidence::lost_damaged_start(dir, last_stop, epochs, damage, first);
+            lost.extend(evidence::lost_start(dir, last_stop, epochs, first).or_else(damaged));
+        }
         let start = self.last_stop.offsets.start;
         lost.extend((self.remote_start.is_some() && first > Some(start)).then_some(start));
         for &base_offset in lost.iter().rev() {
