@@ -95,6 +95,18 @@ fn a_record_is_repaired_from_a_replica_that_starts_inside_its_batch() {
 }
 
 #[test]
+fn a_lost_segment_is_repaired_although_the_log_starts_inside_its_batch() {
+    let (machine, _entered) = Machine::enter();
+    let source = Replica::new(&machine, config(SMALL, false));
+    source.send(1, 0, &[0, 1, 2]);
+    let mut replica = source.copy();
+    ready(replica.log.set_start_offset(Offset(1))).unwrap();
+    replica.lose(&[(0, "log"), (3, "snapshot")]);
+    replica.repair_from(&source);
+    assert_eq!((replica.visible(3), replica.send(1, 3, &[0])), (vec![1, 2], 3));
+}
+
+#[test]
 fn a_follower_that_ends_among_dropped_records_goes_on() {
     let (machine, _entered) = Machine::enter();
     let leader = Replica::new(&machine, config(SMALL, false));

@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use wire::batch::{Batch, BatchHeader, Batches, KeyedRecord, NO_TIMESTAMP};
+use wire::batch::{Batch, BatchBuilder, BatchHeader, Batches, KeyedRecord, NO_TIMESTAMP};
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::LogConfig;
@@ -98,6 +98,21 @@ fn retain(batch: &Batch, keeps: impl Fn(KeyedRecord<'_>) -> bool) -> Option<Byte
     if keeps_all { None } else { records.retain(None, keeps).ok() }
 }
 
+/// The part of `batch` that begins at `offset`, with the same sequence numbers. `None` if it cannot be decoded.
+fn records_from(batch: &Batch, offset: Offset) -> Option<Batch> {
+    let old = &batch.header;
+    let skipped = i32::try_from(offset.0 - old.base_offset.0).ok()?;
+    let mut builder = BatchBuilder::like(&BatchHeader {
+        base_offset: offset,
+        base_sequence: BatchHeader { last_offset_delta: skipped, ..*old }.last_sequence(),
+        last_offset_delta: old.last_offset_delta - skipped,
+        ..*old
+    });
+    let records = batch.records(INFLATED_BYTES_MAX).ok()?;
+    records.iter().filter(|record| record.offset >= offset).for_each(|record| builder.append_record(record));
+    Batch::split_from(&mut builder.build()).ok()
+}
+
 impl Patch {
     /// The offsets that still have to be fetched for this repair. Damage at the end of a file can be repaired in
     /// several steps. In that case the range becomes empty once the new segment file reaches its size limit, and a
@@ -151,13 +166,19 @@ impl Patch {
                 self.fill(header.next_offset().min(wanted.end), header.max_timestamp_ms)?;
                 continue;
             }
+            // A lost first segment is replaced from the log start offset on, which may lie inside a batch.
+            let is_cut = (header.base_offset.plus(1)..header.next_offset()).contains(&self.next_offset)
+                && self.next_offset <= self.shared.read().start_offset;
+            let rest = if is_cut { records_from(&batch, self.next_offset) } else { None };
+            let batch = rest.as_ref().unwrap_or(&batch);
+            let header = &batch.header;
             if header.base_offset < self.next_offset
                 || !wanted.contains(&header.last_offset())
                 || !fits_index(self.base_offset, header.last_offset())
             {
                 break;
             }
-            self.write(&batch)?;
+            self.write(batch)?;
         }
         Ok(())
     }
