@@ -68,3 +68,30 @@ async fn unclean_election_starts_it_empty_and_the_directory_is_forgotten() {
     assert_eq!(cluster.strays(1).await.len(), 1);
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stale_follower_is_not_elected_in_its_place() {
+    let mut cluster = Cluster::start(3).await;
+    let other = tempfile::tempdir().unwrap();
+    let own = cluster.member(2).disk.path().display().to_string();
+    let both = format!("{own},{}", other.path().display());
+    cluster.create_topic_on("t", &[2, 3]).await;
+    cluster.produce_until_accepted("t", "both", 100).await;
+    cluster.stop_member(3).await;
+    cluster.produce_until_accepted("t", "only on 2", 100).await;
+    for directories in [both.clone(), other.path().display().to_string()] {
+        cluster.stop_member(2).await;
+        cluster.member(2).set("log.dirs", directories);
+        cluster.start_member(2).await;
+    }
+    cluster.start_member(3).await;
+    // Both brokers report their logs at least once a second.
+    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+    assert!(cluster.produce("t", "new", 100).await.is_err());
+
+    cluster.stop_member(2).await;
+    cluster.member(2).set("log.dirs", both);
+    cluster.start_member(2).await;
+    assert_eq!(cluster.read_all("t").await, ["both", "only on 2"]);
+    cluster.stop().await;
+}

@@ -6,10 +6,11 @@ mod found_epochs;
 mod local_log;
 pub(super) mod log_report;
 mod log_start;
-mod lost_log;
 mod reconcile;
+mod removed_directories;
 mod removed_replicas;
 mod repair;
+mod stored_history;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -29,7 +30,7 @@ use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId, TopicName, 
 
 use self::found_epochs::FoundEpochs;
 use self::log_report::LogReporter;
-pub(crate) use self::lost_log::RemovedDirectories;
+pub(crate) use self::removed_directories::RemovedDirectories;
 use self::removed_replicas::RemovedReplicas;
 use super::directories::{self, Placed};
 use super::error::ReplicaError;

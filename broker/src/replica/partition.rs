@@ -151,6 +151,14 @@ impl Partition {
         self.step(Event::Assigned { me, assignment, end, high_watermark, now })
     }
 
+    /// Ends a follower's role, once its last append is done.
+    pub(super) async fn stop_following(self: &Arc<Self>) {
+        let _no_appends = self.appends.write().await;
+        if self.following().is_some() {
+            self.step(Event::Deleted);
+        }
+    }
+
     /// Sets whether this follower may keep replicating into the reserved space of its saturated (full) directory.
     pub(super) fn use_reserve(&self, is_allowed: bool) {
         self.uses_reserve.store(is_allowed, Ordering::Relaxed);

@@ -31,16 +31,22 @@ async fn a_restored_cluster_reads_and_rebuilds_its_own_records() {
         stop(&mut cluster, &[1]).await;
 
         snapshot.restore(&cluster);
+        // As in the snapshot of a running node.
+        std::fs::remove_file(disk(&cluster, 1).path().join(".kafka_cleanshutdown")).unwrap();
         start(&mut cluster, &[1]).await;
         let is_past = |epoch: i32| (epoch > FAR_AHEAD) == is_original_ahead;
         cluster.until_partition("its epoch is past the store's", "t", |it| is_past(it.leader_epoch)).await;
-        append(&cluster, "t", 8..20).await;
-        until_offset(&cluster, 1, "t", EARLIEST_LOCAL, 16).await;
-        assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..20));
+        // The store continues the restored log, unless the original's last record had another epoch.
+        let kept = if is_original_ahead { 100..100 } else { 100..112 };
+        let expected = Vec::from_iter((0..8).chain(kept).chain(200..212));
+        append(&cluster, "t", 200..212).await;
+        let uploaded = expected.len() - 4;
+        until_offset(&cluster, 1, "t", EARLIEST_LOCAL, uploaded as i64).await;
+        assert_eq!(consume(&cluster, "t").await, expected);
 
         let cluster = lose_all_disks(cluster, &store, 1).await;
         cluster.plimsoll(1, &["rebuild-topics"]).await.unwrap();
-        assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..16));
+        assert_eq!(consume(&cluster, "t").await, expected[..uploaded]);
         cluster.stop().await;
     }
 }
@@ -67,6 +73,40 @@ async fn brokers_without_disks_continue_after_the_store_once_it_answers() {
     assert_eq!(cluster.produce_to_new_leader("t", "8", 100).await.unwrap(), 8);
     cluster.until_partition("both are in sync", "t", |it| it.isr_nodes.len() == 2).await;
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..9));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stale_replica_that_alone_survives_continues_after_the_store() {
+    let store = Store::new();
+    let mut cluster = store.start(3).await;
+    write(&cluster, "t", &[3, 2], 0).await;
+    append(&cluster, "t", 0..2).await;
+    stop(&mut cluster, &[2]).await;
+    append(&cluster, "t", 2..12).await;
+    alter(&cluster, "t", &OFFLOAD).await.unwrap();
+    store.until_segments(2).await;
+    stop(&mut cluster, &[3]).await;
+    cluster.members.truncate(2);
+    let cluster_id = MetaProperties::read(disk(&cluster, 1).path()).unwrap().unwrap().cluster_id;
+    cluster.add_member(3, &cluster_id, store.settings()).await;
+    start(&mut cluster, &[2]).await;
+    assert_eq!(cluster.produce_to_new_leader("t", "8", 100).await.unwrap(), 8);
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..9));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_partition_directory_loses_only_what_was_not_uploaded() {
+    let store = Store::new();
+    let mut cluster = store.start(1).await;
+    write_offloaded(&cluster, "t", &[1], 3).await;
+    stop(&mut cluster, &[1]).await;
+    std::fs::remove_dir_all(disk(&cluster, 1).path().join("t-0")).unwrap();
+    start(&mut cluster, &[1]).await;
+    assert_eq!(cluster.produce_to_new_leader("t", "12", 100).await.unwrap(), 12);
+    cluster.plimsoll(1, &["log-dirs", "--drop-damaged", "t-0"]).await.unwrap();
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter((0..8).chain([12])));
     cluster.stop().await;
 }
 

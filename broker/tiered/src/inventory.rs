@@ -38,6 +38,26 @@ impl Tier {
         Ok(partitions)
     }
 
+    /// Whether any remote segment of a partition, of any history, has a record at `offset` or later. This takes one
+    /// request.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn reaches(
+        &self,
+        topic_id: TopicId,
+        partition: i32,
+        offset: Offset,
+    ) -> Result<bool, RemoteError> {
+        let paths = Paths::new(topic_id, partition);
+        let after = paths.before_manifests(offset.plus(1));
+        Ok(!self
+            .store
+            .list(&paths.manifests(), Some(&after), |name, _| Segment::parse(name))
+            .await?
+            .is_empty())
+    }
+
     /// Describes a partition's remote log, following the history of the segment with the highest leader epoch.
     /// Returns `None` if the partition has no remote segments.
     ///

@@ -12,7 +12,7 @@ use crate::replica::partition::Partition;
 
 /// How long a partition's only replica waits, after a power loss, to learn whether remote storage has the records
 /// that it lost. The replica cannot become leader while it waits.
-const STORE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether a replica may lead or follow, given the damage to its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

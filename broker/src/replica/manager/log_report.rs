@@ -139,6 +139,13 @@ impl<'a> StoredLogs<'a> {
         let may_hold_records = |stray: &Stray| {
             stray.partition == *name && stray.has_records && stray.topic_id.is_none_or(|it| it == id.topic_id)
         };
+        let image = Arc::clone(&self.manager.metadata.borrow().image);
+        if image
+            .partition(id.topic_id, name.partition)
+            .is_some_and(|it| self.manager.may_be_in_removed_directory(it))
+        {
+            return Some(LogState::Unreadable);
+        }
         let is_gone =
             self.manager.logs.strays(may_hold_records).is_empty() && self.manager.logs.get(name).is_none();
         Some(if is_gone { LogState::Open(LogEnd::EMPTY) } else { LogState::Unreadable })

@@ -151,6 +151,15 @@ impl PartitionLog {
     pub(crate) async fn declare_lost(&self, offsets: Range<Offset>) -> Result<(), PartitionError> {
         self.write(Access::Administer, move |log| log.declare_lost(offsets.clone(), now_ms())).await
     }
+
+    /// Marks the offsets from the log end offset to `end` as damaged, because a lost directory of the partition had
+    /// them. New records come after them.
+    ///
+    /// # Errors
+    /// When the damaged range cannot be persisted.
+    pub async fn lose_until(&self, end: Offset) -> Result<(), PartitionError> {
+        self.write(Access::Administer, move |log| log.lose_until(end, now_ms())).await
+    }
 }
 
 impl Repair {

@@ -44,6 +44,12 @@ impl Log {
             return Ok(());
         }
         self.truncate_fully_and_start_at(offsets.start, now_ms)?;
+        self.lose_until(offsets.end, now_ms)
+    }
+
+    /// Marks the offsets from the log end offset to `end` as damaged, because a lost directory had them.
+    pub(crate) fn lose_until(&mut self, end: Offset, now_ms: i64) -> Result<(), FileError> {
+        let offsets = self.shared.read().end_offset..end;
         if offsets.is_empty() {
             return Ok(());
         }
