@@ -40,7 +40,7 @@ impl World {
         network::reset(address(CLIENTS), true);
         clock::sleep(1000).await;
         let mut health = self.health.borrow_mut();
-        (health.may_hang, health.may_have_strays) = (true, true);
+        (health.may_hang, health.may_have_strays, health.may_lack_share_state) = (true, true, true);
         self.clients.borrow_mut().accepted_ms.clear();
         holds
     }
@@ -52,6 +52,10 @@ impl World {
             .map(|node| self.node(*node, |node| node.snapshot.clone()))
             .collect::<Option<Vec<_>>>()?;
         let first_ms = snapshots.iter().map(|(taken_ms, _)| *taken_ms).min()?;
+        // The store is not restored, and lacks the records of a topic that was deleted since.
+        if self.plan.cluster.is_tiered && self.health.borrow().last_deletion_ms >= first_ms {
+            return None;
+        }
         let mut holds = self.halt().await;
         for (node, (_, disks)) in nodes.iter().zip(snapshots) {
             for (mount, snapshot) in disks {

@@ -36,8 +36,12 @@ pub(crate) struct Health {
     /// Whether a transaction's marker or its coordinator's state may have been lost.
     pub(super) may_hang: bool,
     pub(super) may_have_strays: bool,
+    /// Whether a share group may remember a share partition that `__share_group_state` has lost.
+    pub(crate) may_lack_share_state: bool,
     pub(super) full_disks: usize,
     pub(super) last_trim_ms: u64,
+    /// When the latest deletion of a topic ended; `u64::MAX` while one is under way.
+    pub(super) last_deletion_ms: u64,
     pub(super) active_controller: NodeId,
 }
 
@@ -138,6 +142,7 @@ impl World {
         let mut records = self.records.borrow_mut();
         let mut health = self.health.borrow_mut();
         health.may_hang = true;
+        health.may_lack_share_state |= topic == SHARES;
         health.last_loss_ms = Some(clock::now_ms());
         match self.plan.topics.iter().position(|it| it.name == topic) {
             Some(index) => (0..self.plan.topics[index].partitions.len())

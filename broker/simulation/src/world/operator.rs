@@ -196,7 +196,12 @@ impl World {
                 admin(format!("config set cluster {key}={value} --yes")).await
             }
             Operation::Trim { topic, percent } => self.trim(*topic, *percent).await,
-            Operation::Recreate(place) => self.recreate(*place).await,
+            Operation::Recreate(place) => {
+                self.health.borrow_mut().last_deletion_ms = u64::MAX;
+                let effect = self.recreate(*place).await;
+                self.health.borrow_mut().last_deletion_ms = clock::now_ms();
+                effect
+            }
             Operation::RemoveVoter { node, returns_after_ms } => {
                 self.remove_voter(*node, *returns_after_ms).await
             }

@@ -68,7 +68,8 @@ pub(super) async fn of_consumer(
         .with_instance_id(member.instance_id.clone())
         .with_rebalance_timeout_ms(member.rebalance_timeout_ms)
         .with_subscribed_topic_names(
-            (member.epoch == 0).then(|| unknown.chain([session.topic_name(topic)]).collect()),
+            (member.epoch == 0 || member.has_failed)
+                .then(|| unknown.chain([session.topic_name(topic)]).collect()),
         )
         .with_topic_partitions(Some(owned));
     let response = session.call(node, request, 1..=1, 0).await?;

@@ -22,6 +22,8 @@ pub(super) struct Member {
     rebalance_timeout_ms: i32,
     unknown_topics: usize,
     partitions: Vec<i32>,
+    /// Whether its last heartbeat failed. The next one then has every field, so that it gets the assignment again.
+    has_failed: bool,
 }
 
 impl Member {
@@ -40,6 +42,7 @@ impl Member {
             rebalance_timeout_ms,
             unknown_topics,
             partitions: Vec::new(),
+            has_failed: false,
         }
     }
 
@@ -71,6 +74,7 @@ pub(super) async fn run(session: &mut Session, mut member: Member, protocol: Pro
                 Protocol::Streams => heartbeats::of_streams(session, node, &mut member, leaves).await,
             },
         };
+        member.has_failed = wait_ms.is_none();
         if leaves {
             member.reset();
         }

@@ -1,5 +1,6 @@
 //! Fetching and accepting records as a member of a share group.
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
 use wire::ids::TopicId;
 use wire::messages::{
@@ -37,6 +38,11 @@ pub(super) async fn consume(session: &mut Session, member: &Member, index: i32) 
     let node = assignment.leader?;
     let response = session.call(node, request, 1..=2, 200).await?.0;
     let fetched = response.responses.first().and_then(|topic| topic.partitions.first());
+    // As in Kafka, a share partition whose state is lost waits for an operator to choose its offset.
+    let lacks_state = fetched.is_some_and(|it| it.error_code == ResponseError::InvalidRequest.code());
+    if lacks_state && world.health.borrow().may_lack_share_state {
+        return Some(());
+    }
     if !session.is_ok(ApiKey::ShareFetch, response.error_code)
         || !session.is_ok(ApiKey::ShareFetch, fetched.map_or(0, |it| it.error_code))
     {
