@@ -1,6 +1,7 @@
 //! Sets up the process's diagnostic logging. Log levels can be changed at runtime with
 //! `kafka-configs --entity-type broker-loggers`.
 
+mod escaping;
 mod repeats;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,8 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Registry, reload};
 
+pub(crate) use escaping::printable_json;
+use escaping::{JsonLines, TextFields};
 pub(crate) use repeats::report_suppressed;
 
 /// The root logger, whose level applies to loggers without their own, as in Log4j.
@@ -58,12 +61,15 @@ pub fn start(level: Level, json: bool) -> WorkerGuard {
     let (filter, handle) = reload::Layer::new(targets(&levels));
     let (writer, guard) =
         NonBlockingBuilder::default().buffered_lines_limit(LINES_MAX).finish(std::io::stderr());
-    let lines = tracing_subscriber::fmt::layer().with_writer(writer);
+    let lines = tracing_subscriber::fmt::layer();
     let registry = tracing_subscriber::registry().with(filter).with(repeats::RepeatFilter);
     let started = if json {
-        registry.with(lines.json().flatten_event(true)).try_init()
+        registry
+            .with(lines.json().flatten_event(true).with_writer(move || JsonLines(writer.clone())))
+            .try_init()
     } else {
-        registry.with(lines.with_ansi(std::io::stderr().is_terminal()).with_target(false)).try_init()
+        let lines = lines.with_ansi(std::io::stderr().is_terminal()).with_target(false);
+        registry.with(lines.fmt_fields(TextFields).with_writer(writer)).try_init()
     };
     // Skip the remaining setup if another subscriber was already installed, as happens in tests.
     if started.is_ok() {

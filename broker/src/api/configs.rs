@@ -14,6 +14,7 @@ use kafka_protocol::protocol::StrBytes;
 use metadata::MetadataImage;
 use metadata::controller::ApiError;
 use metadata::image::ConfigResource;
+use wire::address::without_credentials;
 use wire::ids::{BrokerId, TopicName};
 
 use super::loggers::{BROKER_LOGGER, check_node};
@@ -161,7 +162,8 @@ impl View<'_> {
     }
 
     fn result(&self, key: &'static Key, entry: Entry) -> DescribeConfigsResourceResult {
-        let text = |value: Option<String>| value.map(StrBytes::from_string);
+        let text =
+            |value: Option<String>| Some(StrBytes::from_string(without_credentials(&value?).into_owned()));
         let source = entry.settings.first().map_or(Source::Default, |setting| setting.source);
         let synonyms = entry.settings.into_iter().filter(|_| self.request.include_synonyms).map(|setting| {
             DescribeConfigsSynonym::default()

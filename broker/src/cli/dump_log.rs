@@ -10,6 +10,8 @@ use serde_json::{Value, json};
 use storage::log::offline::{DumpEntry, dump};
 use wire::batch::{Batch, BatchHeader, Marker, Record};
 
+use crate::log_levels::printable_json;
+
 const INFLATED_BYTES_MAX: usize = 256 << 20;
 
 #[derive(Debug, Args)]
@@ -112,14 +114,13 @@ impl<W: Write> Printer<'_, W> {
 
     fn line(&mut self, kind: &str, fields: Fields) -> std::io::Result<()> {
         if self.options.json {
-            return writeln!(
-                self.out,
-                "{}",
-                [("type", json!(kind))].into_iter().chain(fields).collect::<Value>()
-            );
+            let line = [("type", json!(kind))].into_iter().chain(fields).collect::<Value>();
+            return writeln!(self.out, "{}", printable_json(&line.to_string()));
         }
         write!(self.out, "{kind}")?;
-        fields.iter().try_for_each(|(name, value)| write!(self.out, " {name}={value}"))?;
+        for (name, value) in fields {
+            write!(self.out, " {name}={}", printable_json(&value.to_string()))?;
+        }
         writeln!(self.out)
     }
 }

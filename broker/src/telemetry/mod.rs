@@ -113,7 +113,8 @@ impl Telemetry {
         let (Some(exporter), Some(codec), false) = (&self.exporter, codec, request.metrics.is_empty()) else {
             return Ok(());
         };
-        let origin = [("principal", context.principal.to_string()), ("node_id", self.node_id.to_string())];
+        let origin =
+            [(otlp::PRINCIPAL, context.principal.to_string()), ("node_id", self.node_id.to_string())];
         let attributes: Vec<_> = properties.into_iter().chain(origin).collect();
         let metrics = codec.decompress(request.metrics, self.bytes_max).ok();
         let labelled = metrics.and_then(|metrics| {

@@ -137,6 +137,7 @@ pub(super) fn explain(error: &object_store::Error) -> Failure {
     };
     // Cut an XML error after its message, because the rest may echo the request's headers.
     let text = text.split("</Message>").next().unwrap_or_default();
+    let text = wire::address::without_credentials(text);
     Failure::Other(format!("{summary} ({})", Vec::from_iter(text.split_whitespace()).join(" ")))
 }
 
