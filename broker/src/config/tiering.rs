@@ -78,6 +78,13 @@ pub(crate) fn store_error(store: &StoreConfig, error: &StoreConfigError) -> Conf
         StoreConfigError::UnknownOption { name, .. } => {
             ConfigError::new(&format!("{OPTION_PREFIX}{name}"), "", error.to_string())
         }
+        StoreConfigError::Endpoint { name } => match store.options.get(name) {
+            Some(value) => {
+                let shown = if value.contains('@') { "..." } else { value };
+                ConfigError::new(&format!("{OPTION_PREFIX}{name}"), shown, error.to_string())
+            }
+            None => ConfigError::new(name, "...", error.to_string()),
+        },
         _ if store.url.contains(['@', '?']) => ConfigError::new(URL, "...", error.to_string()),
         _ => ConfigError::new(URL, &store.url, error.to_string()),
     }

@@ -41,6 +41,11 @@ fn a_bad_store_stops_start_up_with_the_key_and_without_a_secret() {
         ("remote.log.storage.url=cold".to_owned(), "s3://BUCKET/PREFIX"),
         (format!("remote.log.storage.url=s3://a:hunter2@cold\n{s3}"), "Credentials are options"),
         (format!("remote.log.storage.url=s3://cold\n{s3}\nrsm.config.secret=hunter2"), "rsm.config.secret"),
+        (format!("remote.log.storage.url=s3://cold\n{}", s3.replace("http://", "")), "rsm.config.endpoint"),
+        (
+            format!("remote.log.storage.url=s3://cold\n{}", s3.replace("http://", "a:hunter2@")),
+            "https://HOST",
+        ),
     ] {
         std::fs::write(&path, format!("{node}\nlog.dirs={}\n{more}\n", directory.path().display())).unwrap();
         let output = Command::new(PLIMSOLL).arg("server").arg(&path).output().unwrap();

@@ -11,6 +11,11 @@ use url::Url;
 
 use super::{StoreConfig, StoreConfigError};
 
+/// The ends of the names of the options that hold the URL of the store's server.
+const ENDPOINT_SUFFIXES: [&str; 4] = ["endpoint", "endpoint_url", "endpoint_url_s3", "base_url"];
+/// The variables that the S3 client reads instead, the first one first.
+const S3_ENDPOINT_VARIABLES: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
+
 impl StoreConfig {
     pub(super) fn cloud_client(
         &self,
@@ -38,6 +43,22 @@ impl StoreConfig {
         })
     }
 
+    /// The options that name the store's server, or else the environment variables that do.
+    fn endpoints(&self, kind: &str) -> Vec<(String, String)> {
+        let is_endpoint = |name: &str| {
+            ENDPOINT_SUFFIXES.iter().any(|suffix| normalize(name).ends_with(suffix))
+                && !normalize(name).ends_with("use_fabric_endpoint")
+        };
+        let options = self.options.iter().filter(|(name, _)| is_endpoint(name));
+        let configured: Vec<_> =
+            options.map(|(name, value)| (name.clone(), value.trim().to_owned())).collect();
+        if !configured.is_empty() || kind != "S3" {
+            return configured;
+        }
+        let variable = |name: &&str| Some(((*name).to_owned(), std::env::var(name).ok()?));
+        S3_ENDPOINT_VARIABLES.iter().find_map(variable).into_iter().collect()
+    }
+
     /// Parses the options into the client's config keys. Derived options, such as the timeout, are listed first so
     /// that explicitly configured options override them.
     pub(super) fn options<K: FromStr>(
@@ -45,8 +66,11 @@ impl StoreConfig {
         kind: &'static str,
     ) -> Result<Vec<(K, String)>, StoreConfigError> {
         let mut implied = vec![("timeout", format!("{}ms", self.timeout.as_millis()))];
-        if self.options.iter().any(|(name, value)| name.contains("endpoint") && value.starts_with("http://"))
-        {
+        let endpoints = self.endpoints(kind);
+        if let Some((name, _)) = endpoints.iter().find(|(_, value)| !is_http_url(value)) {
+            return Err(StoreConfigError::Endpoint { name: name.clone() });
+        }
+        if endpoints.iter().any(|(_, value)| value.to_ascii_lowercase().starts_with("http://")) {
             implied.push(("allow_http", "true".to_owned()));
         }
         if kind == "S3" {
@@ -63,6 +87,12 @@ impl StoreConfig {
         };
         implied.into_iter().chain(given).map(parse).collect()
     }
+}
+
+/// The client panics on a request to anything else.
+fn is_http_url(text: &str) -> bool {
+    let is_plain = text.contains("://") && text.chars().all(|letter| letter.is_ascii_graphic());
+    is_plain && Url::parse(text).is_ok_and(|url| matches!(url.scheme(), "http" | "https") && url.has_host())
 }
 
 fn normalize(name: &str) -> String {

@@ -46,6 +46,12 @@ pub enum StoreConfigError {
         /// The name of the unknown option.
         name: String,
     },
+    /// An option or environment variable that names the store's server is no HTTP URL.
+    #[error("http://HOST:PORT or https://HOST:PORT is expected")]
+    Endpoint {
+        /// The name of the option or variable.
+        name: String,
+    },
     /// The client refused the options.
     #[error("{0}")]
     Client(String),
