@@ -12,6 +12,8 @@ const KEPT_MAX: u64 = 1024;
 /// Determines how many of the reserved file descriptors a listener's connections may use.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Priority {
+    /// The second descriptor of an idle connection, which only saves a system call.
+    Duplicate,
     Client,
     /// Replication and monitoring listeners. They may use only half of the reserved descriptors, because clients
     /// may connect to them too.
@@ -25,6 +27,7 @@ pub(crate) fn may_keep(connection: &impl AsRawFd, priority: Priority) -> bool {
     let Some(limit) = getrlimit(Resource::Nofile).current else { return true };
     let kept = (limit / KEPT_DIVISOR).min(KEPT_MAX);
     let kept = match priority {
+        Priority::Duplicate => limit / 2,
         Priority::Client => kept,
         Priority::Cluster => kept / 2,
         Priority::Quorum => 0,

@@ -12,10 +12,11 @@ use storage::{PartitionError, Piece, StoredRecords, Transfer};
 use tokio::io::{AsyncWrite, AsyncWriteExt as _, Interest};
 use tokio::net::TcpStream;
 
+use super::descriptors::{self, Priority};
 use super::service::Frame;
-use super::transport::{TlsWriter, Writer};
+use super::transport::Writer;
 
-/// The chunk size for reading records to send over TLS. A connection holds two chunks in memory at a time.
+/// The chunk size for reading records to send through memory. A connection holds two chunks in memory at a time.
 const COPY_BYTES: usize = 256 << 10;
 
 /// Responses that are sent together.
@@ -35,7 +36,8 @@ pub(super) enum SendError {
 /// The write half of a connection.
 pub(super) struct Sender {
     writer: Writer,
-    /// A duplicate of the socket for the log directories' I/O threads, created on first use.
+    /// A duplicate of the socket for the log directories' I/O threads, kept between responses while descriptors are
+    /// plentiful.
     socket: Option<Arc<OwnedFd>>,
 }
 
@@ -81,14 +83,15 @@ impl Sender {
             Writer::Plaintext(writer) if pieces.is_empty() => write(writer, &in_memory).await?,
             Writer::Plaintext(writer) => {
                 pieces.push(Piece::Memory(in_memory));
-                let stream: &TcpStream = writer.as_ref();
-                let socket = match &self.socket {
-                    Some(socket) => socket,
-                    None => self.socket.insert(Arc::new(stream.as_fd().try_clone_to_owned()?)),
+                let Some(socket) = self.socket.take().or_else(|| duplicate(writer.as_ref())) else {
+                    return copy(writer, pieces).await;
                 };
+                let stream: &TcpStream = writer.as_ref();
                 set_tcp_cork(stream, true).map_err(io::Error::from)?;
-                transfer(stream, socket, Transfer::new(pieces)).await?;
+                transfer(stream, &socket, Transfer::new(pieces)).await?;
                 set_tcp_cork(stream, false).map_err(io::Error::from)?;
+                self.socket =
+                    Some(socket).filter(|socket| descriptors::may_keep(socket, Priority::Duplicate));
             }
             Writer::Tls(writer) => {
                 pieces.push(Piece::Memory(in_memory));
@@ -120,8 +123,15 @@ async fn write(writer: &mut (impl AsyncWrite + Unpin), pieces: &[Bytes]) -> io::
     Ok(())
 }
 
-/// Writes a response over TLS. Records are read in chunks, each while the previous chunk is being encrypted.
-async fn copy(writer: &mut TlsWriter, pieces: Vec<Piece>) -> Result<(), SendError> {
+/// A second descriptor of the socket, unless it would be one that is kept for segments.
+fn duplicate(stream: &TcpStream) -> Option<Arc<OwnedFd>> {
+    let socket = stream.as_fd().try_clone_to_owned().ok()?;
+    descriptors::may_keep(&socket, Priority::Client).then(|| Arc::new(socket))
+}
+
+/// Writes a response through memory, for TLS or for lack of descriptors. Records are read in chunks, each while the
+/// previous chunk is being sent.
+async fn copy(writer: &mut (impl AsyncWrite + Unpin), pieces: Vec<Piece>) -> Result<(), SendError> {
     let mut unsent = Vec::new();
     for piece in pieces {
         match piece {

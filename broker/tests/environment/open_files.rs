@@ -3,7 +3,7 @@
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::protocol::StrBytes;
-use rustix::process::{Resource, Rlimit, prlimit};
+use rustix::process::{Resource, Rlimit, Signal, prlimit};
 use wire::batch::BatchBuilder;
 use wire::client::Client;
 use wire::ids::Offset;
@@ -97,4 +97,30 @@ async fn many_partitions_are_written_and_read() {
     write(&node, |number| number).await;
     assert_eq!(consume(&shell).await, Vec::from_iter(0..RECORDS));
     assert_never_short(&node);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumers_of_files_leave_the_kept_descriptors_alone() {
+    let (mut node, shell) = start("").await;
+    shell.ok("head -c 100000 /dev/zero | plimsoll topic produce t").await;
+    // After a restart, the record is not in memory.
+    node.stop(Signal::TERM).await;
+    node.start();
+    node.until_ready().await;
+    let open =
+        || std::fs::read_dir(format!("/proc/{}/fd", node.pid().as_raw_nonzero())).unwrap().count() as u64;
+    let mut consumers = Vec::new();
+    for _ in 0..40 {
+        consumers.push(node.client().await);
+    }
+    let limit = open() * 8 / 7 + 8;
+    prlimit(Some(node.pid()), Resource::Nofile, Rlimit { current: Some(limit), maximum: Some(limit) })
+        .unwrap();
+    for consumer in &consumers {
+        let is_served = async || {
+            crate::cluster::fetch(consumer, "t", 0).await.records.is_some_and(|it| it.len() > 100_000)
+        };
+        until("the record is fetched", is_served).await;
+    }
+    assert!(open() <= limit - limit / 8, "{} of {limit} are open", open());
 }
