@@ -45,6 +45,8 @@ impl Collector for ProcessCollector {
         encoder.gauge("start_time_seconds", help, self.started_at_s)?;
         let is_ready = self.endpoints.upgrade().is_some_and(|endpoints| endpoints.readiness().is_ok());
         encoder.gauge("ready", "1 while /health/ready returns 200", is_ready)?;
+        let problems = self.endpoints.upgrade().map_or(0, |endpoints| endpoints.problems().len());
+        encoder.gauge("problems", "Problems that leave the node ready, as /health lists them", problems)?;
         if let Some(bytes) = resident_bytes() {
             encoder.gauge("resident_memory_bytes", "Resident memory of the process", bytes)?;
         }

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use super::connection_limits::ConnectionLimits;
 use super::descriptors::Priority;
+use super::refusals::Refusals;
 use crate::memory::BUDGET;
 
 /// The minimum memory limit for unsent responses. The limit is normally half of `queued.max.request.bytes`, and this
@@ -58,6 +59,7 @@ pub struct Admission {
     /// connection.
     dynamic: Mutex<Option<(ConnectionLimits, Instant)>>,
     connections: Mutex<Connections>,
+    pub(crate) refusals: Refusals,
     queued_bytes: AtomicUsize,
     /// Notified when the queued bytes fall below their limit.
     has_room: Notify,
@@ -119,6 +121,7 @@ impl Admission {
             is_controller,
             dynamic: Mutex::default(),
             connections: Mutex::default(),
+            refusals: Refusals::default(),
             queued_bytes: AtomicUsize::new(0),
             has_room: Notify::new(),
             response_bytes: AtomicUsize::new(0),
@@ -160,9 +163,15 @@ impl Admission {
         let (total_max, per_ip_max) = dynamic.unwrap_or((self.limits.connections_max, *per_ip));
         let mut connections = self.connections.lock();
         let from_ip = connections.by_ip.get(&ip).copied().unwrap_or_default();
-        if connections.total >= total_max || from_ip >= per_ip_max {
+        // A client that exceeds its own limit is no problem of the node.
+        if from_ip >= per_ip_max {
             return None;
         }
+        if connections.total >= total_max {
+            self.refusals.refused(listener, "max.connections is reached");
+            return None;
+        }
+        self.refusals.accepted(listener);
         connections.total += 1;
         connections.by_ip.insert(ip, from_ip + 1);
         Some(ConnectionPermit { admission: Arc::clone(self), ip })

@@ -181,6 +181,7 @@ impl Listener {
 
             if !super::descriptors::may_keep(&stream, server.admission.priority(&self.name)) {
                 tracing::warn!(listener = %self.name, peer = %address, "closed a connection: the limit of open files is near");
+                server.admission.refusals.refused(&self.name, "the limit of open files is near");
                 continue;
             }
             let Some(place) = server.admission.admit(&self.name, address.ip()) else {

@@ -16,6 +16,7 @@ mod metrics;
 mod opaque;
 mod peer;
 mod policy;
+mod refusals;
 mod request_errors;
 mod responses;
 mod secure;

@@ -6,6 +6,7 @@ use storage::{DirectoryStatus, DirectoryUnavailable};
 
 use super::{RunningBroker, RunningController};
 use crate::metrics::{Health, Problems};
+use crate::network::{Admission, NodeSecurity};
 
 /// Returns the node's health check. The check fails while a disk is stalled, no log directory works, the controller is out of its quorum, or
 /// the broker cannot serve clients.
@@ -55,5 +56,14 @@ pub(super) fn problems(broker: &RunningBroker) -> Problems {
             .chain(identity.controller_problems())
             .chain(coordinators.problems())
             .collect()
+    })
+}
+
+/// Returns a callback that lists the listeners that could not reload their security settings, or refuse connections.
+pub(super) fn of_listeners(security: &Arc<NodeSecurity>, admissions: [&Arc<Admission>; 2]) -> Problems {
+    let (security, admissions) = (Arc::clone(security), admissions.map(Arc::clone));
+    Arc::new(move || {
+        let refusals = admissions.iter().flat_map(|admission| admission.refusals.problems());
+        security.problems().into_iter().chain(refusals).collect()
     })
 }

@@ -152,6 +152,7 @@ impl Node {
             Admission::with_overrides(settings::limits(&config), listeners::ip_limits(&config).await);
         metrics.add(SecurityCollector(Arc::clone(&security)));
         let controller_admission = admission.for_controller();
+        metrics.add_problems(health::of_listeners(&security, [&admission, &controller_admission]));
         if !node.is_broker {
             metrics.add(AdmissionCollector(Arc::clone(&controller_admission)));
         }

@@ -2,7 +2,8 @@
 
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{FetchRequest, TopicName};
-use quotafs::fault::{Effect, Operation};
+use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
+use rustix::io::Errno;
 
 use super::tiered::*;
 use crate::cluster::{Cluster, fetch, until};
@@ -147,5 +148,31 @@ async fn the_fetch_quota_holds_back_only_remote_records() {
     assert!(sizes[0] == 0 && sizes[1] > 0, "{sizes:?}");
     cluster.configure(ALL_BROKERS, quota, "1000000000").await;
     assert_eq!(consume(&cluster, "remote").await, Vec::from_iter(0..8));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_object_that_cannot_be_read_is_a_problem_until_it_can() {
+    let store = Store::new();
+    let cluster = store.start(1).await;
+    write_offloaded(&cluster, "t", &[1], 3).await;
+    let first = data_of(&store.objects("/segments/")[0]);
+    let glob = format!("**/{}/*.log", first.file_name().unwrap().display());
+    let archived = Rule::new("archived", Effect::Errno(ErrorNumber(Errno::ACCESS))).on([Operation::Open]);
+    store.0.faults().add(archived.at(glob)).unwrap();
+    let client = cluster.client(1).await;
+    until("the read fails", async || fetch(&client, "t", 0).await.error_code != 0).await;
+
+    until("another object is read", async || {
+        fetch(&client, "t", 4).await.records.is_some_and(|it| !it.is_empty())
+    })
+    .await;
+    let status = cluster.plimsoll(1, &["status", "--json"]).await.unwrap();
+    assert!(
+        status.contains(r#""failing_replicas": 1"#) || status.contains(r#""failing_replicas":1"#),
+        "{status}"
+    );
+    store.repair();
+    until_problem(&cluster, None).await;
     cluster.stop().await;
 }

@@ -3,6 +3,8 @@
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest, MetadataRequest};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use wire::client::Client;
 
 use super::authority::{Authority, certificate};
@@ -136,4 +138,21 @@ async fn only_an_authorized_certificate_makes_the_node_read_a_store() {
         let message = alter(&client, &[change]).await.unwrap_err();
         assert_eq!(message.contains("cannot read"), is_authorized, "{name:?}: {message}");
     }
+}
+
+#[tokio::test]
+async fn a_failed_reload_is_a_problem_until_the_store_is_usable() {
+    let (authority, metrics) = (Authority::new("ca"), free_address());
+    let server = Server::started(&authority, &format!("{SSL}\nmetrics.listener={metrics}\n")).await;
+    let has_problem = async || {
+        let mut stream = TcpStream::connect(&metrics).await.unwrap();
+        stream.write_all(b"GET /health HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n").await.unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        response.contains("keeps its previous security settings")
+    };
+    server.write("ca.pem", "# no clients\n");
+    until("it is a problem", async || has_problem().await.then_some(())).await;
+    server.write("ca.pem", &authority.pem());
+    until("the problem ends", async || (!has_problem().await).then_some(())).await;
 }

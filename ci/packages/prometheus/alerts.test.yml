@@ -9,6 +9,10 @@ tests:
       - {series: 'up{job="plimsoll", instance="bad"}', values: 0x30}
       - {series: 'up{job="plimsoll", instance="good"}', values: 1x28 0 0}
       - {series: 'up{job="other", instance="good"}', values: 0x30}
+      - {series: 'plimsoll_controller_fenced_brokers{job="bad", instance="1"}', values: 1x30}
+      - {series: 'plimsoll_controller_fenced_brokers{job="good", instance="1"}', values: 0x25 1x4}
+      - {series: 'plimsoll_problems{instance="bad"}', values: 1x30}
+      - {series: 'plimsoll_problems{instance="good"}', values: 0x27 1 1 1}
       - {series: 'plimsoll_ready{instance="bad"}', values: 0x30}
       - {series: 'plimsoll_ready{instance="good"}', values: 1x27 0 0 0}
       - {series: 'plimsoll_controller_active{job="bad", instance="1"}', values: 0x30}
@@ -23,7 +27,7 @@ tests:
       - {series: 'plimsoll_controller_metadata_dir_state{instance="good", state="online"}', values: 1x30}
       - {series: 'plimsoll_certificate_expiry_timestamp_seconds{instance="bad"}', values: 86400x30}
       - {series: 'plimsoll_certificate_expiry_timestamp_seconds{instance="good"}', values: 8640000x30}
-      - {series: 'plimsoll_open_files{instance="bad"}', values: 1000x30}
+      - {series: 'plimsoll_open_files{instance="bad"}', values: 896x30}
       - {series: 'plimsoll_max_open_files{instance="bad"}', values: 1024x30}
       - {series: 'plimsoll_open_files{instance="good"}', values: 1000x30}
       - {series: 'plimsoll_max_open_files{instance="good"}', values: 65536x30}
@@ -32,6 +36,8 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="PlimsollNodeDown", job="plimsoll", instance="bad"}', value: 1}
+          - {labels: '{alertname="PlimsollBrokerFenced", job="bad"}', value: 1}
+          - {labels: '{alertname="PlimsollNodeProblem", instance="bad"}', value: 1}
           - {labels: '{alertname="PlimsollNodeNotReady", instance="bad"}', value: 1}
           - {labels: '{alertname="PlimsollNoActiveController", job="bad"}', value: 1}
           - {labels: '{alertname="PlimsollVoterNotResponding", voter="bad"}', value: 1}

@@ -12,6 +12,22 @@ groups:
           summary: "{{ $labels.instance }} does not respond to scrapes"
           runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsollnodedown
 
+      - alert: PlimsollBrokerFenced
+        expr: max without (instance, pod, kubernetes_pod_name) (plimsoll_controller_fenced_brokers) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} registered brokers are not running"
+          runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsollbrokerfenced
+
+      - alert: PlimsollNodeProblem
+        expr: plimsoll_problems > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a problem that its /health names"
+          runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsollnodeproblem
+
       - alert: PlimsollNodeNotReady
         expr: plimsoll_ready == 0
         for: 5m
@@ -194,9 +210,9 @@ groups:
           runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsollcertificateexpiring
 
       - alert: PlimsollFileLimitNear
-        expr: plimsoll_open_files / plimsoll_max_open_files > 0.9
+        expr: plimsoll_open_files / plimsoll_max_open_files > 0.8
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} uses over 90% of its file descriptors"
+          summary: "{{ $labels.instance }} uses over 80% of its file descriptors"
           runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsollfilelimitnear

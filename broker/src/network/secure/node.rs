@@ -1,6 +1,6 @@
 //! The security settings of all listener names that a node serves or connects to.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +24,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(crate) struct NodeSecurity {
     listeners: Mutex<Vec<Arc<ListenerSecurity>>>,
+    /// Why the latest reload failed, by listener.
+    reload_failures: Mutex<BTreeMap<String, String>>,
     /// The credentials for the broker's listeners.
     pub(crate) broker_credentials: Arc<CredentialStore>,
     /// The credentials for the controller's listeners. They are separate from the broker's, because these listeners
@@ -43,6 +45,7 @@ impl NodeSecurity {
         check_client_auth(&levels.file, config)?;
         let security = Self {
             listeners: Mutex::default(),
+            reload_failures: Mutex::default(),
             broker_credentials: CredentialStore::open(&levels.file, &metadata_dir(config))?,
             controller_credentials: CredentialStore::open(&levels.file, &metadata_dir(config))?,
             controller_names: config.controller_listener_names.clone(),
@@ -73,6 +76,7 @@ impl NodeSecurity {
     /// Forgets a listener that was removed while the node ran.
     pub(crate) fn close(&self, name: &str) {
         self.listeners.lock().retain(|listener| listener.usage.name != name);
+        self.reload_failures.lock().remove(name);
     }
 
     async fn load_new(&self, name: &str, levels: &Levels) -> Result<ListenerSecurity, ConfigError> {
@@ -177,12 +181,20 @@ impl NodeSecurity {
     async fn reload_one(&self, listener: &ListenerSecurity, levels: &Levels) -> bool {
         let name = &listener.usage.name;
         let prepared = listener.prepare(&security_properties(levels), self.store(name)).await;
-        let reloaded = prepared.map(|loaded| listener.replace(loaded));
-        reloaded
-            .inspect_err(
-                |error| tracing::error!(listener = name, %error, "keeping the previous security settings"),
-            )
-            .is_ok()
+        let Err(error) = prepared.map(|loaded| listener.replace(loaded)) else {
+            self.reload_failures.lock().remove(name);
+            return true;
+        };
+        tracing::error!(listener = name, %error, "keeping the previous security settings");
+        self.reload_failures.lock().insert(name.clone(), error.to_string());
+        false
+    }
+
+    /// The listeners that run with other settings than those configured.
+    pub(crate) fn problems(&self) -> Vec<String> {
+        let describe =
+            |(name, error)| format!("listener {name} keeps its previous security settings: {error}");
+        self.reload_failures.lock().iter().map(describe).collect()
     }
 
     /// Reloads the security settings whenever they change. Key and trust stores are polled, because Kafka's way to

@@ -123,6 +123,7 @@ impl RemoteLog {
         // Delete before uploading, because a full store rejects uploads.
         self.delete_expired(situation).await?;
         self.restore_producers(situation).await?;
+        self.retry_refused_read().await;
         let copied = match policy.mode {
             Mode::Off => Ok(()),
             _ => self.copy_and_offload(policy, situation, pace, progress).await,

@@ -72,6 +72,14 @@ impl RemoteLog {
         }
     }
 
+    /// Repeats a read that the store refused, so that it stays a problem only while it fails.
+    pub(super) async fn retry_refused_read(&self) {
+        let Some((offset, RemoteError::Unavailable(_))) = self.loss.lock().clone() else { return };
+        if matches!(self.read(offset, 1).await, Err(RemoteError::Deleted(_))) {
+            self.loss.lock().take_if(|(noted, _)| *noted == offset);
+        }
+    }
+
     /// Calls `read` on each remote segment that contains `offset`, until it finds an intact segment.
     pub(super) async fn with_copy<T, F>(
         &self,
@@ -92,6 +100,10 @@ impl RemoteLog {
         match &result {
             Err(_) if offset < self.log.start_offset() => return Err(RemoteError::Deleted(offset)),
             Err(error) if error.is_loss() => self.note_loss(offset, error),
+            // Other requests may succeed, as when only this object is archived.
+            Err(error @ RemoteError::Unavailable(_)) => {
+                self.loss.lock().get_or_insert_with(|| (offset, error.clone()));
+            }
             Err(_) => {}
             Ok(_) => drop(self.loss.lock().take_if(|(lost, _)| *lost == offset)),
         }
