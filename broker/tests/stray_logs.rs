@@ -4,6 +4,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use quotafs::QuotaDir;
+use quotafs::durability::Survives;
+
 use crate::cluster::{Cluster, until};
 
 /// Starts two brokers and produces "a" to the topic "t" on broker 2. Also returns broker 2's log directory.
@@ -122,5 +125,39 @@ async fn topics_are_rebuilt_from_the_most_complete_replica() {
     cluster.stop_member(3).await;
     cluster.produce_until_accepted("t", "c", 100).await;
     assert_eq!(cluster.read_all("t").await, ["a", "b", "c"]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_whose_name_was_used_before_keeps_its_id_in_a_power_loss() {
+    let mut cluster =
+        Cluster::start_on(QuotaDir::builder().quota(512 << 20).power_loss().build().unwrap(), vec![]).await;
+    cluster.create_topic_on("t", &[1]).await;
+    cluster.delete_topic("t", 1).await;
+    cluster.stop_member(1).await;
+    let runtime = cluster.start_mortal_member(1).await;
+    cluster.create_topic_on("t", &[1]).await;
+    cluster.produce_until_accepted("t", "a", 100).await;
+    let disk = &cluster.member(1).disk;
+    let id = || fs::read_to_string(disk.path().join("t-0/partition.metadata")).ok();
+    let before = id().unwrap();
+    // Any checkpoint syncs the name of the partition's directory.
+    fs::File::open(disk.path()).unwrap().sync_all().unwrap();
+    disk.crash(Survives::Nothing).unwrap();
+    assert_eq!(id(), Some(before));
+    runtime.shutdown_background();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stray_without_an_id_does_not_block_a_later_topic() {
+    let (mut cluster, directory) = with_topic().await;
+    cluster.stop_member(2).await;
+    fs::remove_file(directory.join("t-0/partition.metadata")).unwrap();
+    cluster.delete_topic("t", 1).await;
+    cluster.start_member(2).await;
+    assert_eq!(cluster.strays(2).await.len(), 1);
+    cluster.create_topic_on("t", &[2]).await;
+    cluster.produce_until_accepted("t", "b", 100).await;
+    assert_eq!(cluster.read_all("t").await, ["b"]);
     cluster.stop().await;
 }

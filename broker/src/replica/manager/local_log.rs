@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use metadata::{MetadataImage, PartitionImage};
 use storage::{DirectoryUnavailable, LogIdentity, Stray};
-use wire::ids::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
+use wire::ids::{DirectoryId, LeaderEpoch, Offset, TopicIdPartition, TopicPartition};
 
 use super::ReplicaManager;
 use super::disposition::{Disposition, decide};
@@ -147,7 +147,8 @@ impl ReplicaManager {
             tracing::info!(partition = %name, path = %stray.path.display(), "adopting a stray log");
             let config = self.topic_config(name.topic.as_str(), image).0;
             self.logs.adopt_stray(&stray, name, config).await.err().map(|error| error.to_string())
-        } else if wanted.leader.is_none_or(|leader| leader == me) {
+        } else if wanted.leader.is_none_or(|leader| leader == me) && wanted.leader_epoch > LeaderEpoch(0) {
+            // A stray from before the partition's first epoch belongs to an earlier topic.
             let is_candidate =
                 |stray: &Stray| stray.topic_id.is_none() && stray.partition == *name && stray.has_records;
             let unidentified = self.logs.strays(is_candidate).pop();

@@ -231,6 +231,7 @@ impl ReplicaManager {
     ) -> Option<Arc<Partition>> {
         let name = &id.topic_partition;
         let assigned = wanted.directory_of(self.config.node_id);
+        let is_new = !self.logs.contains(name);
         let log = match self.logs.create(id, self.placement(assigned), config).await {
             Ok(log) => log,
             Err(error) => {
@@ -238,6 +239,11 @@ impl ReplicaManager {
                 return None;
             }
         };
+        // A new log syncs its topic id late. If a power loss takes it, the name tells the topic, unless it is reused.
+        let is_name_reused = is_new && self.metadata.borrow().image.removals().was_deleted(&name.topic);
+        if is_name_reused && let Err(error) = log.set_topic_id(id.topic_id).await {
+            tracing::warn!(partition = %name, %error, "cannot write partition.metadata");
+        }
         self.note_lost_directory(&log, wanted).await;
         let mut partitions = self.partitions.write();
         let of_topic = partitions.entry(name.topic.clone()).or_default();
