@@ -17,7 +17,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} registered brokers are not running"
+          summary: "{{ $value }} registered brokers are fenced"
           runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsollbrokerfenced
 
       - alert: PlimsollNodeProblem
