@@ -85,7 +85,8 @@ impl ReplicaManager {
     }
 }
 
-fn allows_loss(image: &MetadataImage, name: &TopicPartition) -> bool {
+/// Whether the operator has chosen availability over the topic's records.
+pub(super) fn allows_loss(image: &MetadataImage, name: &TopicPartition) -> bool {
     let own = image.config(&ConfigResource::Topic(name.topic.clone()), UNCLEAN_ELECTION);
     let value = own.or_else(|| image.config(&ConfigResource::Broker(None), UNCLEAN_ELECTION));
     value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))

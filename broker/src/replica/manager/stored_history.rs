@@ -11,6 +11,7 @@ use wire::ids::{DirectoryId, Offset, TopicIdPartition};
 use super::ReplicaManager;
 use super::damage::STORE_TIMEOUT;
 use super::reconcile::RETRY_DELAY;
+use super::removed_directories::allows_loss;
 use crate::config::is_tiered;
 use crate::replica::partition::Partition;
 
@@ -44,6 +45,9 @@ impl ReplicaManager {
             return false;
         }
 
+        if allows_loss(image, partition.name()) {
+            return true;
+        }
         // This is every start of a partition's only replica after a crash, so a failing store must not stop it.
         let stored =
             tokio::time::timeout(STORE_TIMEOUT, self.stored(partition.id(), image, log.end_offset()));
