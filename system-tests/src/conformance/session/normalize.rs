@@ -1,5 +1,7 @@
 //! Normalizes responses by removing the details that may differ between two correct brokers.
 
+use std::ops::Range;
+
 use serde_json::{Map, Value, json};
 
 use super::UNMET;
@@ -23,9 +25,9 @@ const OPAQUE: [&str; 8] = [
 ];
 /// The list fields whose order is significant. They are not sorted before comparison.
 const ORDERED: [&str; 4] = ["Records", "Headers", "Synonyms", "AcquiredRecords"];
-/// The lowest producer ID that is treated as hard-coded in a test case, and therefore compared literally. Smaller IDs
-/// are assigned by the broker, and may differ between Kafka and Plimsoll.
-const LITERAL_PRODUCER_IDS: i64 = 1_000_000_000;
+/// The producer IDs that brokers assign: Kafka counts from 0, and Plimsoll from the time in microseconds. Any other is
+/// hard-coded in a test case, and compared literally.
+const ASSIGNED_PRODUCER_IDS: [Range<i64>; 2] = [0..10_i64.pow(9), 10_i64.pow(15)..10_i64.pow(16)];
 const DAY_MS: u64 = 86_400_000;
 /// A character that is repeated at least this many times is abbreviated as `x^count`.
 const LONG_RUN: usize = 32;
@@ -100,7 +102,7 @@ impl Normalizer<'_> {
     }
 
     fn number(&self, name: &str, number: i64) -> Option<String> {
-        if name == "ProducerId" && (0..LITERAL_PRODUCER_IDS).contains(&number) {
+        if name == "ProducerId" && ASSIGNED_PRODUCER_IDS.iter().any(|ids| ids.contains(&number)) {
             Some(self.variables.name_of(&number.into()).unwrap_or_else(|| "<id>".into()))
         } else if name == "Port" && number == i64::from(self.broker.held.port()) {
             Some("$port".into())
