@@ -26,9 +26,10 @@ fn read(directory: &Path) -> String {
 pub(super) fn check(log_dirs: &[PathBuf], all: &[PathBuf], cluster_id: &str) -> Result<(), ConfigError> {
     let is_blank =
         |path: &Path| matches!(MetaProperties::read(path), Ok(None)) && !path.join(".lock").exists();
-    let was_used =
-        |path: &Path| all.iter().any(|other| read(other).lines().skip(1).any(|line| Path::new(line) == path));
-    let Some(lost) = log_dirs.iter().find(|path| is_blank(path) && was_used(path)) else { return Ok(()) };
+    let used = listed(all);
+    let Some(lost) = log_dirs.iter().find(|path| is_blank(path) && used.contains(*path)) else {
+        return Ok(());
+    };
     let advice = format!(
         "this directory was in use, but now has no meta.properties. Check that its disk is mounted. Only if the \
          disk was replaced, repeat this node's `plimsoll format` with `--ignore-formatted \
@@ -40,7 +41,8 @@ pub(super) fn check(log_dirs: &[PathBuf], all: &[PathBuf], cluster_id: &str) -> 
 /// Records the configured directories. Those that are no longer configured may hold a partition's only log, so they
 /// stay listed until the result is called.
 pub(super) fn update(all: Vec<PathBuf>) -> Option<RemovedDirectories> {
-    let removed = removed(&all);
+    let mut removed = listed(&all);
+    removed.retain(|path| !all.contains(path));
     record(&all, &removed);
     if removed.is_empty() {
         return None;
@@ -49,10 +51,10 @@ pub(super) fn update(all: Vec<PathBuf>) -> Option<RemovedDirectories> {
     Some(Box::new(move || record(&all, &BTreeSet::new())))
 }
 
-fn removed(all: &[PathBuf]) -> BTreeSet<PathBuf> {
-    let listed = all.iter().map(|directory| read(directory));
-    let listed = listed.flat_map(|text| text.lines().skip(1).map(PathBuf::from).collect::<Vec<_>>());
-    listed.filter(|path| !all.contains(path)).collect()
+/// The paths that any directory in `all` lists.
+fn listed(all: &[PathBuf]) -> BTreeSet<PathBuf> {
+    let texts = Vec::from_iter(all.iter().map(|directory| read(directory)));
+    texts.iter().flat_map(|text| text.lines().skip(1)).map(PathBuf::from).collect()
 }
 
 /// Writes a file into each directory in `all` that lists the rest of them, and the `removed` ones. A failed write is

@@ -102,6 +102,11 @@ impl Cluster {
         self.start_member(id).await;
     }
 
+    /// The cluster id.
+    pub(crate) fn id(&self) -> String {
+        MetaProperties::read(self.members[0].disk.path()).unwrap().unwrap().cluster_id
+    }
+
     /// The address of a running member's client listener.
     pub(crate) fn address(&self, id: i32) -> std::net::SocketAddr {
         let member = self.members.iter().find(|member| member.id == id).unwrap();

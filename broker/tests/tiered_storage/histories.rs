@@ -3,7 +3,6 @@
 use kafka_protocol::messages::EndTxnRequest;
 use quotafs::fault::{Effect, ErrorNumber, Operation};
 use rustix::io::Errno;
-use storage::MetaProperties;
 
 use super::recovery::lose_all_disks;
 use super::tiered::*;
@@ -59,7 +58,7 @@ async fn brokers_without_disks_continue_after_the_store_once_it_answers() {
     stop(&mut cluster, &[3, 2]).await;
     cluster.members.truncate(1);
     store.inject(Effect::Errno(ErrorNumber(Errno::IO)), [Operation::Open]);
-    let cluster_id = MetaProperties::read(disk(&cluster, 1).path()).unwrap().unwrap().cluster_id;
+    let cluster_id = cluster.id();
     for id in [2, 3] {
         cluster.add_member(id, &cluster_id, store.settings()).await;
     }
@@ -88,7 +87,7 @@ async fn a_stale_replica_that_alone_survives_continues_after_the_store() {
     store.until_segments(2).await;
     stop(&mut cluster, &[3]).await;
     cluster.members.truncate(2);
-    let cluster_id = MetaProperties::read(disk(&cluster, 1).path()).unwrap().unwrap().cluster_id;
+    let cluster_id = cluster.id();
     cluster.add_member(3, &cluster_id, store.settings()).await;
     start(&mut cluster, &[2]).await;
     assert_eq!(cluster.produce_to_new_leader("t", "8", 100).await.unwrap(), 8);

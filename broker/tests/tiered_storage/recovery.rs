@@ -21,7 +21,7 @@ async fn with_copies(store: &Store) -> Cluster {
 
 /// Stops the cluster, and starts one with the same id on new disks.
 pub(super) async fn lose_all_disks(cluster: Cluster, store: &Store, brokers: i32) -> Cluster {
-    let cluster_id = storage::MetaProperties::read(disk(&cluster, 1).path()).unwrap().unwrap().cluster_id;
+    let cluster_id = cluster.id();
     cluster.stop().await;
     let mut cluster = Cluster { members: Vec::new(), controller: String::new() };
     for id in 1..=brokers {

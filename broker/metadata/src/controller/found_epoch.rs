@@ -8,7 +8,7 @@ use wire::records::metadata::PartitionRecord;
 use wire::records::schema::{Field, Layout, SchemaError};
 
 use super::draft::Draft;
-use super::log_report::LAYOUT;
+use super::tagged;
 
 /// The tag of the field, next to those of the log reports. Older controllers ignore it.
 const TAG: i32 = 10_968;
@@ -31,19 +31,11 @@ impl FoundEpoch {
     /// Builds the request that asks the controller to move each partition past its epoch.
     #[must_use]
     pub fn request(broker: BrokerId, epoch: BrokerEpoch, found: Vec<Self>) -> AssignReplicasToDirsRequest {
-        let mut field = Vec::new();
-        found.encode(LAYOUT, &mut field);
-        AssignReplicasToDirsRequest::default()
-            .with_broker_id(broker.0.into())
-            .with_broker_epoch(epoch.0)
-            .with_unknown_tagged_field(TAG, field.into())
+        tagged::attach(tagged::empty_request(broker, epoch), TAG, &found)
     }
 
     pub(super) fn read(request: &AssignReplicasToDirsRequest) -> Result<Vec<Self>, SchemaError> {
-        match request.unknown_tagged_fields.get(&TAG) {
-            Some(field) => Vec::decode(LAYOUT, &mut &**field),
-            None => Ok(Vec::new()),
-        }
+        Ok(tagged::read(request, TAG)?.unwrap_or_default())
     }
 
     /// Raises the partition's leader epoch past this one. The leader stays.

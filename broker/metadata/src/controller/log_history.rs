@@ -4,7 +4,8 @@ use kafka_protocol::messages::AssignReplicasToDirsRequest;
 use wire::ids::{LeaderEpoch, Offset, TopicId};
 use wire::records::schema::{Field, Layout, SchemaError};
 
-use super::log_report::{LAYOUT, LogEnd};
+use super::log_report::LogEnd;
+use super::tagged;
 
 /// The tag of the field that carries the histories, next to that of the reports. Older controllers ignore it.
 const TAG: i32 = 10_967;
@@ -36,16 +37,11 @@ impl LogHistory {
     /// Adds histories to a request from [`LogReport::request`](super::LogReport::request).
     #[must_use]
     pub fn attach(histories: Vec<Self>, request: AssignReplicasToDirsRequest) -> AssignReplicasToDirsRequest {
-        let mut field = Vec::new();
-        histories.encode(LAYOUT, &mut field);
-        request.with_unknown_tagged_field(TAG, field.into())
+        tagged::attach(request, TAG, &histories)
     }
 
     pub(super) fn read(request: &AssignReplicasToDirsRequest) -> Result<Vec<Self>, SchemaError> {
-        match request.unknown_tagged_fields.get(&TAG) {
-            Some(field) => Vec::decode(LAYOUT, &mut &**field),
-            None => Ok(Vec::new()),
-        }
+        Ok(tagged::read(request, TAG)?.unwrap_or_default())
     }
 
     pub(super) const fn id(&self) -> (TopicId, i32) {

@@ -7,13 +7,14 @@ use kafka_protocol::messages::AssignReplicasToDirsRequest;
 use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId};
 use wire::records::schema::{Field, Layout, SchemaError};
 
+use super::tagged;
+
 /// A broker lists this feature in its registration to announce that it reports its missing logs and log end offsets.
 /// The feature is never finalized.
 pub const LOG_REPORT_FEATURE: &str = "plimsoll.log.report.version";
 
 /// The tag of the field that carries the report, far above Kafka's own tags. A new encoding needs a new tag.
 const TAG: i32 = 10_966;
-pub(super) const LAYOUT: Layout = Layout { version: 0, flexible: true };
 
 /// The end of a log, ordered first by the epoch of the last record, then by length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,16 +69,11 @@ impl LogReport {
     /// Builds the request that replaces all earlier reports of this broker.
     #[must_use]
     pub fn request(broker: BrokerId, epoch: BrokerEpoch, reports: Vec<Self>) -> AssignReplicasToDirsRequest {
-        let mut field = Vec::new();
-        reports.encode(LAYOUT, &mut field);
-        AssignReplicasToDirsRequest::default()
-            .with_broker_id(broker.0.into())
-            .with_broker_epoch(epoch.0)
-            .with_unknown_tagged_field(TAG, field.into())
+        tagged::attach(tagged::empty_request(broker, epoch), TAG, &reports)
     }
 
     pub(super) fn read(request: &AssignReplicasToDirsRequest) -> Result<Option<Vec<Self>>, SchemaError> {
-        request.unknown_tagged_fields.get(&TAG).map(|field| Vec::decode(LAYOUT, &mut &**field)).transpose()
+        tagged::read(request, TAG)
     }
 }
 

@@ -30,6 +30,7 @@ mod quotas;
 mod reassignments;
 mod recovery;
 mod sessions;
+mod tagged;
 mod topic_deletion;
 mod topic_names;
 mod topics;
