@@ -162,7 +162,7 @@ async fn append<M: CoordinatorShard>(
 ) -> Result<Appended, UnknownOutcome> {
     let acks = Acks::All(Instant::now() + WAIT_TIMEOUT);
     let error = match replica.queue_in(Some(epoch), &batch, origin, acks).await {
-        Ok(mut queued) => match queued.acknowledged().await {
+        Ok(queued) => match queued.await {
             Ok(appended) => {
                 shard.record_write(None);
                 return Ok(Ok(appended.first_offset));

@@ -2,11 +2,9 @@
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use storage::cpu_cache::prefetched;
 use tokio::net::{TcpListener, TcpSocket, lookup_host};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -201,7 +199,7 @@ impl Listener {
                 if !delay.is_zero() {
                     tokio::time::sleep(delay).await;
                 }
-                prefetched(pin!(connection::serve(stream, peer, server, shutdown))).await;
+                connection::serve(stream, peer, server, shutdown).await;
                 drop(place);
             });
         }

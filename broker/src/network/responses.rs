@@ -8,7 +8,6 @@ use bytes::Bytes;
 use futures::future::poll_immediate;
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::protocol::Request as _;
-use storage::cpu_cache::prefetched;
 use tokio::time::sleep;
 use tracing::Span;
 
@@ -56,7 +55,7 @@ impl<'a> InFlightRequest<'a> {
     /// Waits until the reply is complete. It is cancel-safe.
     async fn complete(&mut self, backlog: &'a Backlog<'a>) {
         if let Reply::Later(frame) = &mut self.reply {
-            let frame = within(&self.span, pin!(prefetched(frame.as_mut()))).await;
+            let frame = within(&self.span, frame.as_mut()).await;
             self._response = frame.as_ref().ok().map(|frame| backlog.hold(frame.memory_bytes()));
             self.reply = Reply::Now(frame);
         }

@@ -9,7 +9,6 @@ use futures::future::BoxFuture;
 use kafka_protocol::protocol::{Request, StrBytes, VersionRange};
 pub use security::Principal;
 use storage::StoredRecords;
-use storage::cpu_cache::{prefetch_shared, prefetched};
 use wire::request::{CodecError, encode_response, encode_spliced};
 
 use super::{ErrorCodes, RequestErrors, Throttle, throttle_time};
@@ -170,9 +169,6 @@ impl Reply {
     {
         let errors = Arc::clone(errors);
         Self::encoded_by(answer, move |response| {
-            // Dropping the context updates these reference counts.
-            prefetch_shared(&context.principal.kind);
-            prefetch_shared(&context.principal.name);
             errors.record(&context, &response);
             encode::<R>(&context, response)
         })
@@ -184,7 +180,7 @@ impl Reply {
     ) -> Self {
         match answer {
             Answer::Now(response) => Self::Now(encode(response)),
-            Answer::Later(response) => Self::Later(prefetched(response).map(encode).boxed()),
+            Answer::Later(response) => Self::Later(response.map(encode).boxed()),
             Answer::None => Self::None,
             Answer::Disconnect(reason) => Self::Disconnect(reason),
             Answer::Encoded(reply) => reply,

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use kafka_protocol::protocol::StrBytes;
 use smallvec::SmallVec;
-use storage::cpu_cache::prefetch_shared;
 use tracing::Span;
 use wire::request::RequestHeader;
 
@@ -27,10 +26,6 @@ pub(super) struct RequestSpans {
 impl RequestSpans {
     pub(super) const fn new(peer: SocketAddr, apis: &'static [Api]) -> Self {
         Self { peer, apis, client_id: None, spans: SmallVec::new_const() }
-    }
-
-    pub(super) fn prefetch(&self) {
-        self.spans.iter().for_each(|(_, span)| prefetch_shared(span));
     }
 
     pub(super) fn of(&mut self, header: &RequestHeader) -> Arc<Span> {

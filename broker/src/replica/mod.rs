@@ -32,7 +32,6 @@ pub use fetch::{FollowerSessions, Sessions};
 pub use fetcher::FetcherConfig;
 pub(crate) use manager::RemovedDirectories;
 pub use manager::{ReplicaConfig, ReplicaManager};
-pub(crate) use partition::PendingAppend;
 pub use partition::{Acks, Appending, Partition};
 pub(crate) use purgatory::{Awaited, Purgatory, Watcher};
 pub(crate) use remote::RemoteStorage;

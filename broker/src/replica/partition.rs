@@ -21,7 +21,6 @@ use super::remote::{RemotePart, RemoteStorage};
 use super::role::{Assignment, Event, Following, Leadership, Role};
 use super::statistics::Traffic;
 use super::throttle::Throttled;
-pub(crate) use append::PendingAppend;
 pub use append::{Acks, Appending};
 
 /// A replica on this broker.

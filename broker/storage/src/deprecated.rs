@@ -20,6 +20,10 @@ impl Log {
 }
 
 impl PartitionLog {
+    /// Does nothing.
+    #[deprecated(note = "it has no effect")]
+    pub const fn prefetch(&self) {}
+
     /// The former name of [`truncate_fully_and_start_at`](Self::truncate_fully_and_start_at).
     #[deprecated(note = "renamed to `truncate_fully_and_start_at`")]
     pub async fn restart_at(&self, offset: Offset) -> Result<(), PartitionError> {

@@ -7,8 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use storage::cpu_cache::{prefetch, prefetch_shared};
-use storage::{Appended, Incoming, Origin, QueuedAppend};
+use storage::{Appended, Incoming, Origin};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use wire::ids::{LeaderEpoch, Offset};
@@ -30,45 +29,7 @@ pub enum Acks {
 /// The pending result of a queued append.
 pub type Appending = BoxFuture<'static, Result<Appended, ReplicaError>>;
 
-/// Like [`Appending`], but without an allocation.
-pub(crate) enum PendingAppend {
-    Queued {
-        append: QueuedAppend,
-        leader: Arc<Partition>,
-        epoch: LeaderEpoch,
-        acks: Acks,
-    },
-    /// A retry of a batch that is already committed.
-    Duplicate(Appended),
-}
-
-impl PendingAppend {
-    /// Waits for the acknowledgements that the append's `acks` requires. Call this only once.
-    pub(crate) async fn acknowledged(&mut self) -> Result<Appended, ReplicaError> {
-        match *self {
-            Self::Duplicate(appended) => Ok(appended),
-            Self::Queued { ref mut append, ref leader, epoch, acks } => {
-                let appended = append.written().await?;
-                prefetch_shared(leader);
-                if let Acks::All(deadline) = acks
-                    && !leader.is_committed(appended.last_offset, epoch)?
-                {
-                    Box::pin(leader.committed(appended.last_offset, epoch, deadline)).await?;
-                }
-                Ok(appended)
-            }
-        }
-    }
-}
-
 impl Partition {
-    /// Prefetches the state that an append uses into the CPU's cache.
-    pub(crate) fn prefetch(self: &Arc<Self>) {
-        prefetch_shared(self);
-        prefetch_shared(&self.appends);
-        self.log.prefetch();
-    }
-
     /// Appends as the leader, and waits for the acknowledgements that `acks` requires.
     ///
     /// # Errors
@@ -94,19 +55,17 @@ impl Partition {
         origin: Origin,
         acks: Acks,
     ) -> Result<Appending, ReplicaError> {
-        let mut append = self.queue_unboxed(None, &batches.into(), origin, acks).await?;
-        Ok(async move { append.acknowledged().await }.boxed())
+        self.queue_or_confirm(None, &batches.into(), origin, acks).await
     }
 
-    /// Like [`queue`](Self::queue), but without an allocation for the result. If `only` is given, it must be the
-    /// current leader epoch.
-    pub(crate) async fn queue_unboxed(
+    /// Like [`queue_in`](Self::queue_in), but a full disk does not refuse the retry of a committed batch.
+    pub(crate) async fn queue_or_confirm(
         self: &Arc<Self>,
         only: Option<LeaderEpoch>,
         batches: &Incoming,
         origin: Origin,
         acks: Acks,
-    ) -> Result<PendingAppend, ReplicaError> {
+    ) -> Result<Appending, ReplicaError> {
         let refusal = match self.queue_in(only, batches, origin, acks).await {
             Err(refusal) if origin == Origin::Client && self.lacks_space() => refusal,
             queued => return queued,
@@ -118,7 +77,7 @@ impl Partition {
         let is_committed =
             |it: &Appended| self.leading(|leader| leader.high_watermark() > it.last_offset) == Some(true);
         match duplicate {
-            Some(appended) if is_committed(&appended) => Ok(PendingAppend::Duplicate(appended)),
+            Some(appended) if is_committed(&appended) => Ok(std::future::ready(Ok(appended)).boxed()),
             _ => Err(refusal),
         }
     }
@@ -141,7 +100,7 @@ impl Partition {
         origin: Origin,
         acks: Acks,
     ) -> Result<Appended, ReplicaError> {
-        self.queue_in(Some(epoch), &batches.into(), origin, acks).await?.acknowledged().await
+        self.queue_in(Some(epoch), &batches.into(), origin, acks).await?.await
     }
 
     /// Queues an append. If `only` is given, it must be the current leader epoch.
@@ -151,7 +110,7 @@ impl Partition {
         batches: &Incoming,
         origin: Origin,
         acks: Acks,
-    ) -> Result<PendingAppend, ReplicaError> {
+    ) -> Result<Appending, ReplicaError> {
         let in_flight = match Arc::clone(&self.appends).try_read_owned() {
             Ok(in_flight) => in_flight,
             Err(_) => Box::pin(self.log.unless_stalled(Arc::clone(&self.appends).read_owned())).await?,
@@ -165,16 +124,23 @@ impl Partition {
         let leader = Arc::clone(self);
         let bytes = batches.size_bytes();
         let on_written = move |appended: &Result<Appended, _>| {
-            leader.prefetch();
-            prefetch(&*leader.purgatory);
             if let Ok(appended) = appended {
                 leader.traffic.add_produced(bytes, appended.last_offset.0 - appended.first_offset.0 + 1);
                 leader.step(Event::Appended { end: leader.log.end_offset(), now: Instant::now() });
             }
             drop(in_flight);
         };
-        let append = permit.queue(epoch, on_written);
-        Ok(PendingAppend::Queued { append, leader: Arc::clone(self), epoch, acks })
+        let mut append = permit.queue(epoch, on_written);
+        let leader = Arc::clone(self);
+        Ok(Box::pin(async move {
+            let appended = append.written().await?;
+            if let Acks::All(deadline) = acks
+                && !leader.is_committed(appended.last_offset, epoch)?
+            {
+                Box::pin(leader.committed(appended.last_offset, epoch, deadline)).await?;
+            }
+            Ok(appended)
+        }))
     }
 
     /// Waits until every append that has been queued has been written or has failed.

@@ -18,7 +18,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::io_times::{Histogram, JobTimes};
 use crate::activity::Activity;
-use crate::cpu_cache::prefetch_shared;
 pub(crate) use backlog::JobLength;
 use deferred::after_ready_tasks;
 use threads::{State, next_job, wake_one};
@@ -234,10 +233,6 @@ impl Queue {
 
             jobs = self.lock();
             jobs.backlog.finish(running, took);
-            // Load the job after the next one while the next one runs.
-            if let Some(QueuedJob::Shared(job)) = jobs.backlog.iter().nth(1) {
-                prefetch_shared(job);
-            }
         }
     }
 }

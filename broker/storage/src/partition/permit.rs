@@ -12,7 +12,6 @@ use super::queue::Task;
 use super::reserve::leader_access;
 use super::{LogError, Partition, PartitionError, PartitionLog, Queued, QueuedAppend};
 use crate::clock::now_ms;
-use crate::cpu_cache::{prefetch, prefetch_shared};
 use crate::directory::{Access, JobLength, Slot};
 use crate::log::{Appended, Incoming, Log, Origin};
 
@@ -38,11 +37,6 @@ pub struct AppendPermit<'a> {
 }
 
 impl PartitionLog {
-    /// Prefetches this handle into the CPU's cache.
-    pub fn prefetch(&self) {
-        prefetch(&*self.0);
-    }
-
     pub(super) async fn write_permit(&self, access: Access) -> Result<WritePermit, PartitionError> {
         let move_guard = Arc::clone(&self.0.gate).read_owned().await;
         let place = self.place();
@@ -62,9 +56,6 @@ impl PartitionLog {
         batches: &'a Incoming,
         origin: Origin,
     ) -> Result<AppendPermit<'a>, PartitionError> {
-        prefetch_shared(&self.0.gate);
-        prefetch_shared(&self.at());
-
         // Pass the future by reference, because each async function that took it by value would store a copy.
         let permit = pin!(self.write_permit(leader_access(batches, origin)));
         Ok(AppendPermit { permit: self.unless_stalled(permit).await??, batches, origin })
@@ -86,7 +77,6 @@ impl WritePermit {
         let Self { place, access, length, slot, move_guard } = self;
         let (sender, receiver) = oneshot::channel();
         let task: Task = Box::new(move |partition, mut log| {
-            prefetch_shared(OwnedRwLockReadGuard::rwlock(&move_guard));
             let mut result = partition.with(log.as_deref_mut(), access, work);
             let must_flush = result.is_ok() && log.as_ref().is_some_and(|log| log.is_flush_due(now_ms()));
             partition.was_flushed.store(must_flush, Ordering::Relaxed);

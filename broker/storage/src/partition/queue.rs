@@ -7,7 +7,6 @@ use parking_lot::{Mutex, MutexGuard};
 use smallvec::SmallVec;
 
 use super::Partition;
-use crate::cpu_cache::prefetch;
 use crate::directory::{JobLength, SharedJob};
 use crate::log::Log;
 
@@ -74,9 +73,7 @@ impl SharedJob for Partition {
         };
 
         let mut log = self.log();
-        log.iter().for_each(Log::prefetch_view);
         for task in tasks {
-            prefetch(&*task);
             // Catch a panic in the task's completion callback, so that it cannot stall the queue. A panic in the log
             // operation itself has already been caught inside the task.
             let work = AssertUnwindSafe(|| task(&self, log.as_mut()));

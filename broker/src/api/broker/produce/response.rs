@@ -32,7 +32,7 @@ pub(super) async fn await_all(
         for (index, queued) in &mut topic.partitions {
             // Box the futures of errors, because they are large.
             let result = match queued {
-                Ok(Queued { append, rejected }) => match append.acknowledged().await {
+                Ok(Queued { append, rejected }) => match append.await {
                     Ok(appended) => succeeded(*index, appended),
                     Err(error) => {
                         let error = ProduceError::Replica(error);

@@ -18,7 +18,7 @@ use crate::api::broker::Broker;
 use crate::api::broker::transaction::verification::Verified;
 use crate::coordinators::internal_topics::is_internal;
 use crate::network::RequestContext;
-use crate::replica::{Acks, Partition, PendingAppend, ReplicaError};
+use crate::replica::{Acks, Appending, Partition, ReplicaError};
 
 /// The client id that Kafka allows to write to internal topics, for repair tools.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
@@ -55,7 +55,7 @@ pub(super) struct Write {
 
 /// A batch in its log's queue.
 pub(super) struct Queued {
-    pub(super) append: PendingAppend,
+    pub(super) append: Appending,
     pub(super) rejected: RejectedRecords,
 }
 
@@ -88,7 +88,7 @@ impl Write {
         }
         let append = self
             .replica
-            .queue_unboxed(self.epoch, &incoming, Origin::Client, self.acks.ok_or(INVALID_ACKS)?)
+            .queue_or_confirm(self.epoch, &incoming, Origin::Client, self.acks.ok_or(INVALID_ACKS)?)
             .await;
         Ok(Queued { append: append.map_err(ProduceError::Replica)?, rejected })
     }
@@ -108,8 +108,7 @@ pub(super) fn resolve(
             let reason = "a request with a transactional batch must have a transactional id";
             return Err(ProduceError::Refused(ResponseError::TransactionalIdAuthorizationFailed, reason));
         }
-        let replica =
-            broker.replicas.find(&topic.name, topic.topic_id, data.index).inspect(Partition::prefetch);
+        let replica = broker.replicas.find(&topic.name, topic.topic_id, data.index);
         // `look_up` decides the error for an unknown topic, because `find` takes a nil topic id for a lookup by name.
         let is_internal = look_up(broker, context.api_version, topic).map_err(ProduceError::Replica)?;
         if let Err(error @ (ReplicaError::UnknownPartition | ReplicaError::UnknownTopicId)) = replica {

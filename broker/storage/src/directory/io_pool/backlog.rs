@@ -60,10 +60,6 @@ impl<T> Backlog<T> {
         self.waiting.is_empty()
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
-        self.waiting.iter().map(|(job, _)| job)
-    }
-
     pub(super) fn push(&mut self, job: T, length: JobLength) {
         self.waiting_short += usize::from(length == JobLength::Short);
         self.waiting.push_back((job, length));
