@@ -6,6 +6,7 @@ mod compaction;
 mod concurrency;
 mod damage;
 mod descriptors;
+mod duplicates;
 mod faults;
 mod memory;
 mod model;

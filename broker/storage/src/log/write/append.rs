@@ -12,7 +12,6 @@ use wire::ids::{LeaderEpoch, Offset};
 use super::incoming::Incoming;
 use super::{filler, validate};
 use crate::FileError;
-use crate::cpu_cache::{prefetch, prefetch_shared};
 use crate::log::Log;
 use crate::log::read::tail_cache::Append;
 use crate::log::segment::records::marker;
@@ -122,10 +121,6 @@ struct Staged {
 }
 
 impl Log {
-    pub(crate) fn prefetch_view(&self) {
-        prefetch(&*self.shared);
-    }
-
     /// Appends a client's or a coordinator's batches: checks them, gives them offsets and stamps `epoch`.
     ///
     /// # Errors
@@ -139,35 +134,23 @@ impl Log {
     ) -> Result<Appended, AppendError> {
         self.check_writable()?;
         let incoming = incoming.into();
-        prefetch(&*incoming.batches);
-        prefetch_shared(&self.shared.read().active);
         let mut batches = validate::check(&incoming, &self.config, origin, now_ms)?;
 
         let (start_offset, end_offset) = {
             let view = self.shared.read();
-            view.active.log.prefetch();
             (view.start_offset, view.end_offset)
         };
         let append_time_ms = match self.config.message_timestamp_type {
             TimestampType::LogAppendTime => now_ms,
             TimestampType::CreateTime => NO_TIMESTAMP,
         };
-        let appended = |first_offset, last_offset| Appended {
-            first_offset,
-            last_offset,
-            log_start_offset: start_offset,
-            append_time_ms,
-        };
 
         let mut next_offset = end_offset;
         for batch in &mut batches {
             if origin == Origin::Client
-                && let Some((first_offset, last_offset)) = self.producers.duplicate_of(&batch.header)
+                && let Some(original) = self.original_of(batch)?
             {
-                // For a duplicate, report the original batch's max timestamp as the append time, even with
-                // `CreateTime`, as Kafka does.
-                let append_time_ms = self.producers.duplicate_timestamp_ms(&batch.header);
-                return Ok(Appended { append_time_ms, ..appended(first_offset, last_offset) });
+                return Ok(original);
             }
             if let Some(sequence_max) = incoming.first_sequence_max {
                 self.producers.check_first_sequence(&batch.header, sequence_max)?;
@@ -178,7 +161,12 @@ impl Log {
         }
 
         self.append(&batches, incoming.held_bytes, origin, now_ms)?;
-        Ok(appended(end_offset, next_offset.plus(-1)))
+        Ok(Appended {
+            first_offset: end_offset,
+            last_offset: next_offset.plus(-1),
+            log_start_offset: start_offset,
+            append_time_ms,
+        })
     }
 
     /// Appends batches fetched from the leader of `epoch`, as they are. A partial batch at the end is left
@@ -337,7 +325,6 @@ impl Log {
         let position = segment.size_bytes();
 
         let file = segment.log.get_for_append(position)?;
-        prefetch(&*file);
         let mut tail = self.tail;
         let mut offsets = SmallVec::<[_; 1]>::new();
         let mut times = SmallVec::<[_; 1]>::new();
