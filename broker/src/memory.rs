@@ -10,6 +10,11 @@ use rustix::process::{Resource, getrlimit};
 /// doubling and work in progress is not interrupted.
 const SHARE_DIVISOR: u64 = 8;
 
+/// A replica takes about 9 KiB. This much of the budget for each leaves more than half of it to the load.
+const BYTES_PER_REPLICA: u64 = 24 << 10;
+/// With this much for each replica, a node still has the memory to start and to delete topics.
+const BYTES_PER_OPEN_LOG: u64 = 20 << 10;
+
 /// The lowest of the limits on the process's memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Budget {
@@ -36,6 +41,21 @@ impl Budget {
     /// fetches.
     pub(crate) fn cache_bytes(self) -> usize {
         self.limit(usize::MAX) / 2
+    }
+
+    /// The most memory that one request may need.
+    pub(crate) fn request_bytes_max(self) -> usize {
+        usize::try_from(self.bytes / 4).unwrap_or(usize::MAX)
+    }
+
+    /// The number of replicas up to which the controller gives this broker new ones.
+    pub(crate) fn replicas_max(self) -> usize {
+        usize::try_from(self.bytes / BYTES_PER_REPLICA).unwrap_or(usize::MAX)
+    }
+
+    /// The number of logs that this broker opens. It may have more replicas, as when its budget was lowered.
+    pub(crate) fn open_logs_max(self) -> usize {
+        usize::try_from(self.bytes / BYTES_PER_OPEN_LOG).unwrap_or(usize::MAX)
     }
 
     /// Caps a configured buffer size at one eighth of the memory budget.

@@ -30,6 +30,7 @@ mod layers;
 mod librdkafka;
 mod lost_logs;
 mod manual;
+mod memory;
 mod metadata_snapshot;
 mod misbehaving_clients;
 mod monitoring;

@@ -208,8 +208,8 @@ async fn requests_are_answered_up_to_the_limits_and_refused_beyond() {
         let name = StrBytes::from_string("g".repeat(STRING_BYTES_MAX + excess));
         let long = DeleteGroupsRequest::default().with_groups_names(vec![name.into()]);
         assert_eq!(connect().await.call(long).await.is_ok(), is_answered);
-        let many = DeleteGroupsRequest::default()
-            .with_groups_names(vec![Default::default(); REQUEST_ELEMENTS_MAX + excess]);
+        let many = kafka_protocol::messages::DescribeGroupsRequest::default()
+            .with_groups(vec![Default::default(); REQUEST_ELEMENTS_MAX + excess]);
         assert_eq!(connect().await.call(many).await.is_ok(), is_answered);
     }
     let tags = (0..=REQUEST_ELEMENTS_MAX as i32).map(|tag| (tag, Bytes::new())).collect();

@@ -57,6 +57,7 @@ pub(super) fn describe(
                 // An empty list of keys means all keys, like a null list.
                 let keys: HashSet<_> = resource.configuration_keys.iter().flatten().collect();
                 configs.retain(|config| keys.is_empty() || keys.contains(&config.name));
+                configs.shrink_to_fit();
                 result.with_configs(configs)
             }
             Err(refusal) => result.with_error_code(refusal.error.code()).with_error_message(refusal.text()),

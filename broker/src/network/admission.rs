@@ -19,6 +19,11 @@ use crate::memory::BUDGET;
 /// floor keeps a small setting from disconnecting slow consumers.
 const RESPONSE_BYTES_MIN: usize = 16 << 20;
 
+/// The elements of a request may be charged this much without waiting for memory.
+const SMALL_CHARGE_BYTES: usize = 256 << 10;
+/// The lowest charge that makes a request wait for all others of such a size.
+const LARGE_CHARGE_BYTES_MIN: usize = 8 << 20;
+
 /// The limits of a broker or of a controller, over all its listeners.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
@@ -71,6 +76,8 @@ pub struct Admission {
     /// A single permit that lets one request be read beyond the memory limit. Without it, partly read requests could
     /// hold all the memory, and none could complete and release any.
     exception: Arc<Semaphore>,
+    /// A single permit for requests whose elements take a large part of the memory, or more than all of it.
+    large: Arc<Semaphore>,
 }
 
 #[derive(Debug, Default)]
@@ -92,6 +99,7 @@ pub(super) struct RequestMemory {
     admission: Arc<Admission>,
     bytes: usize,
     exception: Option<OwnedSemaphorePermit>,
+    _large: Option<OwnedSemaphorePermit>,
     is_non_produce: bool,
 }
 
@@ -128,11 +136,18 @@ impl Admission {
             has_response_room: Notify::new(),
             non_produce_bytes: AtomicUsize::new(0),
             exception: Arc::new(Semaphore::new(1)),
+            large: Arc::new(Semaphore::new(1)),
         })
     }
 
     pub(super) fn limits(&self) -> &Limits {
         &self.limits
+    }
+
+    /// The most that one request may be charged, for its size and its elements.
+    pub(super) fn charge_bytes_max(&self) -> usize {
+        let configured = self.limits.queued_bytes_max.saturating_mul(16).max(self.limits.request_bytes_max);
+        configured.min(BUDGET.request_bytes_max())
     }
 
     /// Applies dynamic connection limits in place of the static ones. Existing connections are not closed.
@@ -179,7 +194,13 @@ impl Admission {
 
     /// Starts to count the memory of a new request.
     pub(super) fn request(self: &Arc<Self>) -> RequestMemory {
-        RequestMemory { admission: Arc::clone(self), bytes: 0, exception: None, is_non_produce: false }
+        RequestMemory {
+            admission: Arc::clone(self),
+            bytes: 0,
+            exception: None,
+            _large: None,
+            is_non_produce: false,
+        }
     }
 
     /// Like [`request`](Self::request), but for a request other than Produce, which may use the memory reserved for
@@ -210,13 +231,22 @@ impl Admission {
         subtract(&self.queued_bytes, bytes, self.limits.queued_bytes_max, &self.has_room);
     }
 
-    fn response_bytes_max(&self) -> usize {
+    pub(super) fn response_bytes_max(&self) -> usize {
         (self.limits.queued_bytes_max / 2).max(RESPONSE_BYTES_MIN)
+    }
+
+    pub(super) fn response_bytes(&self) -> usize {
+        self.response_bytes.load(Ordering::Acquire)
+    }
+
+    /// Whether unsent responses take so much memory that fetches get fewer records.
+    pub(super) fn is_short_of_response_memory(&self) -> bool {
+        self.response_bytes() >= self.response_bytes_max() / 8 * 5
     }
 
     /// Whether unsent responses have reached their memory limit.
     pub(super) fn is_full_of_responses(&self) -> bool {
-        self.response_bytes.load(Ordering::Acquire) >= self.response_bytes_max()
+        self.response_bytes() >= self.response_bytes_max()
     }
 
     /// Waits until unsent responses are below their memory limit.
@@ -259,6 +289,17 @@ impl RequestMemory {
                 exception = Arc::clone(&admission.exception).acquire_owned() => self.exception = exception.ok(),
             }
         }
+    }
+
+    /// Waits until there is memory to decode and handle a request that has arrived whole, and charges `bytes` more.
+    pub(super) async fn charge(&mut self, bytes: usize) {
+        if bytes > self.bytes.max(SMALL_CHARGE_BYTES) {
+            Box::pin(self.wait_for_capacity()).await;
+        }
+        if bytes > self.admission.non_produce_allowance_bytes().max(LARGE_CHARGE_BYTES_MIN) {
+            self._large = Box::pin(Arc::clone(&self.admission.large).acquire_owned()).await.ok();
+        }
+        self.holds(self.bytes + bytes);
     }
 
     /// Records that the request now occupies `bytes`.

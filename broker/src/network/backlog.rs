@@ -16,7 +16,7 @@ use super::admission::{Admission, subtract, wait_until};
 const UNSENT_BYTES_MAX: usize = 64 << 10;
 /// A connection's next request is read only while its in-flight requests are smaller than this in total.
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
-/// The grace period for a client to read its responses while the node's response memory is exhausted. The client gets
+/// The grace period for a client to read its responses while the node's response memory is short. The client gets
 /// this long plus the transfer time at `PACE_BYTES_PER_S` before it is disconnected.
 const GRACE: Duration = Duration::from_secs(5);
 const PACE_BYTES_PER_S: usize = 4 << 20;
@@ -77,7 +77,7 @@ impl<'a> Backlog<'a> {
     }
 
     /// Completes once this connection's client has left its responses unread for too long while the node's response
-    /// memory is exhausted. The caller keeps `timer` between calls, because postponing a timer is cheaper than
+    /// memory is short. The caller keeps `timer` between calls, because postponing a timer is cheaper than
     /// creating one. The task must poll this after the futures that call [`hold`](Self::hold), which does not wake it.
     pub(super) async fn overdue(&self, mut timer: Pin<&mut Sleep>) {
         loop {
@@ -89,7 +89,7 @@ impl<'a> Backlog<'a> {
             let allowed = GRACE + Duration::from_secs((unsent_bytes / PACE_BYTES_PER_S) as u64);
             timer.as_mut().reset(Instant::now() + allowed);
             timer.as_mut().await;
-            if self.admission.is_full_of_responses() {
+            if self.admission.is_short_of_response_memory() {
                 return;
             }
         }

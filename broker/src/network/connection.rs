@@ -12,12 +12,11 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
 use kafka_protocol::messages::{ApiVersionsRequest, ProduceRequest};
 use kafka_protocol::protocol::Request;
-use storage::cpu_cache::prefetch_shared;
 use tokio::io::AsyncRead;
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 use wire::frame::{FrameError, FrameReader};
-use wire::request::{CodecError, RequestHeader, count_elements, encode_response};
+use wire::request::{CodecError, RequestHeader, encode_response};
 
 use super::Server;
 use super::admission::Admission;
@@ -25,6 +24,7 @@ use super::backlog::Backlog;
 use super::body::{self, PACE_BYTES_PER_S};
 use super::connection_error::ConnectionError;
 use super::peer::Peer;
+use super::request_cost::element_charge;
 use super::request_errors::shortened;
 use super::responses::{self, InFlightRequest};
 use super::select::{lazy_sleep, unless};
@@ -42,10 +42,6 @@ use super::transport::Transport;
 pub(super) const IN_FLIGHT_MAX: usize = 64;
 /// The base timeout for receiving a request. Larger requests get additional time.
 const GRACE: Duration = Duration::from_secs(30);
-/// The memory counted for each array element of a request: its decoded form, and its part of the response.
-const ELEMENT_BYTES: usize = 256;
-/// Requests up to this size are not charged for their array elements, so they never wait for that memory.
-const SHORT_BYTES: usize = 4 << 10;
 /// The time that a new connection has for its TLS handshake, and then for SASL.
 const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(15);
 /// An idle timeout that is never reached, and does not overflow an `Instant`.
@@ -71,7 +67,7 @@ pub(super) async fn serve<S: Service>(
         return;
     };
 
-    let mut sender = Sender::new(writer);
+    let mut sender = Sender::new(writer, &server.admission);
     let backlog = Backlog::new(&server.admission);
     let in_flight = TaskQueue::new(IN_FLIGHT_MAX);
     let mut frames = FrameReader::new(reader, server.admission.limits().request_bytes_max);
@@ -144,16 +140,13 @@ async fn read_requests<'a, S: Service>(
         };
         let Some(length) = length? else { return Ok(()) };
 
-        // Each request clones these.
-        spans.prefetch();
-        prefetch_shared(&session.principal.kind);
-        prefetch_shared(&session.principal.name);
-
         let Some(()) = unless(stopped.as_mut(), throttle.wait()).await else { return Ok(()) };
         if let Some(refusal) = session.refuse_frame(length) {
             respond(refusal).await;
             return Ok(());
         }
+
+        check_charge(length, &server.admission)?;
 
         let Some(permit) = unless(stopped.as_mut(), backlog.admit(length)).await else { return Ok(()) };
         let max_wait = GRACE + Duration::from_secs(length as u64 / PACE_BYTES_PER_S);
@@ -175,17 +168,14 @@ async fn read_requests<'a, S: Service>(
             }
         };
 
+        let element_bytes = element_charge(&header, &frame, server.admission.charge_bytes_max());
+        check_charge(length + element_bytes, &server.admission)?;
+
         // Wait for the queue first. The client controls how long that takes, so an earlier check of the node's
         // response memory would be stale.
         in_flight.wait_for_capacity().await;
         backlog.wait_for_capacity(header.api_key).await;
-        if length > SHORT_BYTES {
-            let decoded_bytes = count_elements(&header, &frame) * ELEMENT_BYTES;
-            if decoded_bytes > length {
-                memory.wait_for_capacity().await;
-            }
-            memory.holds(length + decoded_bytes);
-        }
+        memory.charge(element_bytes).await;
 
         let span = spans.of(&header);
         let context = RequestContext {
@@ -223,6 +213,15 @@ async fn read_requests<'a, S: Service>(
         };
         in_flight.push(request);
     }
+}
+
+/// Refuses a request that the memory budget could not hold even without any other.
+fn check_charge(bytes: usize, admission: &Admission) -> Result<(), ConnectionError> {
+    let bytes_max = admission.charge_bytes_max();
+    if bytes > bytes_max {
+        return Err(ConnectionError::BeyondBudget { bytes, bytes_max });
+    }
+    Ok(())
 }
 
 /// Queues a response from the SASL session, and returns whether the connection stays open.

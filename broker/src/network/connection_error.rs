@@ -18,6 +18,11 @@ pub(super) enum ConnectionError {
     Refused(String),
     #[error("timed out reading a request of {length} bytes")]
     Stalled { length: usize },
+    #[error(
+        "a request needs {bytes} bytes of memory, and the node's memory budget allows {bytes_max} for one; split the \
+         request, or give the node more memory"
+    )]
+    BeyondBudget { bytes: usize, bytes_max: usize },
     #[error("timed out writing a response")]
     Unread,
     #[error("its responses were not read while the memory for responses was exhausted")]

@@ -12,12 +12,16 @@ use storage::{PartitionError, Piece, StoredRecords, Transfer};
 use tokio::io::{AsyncWrite, AsyncWriteExt as _, Interest};
 use tokio::net::TcpStream;
 
+use super::admission::Admission;
 use super::descriptors::{self, Priority};
+use super::read_memory::ReadMemory;
 use super::service::Frame;
 use super::transport::Writer;
 
 /// The chunk size for reading records to send through memory. A connection holds two chunks in memory at a time.
 const COPY_BYTES: usize = 256 << 10;
+/// The chunk size when no memory can be reserved, which is one TLS record.
+const COPY_BYTES_MIN: usize = 16 << 10;
 
 /// Responses that are sent together.
 pub(super) type Frames = SmallVec<[Frame; 1]>;
@@ -36,14 +40,15 @@ pub(super) enum SendError {
 /// The write half of a connection.
 pub(super) struct Sender {
     writer: Writer,
+    buffers: ReadMemory,
     /// A duplicate of the socket for the log directories' I/O threads, kept between responses while descriptors are
     /// plentiful.
     socket: Option<Arc<OwnedFd>>,
 }
 
 impl Sender {
-    pub(super) fn new(writer: Writer) -> Self {
-        Self { writer, socket: None }
+    pub(super) fn new(writer: Writer, admission: &Arc<Admission>) -> Self {
+        Self { writer, buffers: ReadMemory::for_buffers(admission), socket: None }
     }
 
     /// Sends and drains `frames`. It uses as few packets as possible, because each packet wakes the receiving client.
@@ -54,7 +59,9 @@ impl Sender {
             return Ok(());
         }
         // Box this future, because it is large and most responses do not need it.
-        Box::pin(self.send_pieces(frames)).await
+        let sent = Box::pin(self.send_pieces(frames)).await;
+        self.buffers.clear();
+        sent
     }
 
     async fn send_pieces(&mut self, frames: &mut Frames) -> Result<(), SendError> {
@@ -84,7 +91,7 @@ impl Sender {
             Writer::Plaintext(writer) => {
                 pieces.push(Piece::Memory(in_memory));
                 let Some(socket) = self.socket.take().or_else(|| duplicate(writer.as_ref())) else {
-                    return copy(writer, pieces).await;
+                    return copy(writer, pieces, &self.buffers).await;
                 };
                 let stream: &TcpStream = writer.as_ref();
                 set_tcp_cork(stream, true).map_err(io::Error::from)?;
@@ -95,7 +102,7 @@ impl Sender {
             }
             Writer::Tls(writer) => {
                 pieces.push(Piece::Memory(in_memory));
-                copy(writer, pieces).await?;
+                copy(writer, pieces, &self.buffers).await?;
             }
         }
         Ok(())
@@ -131,14 +138,23 @@ fn duplicate(stream: &TcpStream) -> Option<Arc<OwnedFd>> {
 
 /// Writes a response through memory, for TLS or for lack of descriptors. Records are read in chunks, each while the
 /// previous chunk is being sent.
-async fn copy(writer: &mut (impl AsyncWrite + Unpin), pieces: Vec<Piece>) -> Result<(), SendError> {
+async fn copy(
+    writer: &mut (impl AsyncWrite + Unpin),
+    pieces: Vec<Piece>,
+    buffers: &ReadMemory,
+) -> Result<(), SendError> {
     let mut unsent = Vec::new();
+    let mut reserved_bytes = 0;
     for piece in pieces {
         match piece {
             Piece::Memory(bytes) => unsent.extend(bytes),
             Piece::Stored(slice, log) => {
-                for skipped_bytes in (0..slice.size_bytes()).step_by(COPY_BYTES) {
-                    let read = log.read_part(&slice, skipped_bytes, COPY_BYTES);
+                let mut skipped_bytes = 0;
+                while skipped_bytes < slice.size_bytes() {
+                    reserved_bytes += buffers.reserve(2 * COPY_BYTES - reserved_bytes);
+                    let chunk_bytes = (reserved_bytes / 2).max(COPY_BYTES_MIN);
+                    let read = log.read_part(&slice, skipped_bytes, chunk_bytes);
+                    skipped_bytes += chunk_bytes;
                     let (part, written) = futures::future::join(read, write(writer, &unsent)).await;
                     written?;
                     unsent = vec![part??];

@@ -320,6 +320,7 @@ impl RunningBroker {
             controllers: running.lifecycle.controllers(),
             identity: running.lifecycle.identity(),
             problems: Box::new(metrics.problems()),
+            admission: Arc::clone(&admission),
             fetch_sessions: Sessions::new(sessions),
             authorization: Authorization::of_broker(&config, running.lifecycle.metadata()),
             request_errors: RequestErrors::new(Broker::APIS, move || Arc::clone(&metadata.borrow().image)),
@@ -430,7 +431,7 @@ async fn open_logs(
     let storage = settings::storage(config, cluster_id, defaults);
     let with_logs = settings::ballast_failure_with_logs(&levels.file, &storage);
     ballast.begin_opening();
-    let logs = LogManager::start_with(storage, with_logs).await?;
+    let logs = LogManager::start_limited(storage, with_logs, BUDGET.open_logs_max()).await?;
     ballast.opened(&logs);
 
     logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));

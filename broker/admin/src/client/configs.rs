@@ -148,7 +148,15 @@ impl Admin {
         resources: impl IntoIterator<Item = Resource>,
         keys: &[&str],
     ) -> Results<Resource, BTreeMap<String, Config>> {
-        let send = async |peer: &Peer, resources: &[Resource]| describe_configs(peer, resources, keys).await;
+        // A broker with little memory refuses a request for the configs of many more resources.
+        const RESOURCES_MAX: usize = 500;
+        let send = async |peer: &Peer, resources: &[Resource]| {
+            let mut described = Vec::new();
+            for some in resources.chunks(RESOURCES_MAX) {
+                described.extend(describe_configs(peer, some, keys).await?);
+            }
+            Ok(described)
+        };
         self.call_each(resources, Resource::route, send).await
     }
 

@@ -12,7 +12,7 @@ use crate::config::{BrokerConfig, Levels, NodeConfig, Properties};
 use crate::coordinators::Coordinators;
 use crate::lifecycle::identity::Identity;
 use crate::lifecycle::{Controllers, Metadata};
-use crate::network::{NodeSecurity, RequestErrors};
+use crate::network::{Admission, NodeSecurity, RequestErrors};
 use crate::pressure::Pressure;
 use crate::quotas::Quotas;
 use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
@@ -61,6 +61,8 @@ pub struct Broker {
     pub(crate) pressure: Arc<Pressure>,
     /// Tiered storage; `None` unless `remote.log.storage.system.enable` is set.
     pub(crate) tiering: Option<Arc<Tiering>>,
+    /// The memory of requests and responses.
+    pub(crate) admission: Arc<Admission>,
     /// The errors that the handlers have returned.
     pub(crate) request_errors: Arc<RequestErrors>,
     /// The consumers' fetch sessions.

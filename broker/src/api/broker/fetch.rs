@@ -17,7 +17,7 @@ use wire::ids::{BrokerEpoch, BrokerId, TopicId};
 use crate::api::broker::Broker;
 use crate::api::policy::Access;
 use crate::api::policy::refusal::refused_partition;
-use crate::network::{Answer, Frame, Reply, RequestContext, timed};
+use crate::network::{Answer, Frame, ReadMemory, Reply, RequestContext, timed};
 use crate::quotas::Quota;
 use crate::replica::DEBUGGING_REPLICA;
 use crate::replica::fetch::{Fetch, Follower, Reader, Responses, Wanted};
@@ -40,6 +40,7 @@ pub(super) async fn handle(
         bytes_max: usize::try_from(request.max_bytes.min(broker.config.fetch_max_bytes)).unwrap_or_default(),
         rack: request.rack_id.to_string(),
         uses_topic_ids: context.api_version >= BY_TOPIC_ID,
+        memory: ReadMemory::for_records(&broker.admission),
     };
     if let Reader::Follower(follower) = fetch.reader {
         return follow(broker, context, fetch, follower, request);

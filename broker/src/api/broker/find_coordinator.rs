@@ -6,6 +6,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
+use metadata::MetadataImage;
 use security::acl::Operation::{ClusterAction, Describe};
 use security::acl::Resource;
 
@@ -13,7 +14,6 @@ use crate::api::broker::Broker;
 use crate::api::broker::topic_creation::create_missing;
 use crate::api::policy::Access;
 use crate::coordinators::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
-use crate::join::join_all;
 use crate::network::RequestContext;
 
 /// The key types.
@@ -32,12 +32,25 @@ pub(super) async fn handle(
     request: FindCoordinatorRequest,
 ) -> FindCoordinatorResponse {
     let access = broker.authorization.access(context);
-    let find = |key| find(broker, context, &access, request.key_type, key);
+    let topic_of = |key: &str| topic_of(&access, context.api_version, request.key_type, key);
+    let keys = if context.api_version >= BATCHED { request.coordinator_keys } else { vec![request.key] };
+    let topics = Vec::from_iter(keys.iter().map(|key| topic_of(key)));
+    // Internal topics are created on first use.
+    if let Some(topic) = topics.iter().find_map(|topic| topic.ok())
+        && broker.image().topic(topic).is_none()
+    {
+        create_missing(broker, vec![topic.to_owned()]).await;
+    }
+
+    let image = broker.image();
+    let answer = |(key, topic): (StrBytes, Result<&str, ResponseError>)| {
+        topic.and_then(|topic| locate(&image, context, topic, &key)).unwrap_or_else(refused).with_key(key)
+    };
+    let mut found = Vec::from_iter(keys.into_iter().zip(topics).map(answer));
     if context.api_version >= BATCHED {
-        let found = join_all(request.coordinator_keys.iter().cloned().map(find)).await;
         return FindCoordinatorResponse::default().with_coordinators(found);
     }
-    let found = find(request.key).await;
+    let found = found.remove(0);
     FindCoordinatorResponse::default()
         .with_error_code(found.error_code)
         .with_error_message(found.error_message)
@@ -59,25 +72,12 @@ fn topic_of(access: &Access, version: i16, kind: i8, key: &str) -> Result<&'stat
     }
 }
 
-async fn find(
-    broker: &Broker,
-    context: &RequestContext,
-    access: &Access,
-    kind: i8,
-    key: StrBytes,
-) -> Coordinator {
-    let located =
-        async { locate(broker, context, topic_of(access, context.api_version, kind, &key)?, &key).await }
-            .await;
-    match located {
-        Ok(located) => located.with_key(key),
-        Err(error) => Coordinator::default()
-            .with_key(key)
-            .with_error_code(error.code())
-            .with_error_message(Some(StrBytes::from_string(error.to_string())))
-            .with_node_id((-1).into())
-            .with_port(-1),
-    }
+fn refused(error: ResponseError) -> Coordinator {
+    Coordinator::default()
+        .with_error_code(error.code())
+        .with_error_message(Some(StrBytes::from_string(error.to_string())))
+        .with_node_id((-1).into())
+        .with_port(-1)
 }
 
 /// Whether the key is `group:topic-id:partition`. The group id can have colons itself.
@@ -88,17 +88,13 @@ fn is_share_partition(key: &str) -> bool {
         && parts.next().is_some_and(|group_id| !group_id.trim().is_empty())
 }
 
-/// Finds the leader of the key's partition. Internal topics are created on first use.
-async fn locate(
-    broker: &Broker,
+/// Finds the leader of the key's partition.
+fn locate(
+    image: &MetadataImage,
     context: &RequestContext,
     topic: &str,
     key: &str,
 ) -> Result<Coordinator, ResponseError> {
-    if broker.image().topic(topic).is_none() {
-        create_missing(broker, vec![topic.to_owned()]).await;
-    }
-    let image = broker.image();
     let located = image.topic(topic).and_then(|topic| {
         let partition = coordinator::partition_of(key, i32::try_from(topic.partitions.len()).ok()?);
         let leader = topic.partitions.get(&partition)?.leader?;

@@ -115,6 +115,7 @@ impl FollowerSessions {
                 state.record_sent(&responses, &replicas.throttles().leader);
                 return Ok((session.id, responses));
             }
+            fetch.discard(responses);
             is_done = timeout_at(fetch.deadline, session.dirty_partitions.notified()).await.is_err();
         }
     }

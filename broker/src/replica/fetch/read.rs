@@ -17,6 +17,7 @@ use wire::splice::placeholder;
 
 use super::follower::Follower;
 use super::session::{Key, Wanted};
+use crate::network::ReadMemory;
 use crate::replica::remote::Source;
 use crate::replica::{Awaited, Partition, ReplicaError, ReplicaManager, Watcher};
 
@@ -48,6 +49,8 @@ pub(crate) struct Fetch {
     pub(crate) rack: String,
     /// Whether the request names topics by id.
     pub(crate) uses_topic_ids: bool,
+    /// The memory of the records that it has read.
+    pub(crate) memory: ReadMemory,
 }
 
 /// The delay between reads while a fetch is below `min_bytes`. Without it, every append would cause all
@@ -128,6 +131,7 @@ impl Fetch {
         if wanted.is_empty() || is_enough(&responses, bytes_min) {
             return responses;
         }
+        self.discard(responses);
         let notify = Arc::new(Notify::new());
         let mut timed_out = false;
         loop {
@@ -144,11 +148,19 @@ impl Fetch {
             if timed_out || is_enough(&responses, bytes_min) {
                 return responses;
             }
+            let has_records = size_bytes(&responses) > 0;
+            self.discard(responses);
             timed_out = tokio::time::timeout_at(deadline, notify.notified()).await.is_err();
-            if !timed_out && size_bytes(&responses) > 0 {
+            if !timed_out && has_records {
                 tokio::time::sleep_until(self.deadline.min(Instant::now() + LINGER)).await;
             }
         }
+    }
+
+    /// Drops responses that are not enough, so that a waiting fetch holds no records.
+    pub(super) fn discard(&self, responses: Responses) {
+        drop(responses);
+        self.memory.clear();
     }
 
     fn awaited(&self, from: Offset) -> Awaited {
@@ -276,7 +288,8 @@ impl Fetch {
         if from >= upto || (bytes_max == 0 && total > 0) {
             return Ok((response, StoredRecords::default()));
         }
-        let Some((records, aborted)) = self.find(partition, from..upto, bytes_max, total == 0).await? else {
+        let found = self.find_within_memory(partition, from..upto, bytes_max, total == 0).await?;
+        let Some((records, aborted)) = found else {
             // The records exist, but the disk or remote storage was too slow to return them. Most readers get an
             // empty response and fetch again. A replica that is repairing its log (`Reader::Debugging`) gets an
             // error, because it would conclude from an empty response that this log ends here.
@@ -298,6 +311,34 @@ impl Fetch {
         });
         let placeholder = placeholder(records.size_bytes()).ok_or(ResponseError::MessageTooLarge)?;
         Ok((response.with_records(Some(placeholder)).with_aborted_transactions(aborted), records))
+    }
+
+    /// Like [`find`](Self::find), but reads less while the memory for responses is short, or nothing if the response
+    /// has records already.
+    async fn find_within_memory(
+        &self,
+        partition: &Partition,
+        offsets: Range<Offset>,
+        mut bytes_max: usize,
+        is_first: bool,
+    ) -> Result<Option<(StoredRecords, Vec<storage::AbortedTransaction>)>, ResponseError> {
+        let wanted_bytes = bytes_max.min(StoredRecords::COPIED_BYTES_MAX);
+        let granted_bytes = self.memory.reserve(wanted_bytes);
+        let is_short = granted_bytes < wanted_bytes;
+        if is_short {
+            bytes_max = bytes_max.min(granted_bytes.max(ReadMemory::FIRST_READ_BYTES));
+        }
+        let found = if is_short && granted_bytes < bytes_max && !is_first {
+            Ok(Some((StoredRecords::default(), Vec::new())))
+        } else {
+            self.find(partition, offsets, bytes_max, is_first).await
+        };
+        let used_bytes = match &found {
+            Ok(Some((records @ StoredRecords::Read(_), _))) => records.size_bytes(),
+            _ => 0,
+        };
+        self.memory.settle(granted_bytes, used_bytes);
+        found
     }
 
     /// Reads the records in `offsets` and their aborted transactions. Returns `None` if a slow disk or remote

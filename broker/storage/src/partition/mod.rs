@@ -325,10 +325,11 @@ impl PartitionLog {
             reader.note_fetched(&slice, upto);
             Ok(match slice.size_bytes() {
                 size if size > max_bytes && !at_least_one => StoredRecords::default(),
-                size if size <= READ_MAX || !slice.begin_sending() => {
-                    StoredRecords::Read(vec![slice.read()?])
-                }
-                _ => StoredRecords::Slice(slice, log.clone()),
+                size if size > READ_MAX && slice.begin_sending() => StoredRecords::Slice(slice, log.clone()),
+                size if size > StoredRecords::COPIED_BYTES_MAX => StoredRecords::Read(vec![
+                    reader.read(from, StoredRecords::COPIED_BYTES_MAX, upto)?.read()?,
+                ]),
+                _ => StoredRecords::Read(vec![slice.read()?]),
             })
         })
         .await

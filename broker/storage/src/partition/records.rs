@@ -48,6 +48,9 @@ impl Default for StoredRecords {
 }
 
 impl StoredRecords {
+    /// The most that [`PartitionLog::find`] copies from a file into memory, unless one batch is larger.
+    pub const COPIED_BYTES_MAX: usize = 1 << 20;
+
     /// An upper bound on the end offset of the transactional batches; `None` if there are none. All batches must
     /// end at or before `upto`.
     pub(super) fn transactional_end(&self, upto: Offset) -> Option<Offset> {

@@ -22,7 +22,7 @@ use crate::api::broker::Broker;
 use crate::api::policy::Access;
 use crate::api::policy::refusal::extract;
 use crate::join::join_all;
-use crate::network::{Answer, RequestContext};
+use crate::network::{Answer, ReadMemory, RequestContext};
 use crate::quotas::Quota;
 use crate::share::{AcquiredBatches, SessionAction, Shared, Wanted};
 
@@ -44,7 +44,8 @@ pub(in crate::api::broker) async fn handle(
     let broker = Arc::clone(broker);
     let context = context.clone();
     let response = async move {
-        let response = fetch(&broker, context.peer, context.api_version, access, request).await;
+        let memory = ReadMemory::for_records(&broker.admission);
+        let response = fetch(&broker, context.peer, context.api_version, access, request, &memory).await;
         let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
         context.charge(
             Quota::Fetch,
@@ -68,6 +69,7 @@ async fn fetch(
     version: i16,
     access: Access,
     request: ShareFetchRequest,
+    memory: &ReadMemory,
 ) -> Response {
     let limits = [request.max_bytes, request.min_bytes, request.max_records, request.max_wait_ms];
     if request.is_renew_ack && limits != [0; 4] {
@@ -111,8 +113,10 @@ async fn fetch(
                     outcomes.entry(*partition).or_default();
                 }
             }
-            for (partition, fetched) in
-                read(broker, &requested, &partitions, wanted, deadline).await.into_iter().chain(denied)
+            for (partition, fetched) in read(broker, &requested, &partitions, wanted, deadline, memory)
+                .await
+                .into_iter()
+                .chain(denied)
             {
                 outcomes.entry(partition).or_default().fetched = Some(fetched);
             }
@@ -176,6 +180,7 @@ async fn read(
     partitions: &[Shared],
     wanted: Wanted,
     deadline: Instant,
+    memory: &ReadMemory,
 ) -> Vec<(Shared, Result<AcquiredBatches, ResponseError>)> {
     let notify = Arc::new(Notify::new());
     let mut over = false;
@@ -197,7 +202,16 @@ async fn read(
                 Ok(open) => {
                     // Register the watcher before reading, so a concurrent append is not missed.
                     watchers.push(open.wait(&notify));
-                    open.fetch(&broker.shares, &requested.member.member_id, left).await
+                    let granted_bytes = memory.reserve(left.bytes_max);
+                    let bytes_max = left.bytes_max.min(granted_bytes.max(ReadMemory::FIRST_READ_BYTES));
+                    if granted_bytes < bytes_max && !results.is_empty() {
+                        break;
+                    }
+                    let member = &requested.member.member_id;
+                    let fetched = open.fetch(&broker.shares, member, Wanted { bytes_max, ..left }).await;
+                    let acquired = fetched.as_ref().ok().and_then(Option::as_ref);
+                    memory.settle(granted_bytes, acquired.map_or(0, |acquired| acquired.records.len()));
+                    fetched
                 }
                 Err(error) => Err(error),
             };
