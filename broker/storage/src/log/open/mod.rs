@@ -14,8 +14,8 @@ use std::sync::Arc;
 use wire::ids::{Offset, TopicId};
 
 use super::epochs::Epochs;
-use super::io::{self, read_offset};
-use super::names::{EPOCHS, HOLES, Kind, LACKING, TRUNCATED, with_unique_suffix};
+use super::io;
+use super::names::{DAMAGE, EPOCHS, HOLES, Kind, LACKING, TRUNCATED, with_unique_suffix};
 use super::read::recent_appends::RecentAppends;
 use super::read::tail_cache::TailCache;
 use super::read::view::{Offsets, Shared, View};
@@ -142,16 +142,17 @@ impl Log {
         let dir: Arc<Path> = dir.into();
         let topic_id = partition_metadata::load(&dir)?;
         let saved_epochs = Epochs::load(&dir)?;
-        let saved_damage = DamageList::load(&dir)?;
+        let listing = Listing::read_completed(&dir)?;
+        let saved_damage = if listing.has(DAMAGE) { DamageList::load(&dir)? } else { DamageList::default() };
         if saved_epochs.is_none() {
             tracing::warn!(path = %dir.join(EPOCHS).display(), "the file is damaged and is rebuilt from the log");
         }
 
         let mut opening = Opening {
-            listing: Listing::read_completed(&dir)?,
             epochs: saved_epochs.clone().unwrap_or_default(),
             damage: saved_damage.clone(),
-            gaps_until: read_offset(&dir, HOLES)?.unwrap_or_default(),
+            gaps_until: listing.read_offset(&dir, HOLES)?.unwrap_or_default(),
+            listing,
             dir: &dir,
             config: &config,
             purpose,
@@ -338,7 +339,7 @@ impl Opening<'_> {
             now_ms,
         };
 
-        let lacking = read_offset(dir, LACKING)?;
+        let lacking = listing.read_offset(dir, LACKING)?;
         let resumed = if last_stop.clean && lacking.is_none() { recovery.resume(&segments)? } else { None };
         let from = lacking.map_or(evidence.synced, |lacking| lacking.plus(-1).min(evidence.synced));
         let found = resumed.map_or_else(|| recovery.recover(&mut segments, from, &mut self.epochs), Ok)?;

@@ -223,6 +223,13 @@ impl Slot {
         self.budgets.descriptors.close_some(self.budgets.descriptors.excess().max(count));
     }
 
+    /// Closes a file that was only read, as if it had never been open.
+    pub(super) fn close_unwritten(&self) {
+        if self.state.lock().file.take().is_some() {
+            self.budgets.descriptors.open.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+
     pub(super) fn was_closed(&self) -> bool {
         self.state.lock().closed_as.is_some()
     }

@@ -8,7 +8,6 @@ use wire::ids::Offset;
 
 use super::descriptors::{Name, Slot};
 use crate::FileError;
-use crate::cpu_cache::prefetch;
 use crate::log::io::{self, DiskFile, is_not_found};
 use crate::log::names::{Kind, SWAP};
 
@@ -54,13 +53,6 @@ impl SegmentFile {
         self.slot.get_or_init(|| Slot::new(&self.dir))
     }
 
-    /// Prefetches the file's entry in the descriptor pool into the CPU's cache.
-    pub(crate) fn prefetch(&self) {
-        if let Some(slot) = self.slot.get() {
-            prefetch(&**slot);
-        }
-    }
-
     /// The file, if it is open.
     pub(crate) fn opened(&self) -> Option<Arc<DiskFile>> {
         self.slot.get()?.peek()
@@ -102,6 +94,18 @@ impl SegmentFile {
     ) -> Result<T, FileError> {
         let file = self.slot.get().and_then(|slot| slot.get()).map_or_else(|| self.open(), Ok)?;
         work(&file)
+    }
+
+    /// Keeps the file open during `read`, which would otherwise open it several times. Nothing else may use the file
+    /// yet.
+    pub(crate) fn while_open<T>(&self, read: impl FnOnce() -> Result<T, FileError>) -> Result<T, FileError> {
+        if self.opened().is_some() {
+            return read();
+        }
+        let _file = self.get()?;
+        let result = read();
+        self.slot().close_unwritten();
+        result
     }
 
     /// The size, without opening the file.

@@ -60,6 +60,11 @@ impl Listing {
         self.others.contains(name)
     }
 
+    /// The offset that the file `name` holds, if there is such a file.
+    pub(crate) fn read_offset(&self, dir: &Path, name: &str) -> Result<Option<Offset>, FileError> {
+        if self.has(name) { io::read_offset(dir, name) } else { Ok(None) }
+    }
+
     /// The local start offset of a log whose oldest records are in remote storage.
     pub(crate) fn local_start(&self) -> Option<Offset> {
         self.others.iter().filter_map(|name| parse_local_start(name)).min()
