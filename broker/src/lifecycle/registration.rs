@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use metadata::PartitionImage;
-use metadata::controller::LOG_REPORT_FEATURE;
+use metadata::controller::{LOG_REPORT_FEATURE, REPLICA_LIMIT_FEATURE, replica_limit_level};
 use storage::DirectoryStatus;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -28,6 +28,7 @@ use super::identity::{IS_COPY_TAG, Identity, PROBLEMS_TAG};
 use super::placed::Placed;
 use super::state::{Event, State};
 use super::{LifecycleConfig, Metadata};
+use crate::memory::BUDGET;
 use crate::network::Backoff;
 
 /// The heartbeat interval while the broker waits for the controller to act.
@@ -38,7 +39,9 @@ const ELECTION_MS: i32 = 5000;
 
 /// Plimsoll-specific features in the broker's registration. Each range includes level 0, so that a controller that
 /// does not know the feature still accepts the broker.
-const EXTENSIONS: [(&str, RangeInclusive<i16>); 1] = [(LOG_REPORT_FEATURE, 0..=1)];
+fn extensions() -> [(&'static str, RangeInclusive<i16>); 2] {
+    [(LOG_REPORT_FEATURE, 0..=1), (REPLICA_LIMIT_FEATURE, 0..=replica_limit_level(BUDGET.replicas_max()))]
+}
 
 /// A listener in the broker's registration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -297,12 +300,13 @@ impl Registrar {
                     .with_security_protocol(listener.security_protocol)
             })
         });
-        let features = metadata::SUPPORTED_FEATURES.iter().chain(&EXTENSIONS).map(|(name, levels)| {
-            Feature::default()
-                .with_name(text(name))
-                .with_min_supported_version(*levels.start())
-                .with_max_supported_version(*levels.end())
-        });
+        let features =
+            metadata::SUPPORTED_FEATURES.iter().cloned().chain(extensions()).map(|(name, levels)| {
+                Feature::default()
+                    .with_name(text(name))
+                    .with_min_supported_version(*levels.start())
+                    .with_max_supported_version(*levels.end())
+            });
         let mut log_dirs: Vec<Uuid> = directories.iter().map(|directory| directory.0).collect();
         log_dirs.sort_unstable();
         BrokerRegistrationRequest::default()

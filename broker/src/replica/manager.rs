@@ -6,10 +6,12 @@ mod found_epochs;
 mod local_log;
 pub(super) mod log_report;
 mod log_start;
+mod problems;
 mod reconcile;
 mod removed_directories;
 mod removed_replicas;
 mod repair;
+mod replica_limit;
 mod stored_history;
 
 use std::collections::HashMap;
@@ -32,6 +34,7 @@ use self::found_epochs::FoundEpochs;
 use self::log_report::LogReporter;
 pub(crate) use self::removed_directories::RemovedDirectories;
 use self::removed_replicas::RemovedReplicas;
+use self::replica_limit::ExcessReplicas;
 use super::directories::{self, Placed};
 use super::error::ReplicaError;
 use super::fetcher::{FetcherConfig, FetcherContext};
@@ -81,6 +84,7 @@ pub struct ReplicaManager {
     placed: mpsc::UnboundedSender<Placed>,
     found_epochs: FoundEpochs,
     removed_replicas: RemovedReplicas,
+    excess_replicas: ExcessReplicas,
     /// Whether a directory has left `log.dirs`, and some replica has had no log since.
     has_removed_directories: AtomicBool,
     fetchers: Fetchers,
@@ -149,6 +153,7 @@ impl ReplicaManager {
             placed,
             found_epochs: FoundEpochs::default(),
             removed_replicas: RemovedReplicas::default(),
+            excess_replicas: ExcessReplicas::default(),
             has_removed_directories: AtomicBool::new(removed.is_some()),
             remote,
             ready,
@@ -170,6 +175,7 @@ impl ReplicaManager {
         );
         manager.spawn(Arc::clone(&manager).check_removed_replicas());
         manager.spawn(Arc::clone(&manager).start_reconciliations(unreconciled));
+        manager.spawn(Arc::clone(&manager).start_excess_replicas());
         manager.spawn(Arc::clone(&manager).tick());
         manager.spawn(Arc::clone(&manager).follow_log_starts());
         manager

@@ -17,6 +17,7 @@ mod departures;
 mod failing_disk;
 mod full_disk;
 mod kafka_format;
+mod log_limit;
 mod nothing_is_lost;
 mod order;
 mod placement;

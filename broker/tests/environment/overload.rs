@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::{FetchRequest, MetadataRequest};
+use kafka_protocol::messages::{FetchRequest, FindCoordinatorRequest, MetadataRequest};
 use quotafs::fault::{Effect, Operation, Rule};
 use rustix::process::Signal;
 use uuid::Uuid;
@@ -17,14 +17,18 @@ use wire::batch::{BatchBuilder, BatchHeader, Batches, Compression};
 use wire::client::Client;
 use wire::ids::Offset;
 
-use super::BOTH;
+use super::{BOTH, has_problem};
+use crate::memory::fetches::{create_small_partitions, read_partitions};
 use crate::monitoring::process::{PLIMSOLL, Process, cluster};
-use crate::monitoring::requests::{commit, create, fetch, produce_request};
+use crate::monitoring::requests::{commit, create, fetch, produce_request, produce_until};
+use crate::tls::authority::Authority;
 use crate::wait::until;
 
 const MEMORY_BYTES: u64 = 256 << 20;
 const DISK_BYTES_PER_SECOND: u64 = 8 << 20;
 const TOPICS: usize = 12;
+const SMALL_PARTITIONS: i32 = 1000;
+const TLS_PORT: u16 = 9094;
 
 /// A cgroup with a memory limit. With cgroup v1 it is a child of the test's cgroup. With v2 it is a sibling, because
 /// v2 does not allow memory limits on the children of a cgroup that contains processes.
@@ -38,7 +42,7 @@ impl Cgroup {
             Some(own) => (format!("memory{own}"), "memory.limit_in_bytes"),
             None => (path_after("0::").unwrap().rsplit_once('/').unwrap().0.to_owned(), "memory.max"),
         };
-        let group = Self(format!("/sys/fs/cgroup/{parent}/plimsoll-test-{}", std::process::id()).into());
+        let group = Self(format!("/sys/fs/cgroup/{parent}/plimsoll-test-{}", rand::random::<u32>()).into());
         fs::create_dir(&group.0).unwrap();
         fs::write(group.0.join(limit), MEMORY_BYTES.to_string()).unwrap();
         group
@@ -122,12 +126,86 @@ async fn consume(node: &Process, consumer: usize, topic: Uuid, end: Instant) {
     }
 }
 
+/// Repeats `step` on one connection, with a pause. Clients with odd numbers use TLS.
+async fn repeat(
+    node: &Process,
+    authority: &Authority,
+    number: usize,
+    end: Instant,
+    step: impl AsyncFn(&Client),
+) {
+    let client = match number % 2 {
+        0 => node.client().await,
+        _ => authority.connect(&format!("{}:{TLS_PORT}", node.host), None).await.unwrap().0,
+    };
+    while Instant::now() < end {
+        step(&client).await;
+        tokio::time::sleep(Duration::from_secs(20)).await;
+    }
+}
+
+/// Sends a request that takes most of what the budget allows for one.
+async fn find_many_coordinators(client: &Client) {
+    let keys = Vec::from_iter((0..100_000).map(|number| format!("group-{number}").into()));
+    let response = client.call(FindCoordinatorRequest::default().with_coordinator_keys(keys)).await.unwrap();
+    assert_eq!(response.coordinators.len(), 100_000);
+}
+
+fn add_tls_listener(node: &mut Process, authority: &Authority) {
+    fs::write(node.home.path().join("node.pem"), authority.issue("node", 2100)).unwrap();
+    let host = node.host.clone();
+    node.set(&[
+        (
+            "KAFKA_LISTENERS",
+            &format!("PLAINTEXT://{host}:9092,SSL://{host}:{TLS_PORT},CONTROLLER://{host}:9093"),
+        ),
+        ("KAFKA_SSL_KEYSTORE_LOCATION", "node.pem"),
+        ("KAFKA_SSL_KEYSTORE_TYPE", "PEM"),
+    ]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long, and needs root"]
+async fn soak_a_node_with_too_many_partitions_starts_and_deletes_them() {
+    let cgroup = Cgroup::new();
+    let [mut node] = cluster([BOTH], &[]);
+    let data = tempfile::tempdir().unwrap();
+    node.set(&[("KAFKA_LOG_DIRS", data.path().to_str().unwrap())]);
+    let admin = async |node: &Process, line: &str| {
+        let address = node.address();
+        node.run(&Vec::from_iter(line.split(' ').chain(["--broker", &address]))).await
+    };
+    let log_count = || data.path().read_dir().unwrap().count();
+    node.start();
+    node.until_ready().await;
+    for topic in ["a", "b", "c"] {
+        assert!(admin(&node, &format!("topic create {topic} --partitions 10000")).await.status.success());
+    }
+    let kept = create(&node.client().await, "kept", &[1], &[]).await;
+    produce_until(&node.client().await, kept, 1, 0).await;
+    until("the logs exist", async || log_count() > 30_000).await;
+    node.stop(Signal::KILL).await;
+
+    cgroup.start(&mut node).await;
+    node.until_status("it is a problem", |status| has_problem(status, "has memory for")).await;
+    let refusal = String::from_utf8(admin(&node, "topic create d").await.stderr).unwrap();
+    assert!(refusal.contains("replicas that its memory budget allows"), "{refusal}");
+    for topic in ["a", "c"] {
+        assert!(admin(&node, &format!("topic delete {topic} --yes")).await.status.success());
+    }
+    node.until_status("every partition is served", |status| status["healthy"] == true).await;
+    assert!(fetch(&node.client().await, kept, 0).await.1 > 1000);
+    node.stop(Signal::KILL).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long, and needs root"]
 async fn soak_a_small_container_survives_overload_and_loses_nothing() {
     let cgroup = Cgroup::new();
     let [mut node] = cluster([BOTH], &[]);
     node.set(&[("KAFKA_METADATA_LOG_DIR", node.home.path().join("metadata").to_str().unwrap())]);
+    let authority = Authority::new("ca");
+    add_tls_listener(&mut node, &authority);
     node.disk.set_quota(32 << 30).unwrap();
     cgroup.start(&mut node).await;
     assert_eq!(node.metric("memory_budget_bytes").await, Some(MEMORY_BYTES as f64));
@@ -142,13 +220,23 @@ async fn soak_a_small_container_survives_overload_and_loses_nothing() {
         topics.push(topic);
     }
 
+    let small = create_small_partitions(&client, "small", SMALL_PARTITIONS).await;
+
     let slow = Rule::new("slow", Effect::BytesPerSecond(DISK_BYTES_PER_SECOND)).on([Operation::Write]);
     node.disk.faults().add(slow).unwrap();
     let seconds = std::env::var("OVERLOAD_SECONDS").map_or(600, |seconds| seconds.parse().unwrap());
     let end = Instant::now() + Duration::from_secs(seconds);
     let producers = join_all((0..150).map(|number| produce(&node, number, topics[number % TOPICS], end)));
     let consumers = join_all((0..50).map(|number| consume(&node, number, topics[number % TOPICS], end)));
-    let mut unread = BTreeMap::from_iter(tokio::join!(producers, consumers).0.concat());
+    let others = join_all((0..400).map(|number| {
+        let topic = topics[number % TOPICS];
+        repeat(&node, &authority, number, end, async move |client| match number {
+            0..8 => _ = read_partitions(client, small, SMALL_PARTITIONS).await,
+            8..12 => find_many_coordinators(client).await,
+            _ => drop(read(client, topic, 0).await),
+        })
+    }));
+    let mut unread = BTreeMap::from_iter(tokio::join!(producers, consumers, others).0.concat());
     let status = fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
     println!("{} batches; {}", unread.len(), status.lines().find(|line| line.starts_with("VmHWM")).unwrap());
     assert!(!node.log().to_lowercase().contains("too many open"));

@@ -1,6 +1,6 @@
 //! TLS and the SASL phase of connections, against `plimsoll server` processes.
 
-mod authority;
+pub(crate) mod authority;
 mod cluster;
 mod listeners;
 mod reload;

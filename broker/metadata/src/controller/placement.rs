@@ -40,11 +40,12 @@ impl Draft<'_> {
             return Err(ApiError::new(ResponseError::InvalidReplicationFactor, message));
         }
 
-        let up = self.least_pressured(up, replicas);
+        let count = usize::try_from(count).unwrap_or_default();
+        let up = self.least_pressured(self.with_memory(up, count, replicas), replicas);
         // Vary the first broker from topic to topic, so that leaders spread evenly. The metadata log offset stands in
         // for a random number, which keeps the controller deterministic.
         let start = usize::try_from(self.next_offset().0).unwrap_or_default();
-        let partitions = 0..usize::try_from(count).unwrap_or_default();
+        let partitions = 0..count;
         let choose = |turn: usize| {
             let rest = down.iter().copied().cycle().skip(turn % down.len().max(1));
             self.replicas(&up, turn, replicas).into_iter().chain(rest).take(replicas).collect()
@@ -80,14 +81,33 @@ impl Draft<'_> {
         by_cause.into_iter().map(sentence).collect()
     }
 
+    /// Leaves out the brokers that have no memory for their part of `count` new partitions, as long as enough brokers
+    /// and racks remain.
+    fn with_memory(&self, mut brokers: Vec<BrokerId>, count: usize, replicas: usize) -> Vec<BrokerId> {
+        loop {
+            let part = (count * replicas).div_ceil(brokers.len());
+            let rest =
+                Vec::from_iter(brokers.iter().copied().filter(|broker| self.has_memory_for(*broker, part)));
+            if rest.len() == brokers.len() || !self.can_stand_for(&rest, &brokers, replicas) {
+                return brokers;
+            }
+            brokers = rest;
+        }
+    }
+
+    /// Whether `subset` has enough brokers for a partition, on as many racks as it could use of `brokers`.
+    fn can_stand_for(&self, subset: &[BrokerId], brokers: &[BrokerId], replicas: usize) -> bool {
+        let racks = |brokers: &[BrokerId]| {
+            let racks = brokers.iter().filter_map(|broker| self.image().broker(*broker)?.rack.as_deref());
+            racks.collect::<HashSet<_>>().len().min(replicas)
+        };
+        subset.len() >= replicas && racks(subset) == racks(brokers)
+    }
+
     /// Leaves out the brokers at the worst levels of disk pressure, as long as enough brokers and racks
     /// remain.
     fn least_pressured(&self, brokers: Vec<BrokerId>, replicas: usize) -> Vec<BrokerId> {
         let image = self.image();
-        let racks = |brokers: &[BrokerId]| {
-            let racks = brokers.iter().filter_map(|broker| image.broker(*broker)?.rack.as_deref());
-            racks.collect::<HashSet<_>>().len().min(replicas)
-        };
         let up_to = |level: Level| {
             let is_within = |broker: &BrokerId| {
                 image.broker(*broker).is_some_and(|broker| DirectoryLevels::best_of(image, broker) <= level)
@@ -95,7 +115,7 @@ impl Draft<'_> {
             brokers.iter().copied().filter(is_within).collect::<Vec<_>>()
         };
         let mut subsets = Level::ALL.into_iter().map(up_to);
-        subsets.find(|subset| subset.len() >= replicas && racks(subset) == racks(&brokers)).unwrap_or(brokers)
+        subsets.find(|subset| self.can_stand_for(subset, &brokers, replicas)).unwrap_or(brokers)
     }
 
     /// Chooses `count` replicas for one partition. The leader is picked round-robin from `brokers` by `turn`, and
@@ -183,6 +203,10 @@ impl Draft<'_> {
             let message = format!("none of the brokers chosen for partition {index} is alive");
             return Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
         };
+        // Groups and transactions must work in a cluster that is at its limit.
+        if self.image().topic_by_id(topic_id).is_some_and(|topic| !topic.name.is_internal()) {
+            self.check_replica_limits(&replicas)?;
+        }
         self.push(PartitionRecord {
             partition_id: index,
             topic_id,

@@ -78,6 +78,7 @@ fn reassign(
     }
     draft.check_assignment(&wanted)?;
     draft.check_cordons(&wanted)?;
+    draft.check_replica_limits(&sorted_difference(&wanted, &partition.replicas))?;
     let factor = partition.replicas.iter().filter(|broker| !partition.removing.contains(broker)).count();
     if !may_resize && wanted.len() != factor {
         let message =

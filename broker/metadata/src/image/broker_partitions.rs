@@ -13,6 +13,8 @@ pub(super) struct BrokerPartitions {
     /// The leaderless partitions, indexed separately because brokers query them on every heartbeat and metadata
     /// change.
     pub(super) leaderless: Index,
+    /// The number of partitions that `all` has for each broker that has any.
+    pub(super) counts: OrdMap<BrokerId, usize>,
 }
 
 /// Maps a broker and a topic to the numbers of that topic's partitions on the broker. An entry is removed when its
@@ -35,6 +37,8 @@ impl Membership {
         let mut brokers = partition.replicas.clone();
         let others = partition.isr.iter().chain(&partition.eligible).chain(&partition.leader);
         brokers.extend(others.filter(|broker| !partition.replicas.contains(broker)));
+        brokers.sort_unstable();
+        brokers.dedup();
         Self { brokers, is_leaderless: partition.leader.is_none() }
     }
 
@@ -47,6 +51,15 @@ impl BrokerPartitions {
     pub(super) fn update(&mut self, topic: &TopicName, index: i32, before: &Membership, after: &Membership) {
         self.all.update(topic, index, &before.brokers, &after.brokers);
         self.leaderless.update(topic, index, before.leaderless(), after.leaderless());
+        for broker in before.brokers.iter().filter(|broker| !after.brokers.contains(broker)) {
+            match self.counts.get_mut(broker) {
+                Some(count) if *count > 1 => *count -= 1,
+                _ => drop(self.counts.remove(broker)),
+            }
+        }
+        for broker in after.brokers.iter().filter(|broker| !before.brokers.contains(broker)) {
+            *self.counts.entry(*broker).or_default() += 1;
+        }
     }
 }
 
@@ -124,6 +137,7 @@ mod tests {
                 });
                 let indexed = image.partitions_of(broker).map(|(topic, index, _)| (&topic.name, index));
                 prop_assert_eq!(Vec::from_iter(indexed), Vec::from_iter(scanned));
+                prop_assert_eq!(image.replica_count(broker), image.partitions_of(broker).count());
                 let scanned = image.partitions_of(broker).filter(|(_, _, it)| it.leader.is_none());
                 prop_assert!(image.leaderless_partitions_of(broker).eq(scanned));
             }

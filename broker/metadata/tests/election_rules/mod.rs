@@ -5,3 +5,4 @@ mod min_isr;
 mod model;
 mod reassignment;
 mod recovery;
+mod replica_limit;

@@ -129,6 +129,7 @@ impl ReplicaManager {
     }
 
     async fn reconcile_once(self: &Arc<Self>, name: &TopicPartition) {
+        self.excess_replicas.forget(name);
         let image = Arc::clone(&self.metadata.borrow().image);
         let topic = image.topic(name.topic.as_str());
         let wanted = topic.and_then(|topic| Some((topic.id, topic.partitions.get(&name.partition)?)));
@@ -231,6 +232,9 @@ impl ReplicaManager {
     ) -> Option<Arc<Partition>> {
         let name = &id.topic_partition;
         let assigned = wanted.directory_of(self.config.node_id);
+        if !self.has_memory_for(id, assigned) {
+            return None;
+        }
         let is_new = !self.logs.contains(name);
         let log = match self.logs.create(id, self.placement(assigned), config).await {
             Ok(log) => log,

@@ -84,6 +84,19 @@ impl LogManager {
         *self.moves.steering.lock() = steering;
     }
 
+    /// How many more logs fit within the [limit](Self::start_limited). [`create`](Self::create) does not check this.
+    #[must_use]
+    pub fn room_for_logs(&self) -> usize {
+        let in_progress = self.in_progress.0.lock().len();
+        self.logs.room().saturating_sub(in_progress)
+    }
+
+    /// Whether the log of `partition` exists, but was left closed because of that limit.
+    #[must_use]
+    pub fn is_waiting_for_room(&self, partition: &TopicPartition) -> bool {
+        self.logs.unopened().get(partition).is_some_and(|log| log.is_excess && log.failure.get().is_none())
+    }
+
     /// Creates a replica's log, or returns the existing one with the new config.
     ///
     /// # Errors

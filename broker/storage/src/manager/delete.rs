@@ -70,7 +70,7 @@ impl LogManager {
         let deleting = unopened.clone();
         let removed = directory.run(Access::Administer, move || deleting.delete()).await;
         removed.unwrap_or_else(|| Err(directory.unavailable()))?;
-        self.logs.unopened().retain(|log| log.dir != unopened.dir);
+        self.logs.unopened().remove(&unopened);
         directory.outdate_checkpoints();
         Ok(true)
     }

@@ -13,7 +13,8 @@ use super::delete::remove_dir;
 use super::directory_kind::{Content, DirectoryKind};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, checkpoint, clean_stop};
-use crate::log::{Closed, LastStop, Log};
+
+use crate::log::{Closed, LastStop, Log, PARTITION_METADATA};
 use crate::{FileError, LogConfig, PartitionLog};
 
 /// The logs found in a directory.
@@ -22,7 +23,7 @@ pub(super) struct Loaded {
     pub(super) logs: Vec<PartitionLog>,
     /// The future logs of interrupted moves.
     pub(super) futures: Vec<Unopened>,
-    /// Logs whose recovery is waiting for free disk space.
+    /// Logs whose recovery is waiting for free disk space or memory.
     pub(super) unopened: Vec<Unopened>,
     /// Directories of deleted logs.
     pub(super) deleted: Vec<PathBuf>,
@@ -41,18 +42,33 @@ pub(super) struct Unopened {
     pub(super) last_stop: LastStop,
     /// The error in the log's files that keeps it offline until the next restart.
     pub(super) failure: Arc<OnceLock<Arc<str>>>,
+    /// Whether start-up left it closed because too many logs were open.
+    pub(super) is_excess: bool,
     /// Whether the log was deleted. The lock is held while the log is being opened or deleted.
     is_deleted: Arc<Mutex<bool>>,
 }
 
 /// The interval between progress messages.
 const PROGRESS: Duration = Duration::from_secs(10);
-/// Opens all logs in a log directory. If the disk fails, the directory goes offline and no logs are returned.
-pub(super) fn load(directory: &Arc<LogDirectory>, defaults: &LogConfig, threads: usize) -> Loaded {
+/// Opens all logs in a log directory. If the disk fails, the directory goes offline and no logs are returned. `room`
+/// counts how many more logs all directories together may open.
+pub(super) fn load(
+    directory: &Arc<LogDirectory>,
+    defaults: &LogConfig,
+    threads: usize,
+    room: &AtomicUsize,
+) -> Loaded {
     let survey = directory.attempt(Access::Administer, || survey(directory));
     let Ok((mut loaded, is_clean)) = survey else { return Loaded::default() };
-    let found = std::mem::take(&mut loaded.unopened);
+    let mut found = std::mem::take(&mut loaded.unopened);
     let count = found.len();
+    // If not all fit, open whole topics, and first those that coordinators need.
+    found.sort_by_cached_key(|log| (!log.partition.topic.is_internal(), log.partition.clone()));
+    let take = |room: usize| Some(room.saturating_sub(count));
+    let (Ok(fitting) | Err(fitting)) = room.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+    let internal = found.partition_point(|log| log.partition.topic.is_internal());
+    loaded.unopened = found.split_off(fitting.clamp(internal, count));
+    loaded.unopened.iter_mut().for_each(|log| log.is_excess = true);
     let started = Instant::now();
     let loaded = directory
         .keeping_reserve(|| open_all(found, loaded, defaults, threads), |loaded| loaded.unopened.is_empty());
@@ -82,7 +98,7 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
     for dir in dirs(path)? {
         match DirectoryKind::of(&dir) {
             DirectoryKind::Future(partition) => loaded.futures.push(found(partition, dir)),
-            DirectoryKind::Log(_) if Content::of(&dir)? != Content::Log => {
+            DirectoryKind::Log(_) if !is_log(&dir)? => {
                 tracing::warn!(path = %dir.display(), "ignoring a directory without readable log files");
             }
             DirectoryKind::Log(partition) => loaded.unopened.push(found(partition, dir)),
@@ -98,6 +114,11 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
     }
     loaded.vanished = checkpointed;
     Ok((loaded, clean))
+}
+
+/// Whether `dir` has files of a log. Nearly every log has a `partition.metadata`, which saves listing it.
+fn is_log(dir: &Path) -> Result<bool, FileError> {
+    Ok(dir.join(PARTITION_METADATA).exists() || Content::of(dir)? == Content::Log)
 }
 
 fn dirs(path: &Path) -> Result<Vec<PathBuf>, FileError> {
@@ -157,7 +178,15 @@ impl Unopened {
         dir: PathBuf,
         last_stop: LastStop,
     ) -> Self {
-        Self { partition, directory, dir, last_stop, failure: Arc::default(), is_deleted: Arc::default() }
+        Self {
+            partition,
+            directory,
+            dir,
+            last_stop,
+            failure: Arc::default(),
+            is_excess: false,
+            is_deleted: Arc::default(),
+        }
     }
 
     /// Prevents the log from being opened, and waits for any attempt in progress.

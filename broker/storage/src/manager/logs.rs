@@ -9,6 +9,7 @@ use wire::ids::TopicPartition;
 use super::load::Unopened;
 use super::scrubber::Scrubbing;
 use super::strays::Strays;
+use super::unopened::UnopenedLogs;
 use crate::directory::LogDirectory;
 use crate::directory::checkpoint::Checkpointed;
 use crate::{LogConfig, PartitionLog};
@@ -25,18 +26,29 @@ pub(super) struct Logs {
     pub(super) future: Table,
     /// Stray logs: present on disk, but not assigned to this broker in the cluster metadata.
     pub(super) strays: Strays,
-    /// The logs whose recovery waits for free space. They can still be deleted.
-    unopened: Mutex<Vec<Unopened>>,
+    /// The logs that wait for free space or memory. They can still be deleted.
+    unopened: Mutex<UnopenedLogs>,
+    /// The number of open logs at which only those of internal topics are still opened.
+    open_max: Option<usize>,
 }
 
 impl Logs {
-    pub(super) fn unopened(&self) -> MutexGuard<'_, Vec<Unopened>> {
+    pub(super) fn with_limit(open_max: usize) -> Self {
+        Self { open_max: Some(open_max), ..Self::default() }
+    }
+
+    /// How many more logs may be open.
+    pub(super) fn room(&self) -> usize {
+        self.open_max.unwrap_or(usize::MAX).saturating_sub(self.current.read().len())
+    }
+
+    pub(super) fn unopened(&self) -> MutexGuard<'_, UnopenedLogs> {
         self.unopened.lock()
     }
 
     /// The log of `partition`, if it is one that could not be opened.
     pub(super) fn unopened_log(&self, partition: &TopicPartition) -> Option<Unopened> {
-        self.unopened().iter().find(|log| log.partition == *partition).cloned()
+        self.unopened().get(partition).cloned()
     }
 
     pub(super) fn unopened_in(&self, directory: &Arc<LogDirectory>) -> Vec<Unopened> {
@@ -45,12 +57,14 @@ impl Logs {
 
     /// Retries opening the logs in `directory` that are not open yet.
     pub(super) fn open_rest(&self, directory: &Arc<LogDirectory>, defaults: &LogConfig) {
-        for unopened in self.unopened_in(directory) {
+        let has_room = self.room() > 0;
+        let is_due = |log: &&Unopened| Arc::ptr_eq(&log.directory, directory) && (has_room || !log.is_excess);
+        let due = Vec::from_iter(self.unopened().iter().filter(is_due).cloned());
+        for unopened in due.into_iter().filter(|log| !log.is_excess || self.room() > 0) {
             let Some(log) = unopened.open(defaults) else { continue };
             let mut waiting = self.unopened();
             // Register the log only if it was not deleted while it was being opened.
-            if let Some(index) = waiting.iter().position(|log| log.dir == unopened.dir) {
-                waiting.swap_remove(index);
+            if waiting.remove(&unopened) {
                 // If another log directory has the same partition, leave the duplicate on disk for the next start-up
                 // to resolve.
                 drop(self.current.add(vec![log]));

@@ -24,6 +24,7 @@ mod start;
 mod stop;
 mod stray_admin;
 mod strays;
+mod unopened;
 mod usage;
 
 use std::path::Path;
@@ -90,7 +91,7 @@ impl LogManager {
     pub fn contains(&self, partition: &TopicPartition) -> bool {
         // Check the unopened logs first. A log that is being opened moves from that list to the current logs, so the
         // opposite order could miss it in both.
-        let is_unopened = self.logs.unopened().iter().any(|log| log.partition == *partition);
+        let is_unopened = self.logs.unopened().get(partition).is_some();
         is_unopened || self.logs.current.read().contains_key(partition)
     }
 

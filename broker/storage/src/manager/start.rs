@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use super::create::InProgress;
@@ -55,6 +56,19 @@ impl LogManager {
         config: StorageConfig,
         with_logs: BallastFailure,
     ) -> Result<Arc<Self>, StartError> {
+        Self::start_limited(config, with_logs, usize::MAX).await
+    }
+
+    /// Like [`Self::start_with`], but opens at most `logs_max` logs, apart from those of internal topics. The others
+    /// can be deleted, and are opened when there is [room](Self::room_for_logs).
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_limited(
+        config: StorageConfig,
+        with_logs: BallastFailure,
+        logs_max: usize,
+    ) -> Result<Arc<Self>, StartError> {
         if config.log_dirs.is_empty() {
             return Err(StartError::NoDirectories);
         }
@@ -83,13 +97,14 @@ impl LogManager {
         }
         link_neighbors(&directories);
 
+        let room = Arc::new(AtomicUsize::new(logs_max));
         let load = |directory: Arc<LogDirectory>| {
-            let config = Arc::clone(&config);
-            move || load(&directory, &config.defaults, config.recovery_threads)
+            let (config, room) = (Arc::clone(&config), Arc::clone(&room));
+            move || load(&directory, &config.defaults, config.recovery_threads, &room)
         };
         let loaded = each(directories.iter().cloned().map(load)).await?;
 
-        let (manager, copies) = Self::assemble(&config, statuses, directories, loaded)?;
+        let (manager, copies) = Self::assemble(&config, statuses, directories, loaded, logs_max)?;
         copies.iter().for_each(|copy| manager.resume_or_remove(copy));
         Ok(Arc::new(manager))
     }
@@ -98,19 +113,23 @@ impl LogManager {
         config: &Arc<StorageConfig>,
         statuses: Arc<Statuses>,
         directories: Vec<Arc<LogDirectory>>,
-        loaded: Vec<Loaded>,
+        mut loaded: Vec<Loaded>,
+        logs_max: usize,
     ) -> Result<(Self, Vec<Unopened>), StartError> {
-        let logs = Arc::new(Logs::default());
+        let logs = Arc::new(Logs::with_limit(logs_max));
         let last_epoch = loaded.first().and_then(|first| first.broker_epoch);
         let last_epoch = last_epoch.filter(|_| loaded.iter().all(|loaded| loaded.broker_epoch == last_epoch));
 
         let mut maintenance_workers = Vec::new();
         let mut copies = Vec::new();
         let mut duplicates = Vec::new();
+        // Count the open logs of all directories before a worker can open more.
+        for loaded in &mut loaded {
+            duplicates.extend(logs.current.add(std::mem::take(&mut loaded.logs)));
+        }
         for (directory, loaded) in directories.iter().zip(loaded) {
             logs.strays.refresh(directory);
-            duplicates.extend(logs.current.add(loaded.logs));
-            logs.unopened().extend(loaded.unopened);
+            loaded.unopened.into_iter().for_each(|log| logs.unopened().add(log));
             logs.vanished.lock().extend(loaded.vanished);
             copies.extend(loaded.futures);
             let maintenance =

@@ -86,7 +86,7 @@ impl LogManager {
         } else if let Some(log) = self.logs.unopened_log(partition) {
             let stray = log.clone();
             administer(&log.directory, move || logs.strays.keep_unopened(&stray)).await?;
-            self.logs.unopened().retain(|other| other.dir != log.dir);
+            self.logs.unopened().remove(&log);
             log.directory.outdate_checkpoints();
         }
         Ok(())
@@ -186,7 +186,7 @@ impl LogManager {
             let unopened = Unopened::new(partition.clone(), Arc::clone(directory), path.clone(), last_stop);
             match unopened.open(&config) {
                 Some(log) => drop(logs.current.add(vec![log])),
-                None => logs.unopened().push(unopened),
+                None => logs.unopened().add(unopened),
             }
             // Without its offsets, recovery would take damage in the log's last batch for an unfinished write.
             directory.outdate_checkpoints();
