@@ -134,7 +134,16 @@ async fn a_moved_replica_is_deleted_only_if_the_restored_leader_has_its_records(
         } else {
             let stray =
                 crate::wait::until_some("it is a stray", async || cluster.strays(2).await.pop()).await;
+            let is_reported = async || {
+                cluster
+                    .plimsoll(2, &["status", "--json"])
+                    .await
+                    .unwrap_or_else(|output| output)
+                    .contains(&stray)
+            };
+            until("`status` lists it as a problem", is_reported).await;
             cluster.plimsoll(2, &["log-dirs", "--adopt-stray", &stray, "--as", "old"]).await.unwrap();
+            until("the problem ends", async || !is_reported().await).await;
         }
         assert_eq!(cluster.read_all(if has_records { "t" } else { "old" }).await, ["early"]);
         cluster.stop().await;

@@ -45,16 +45,18 @@ pub(super) fn has_leader(running: &RunningController) -> Health {
 }
 
 /// Returns a callback that lists a broker's problems: another process using its id, and any problems reported by
-/// the active controller or the broker's coordinators.
+/// the active controller, the broker's coordinators or its replicas.
 pub(super) fn problems(broker: &RunningBroker) -> Problems {
     let identity = broker.lifecycle.identity();
     let coordinators = Arc::clone(&broker.coordinators);
+    let replicas = Arc::clone(&broker.replicas);
     Arc::new(move || {
         identity
             .conflict()
             .into_iter()
             .chain(identity.controller_problems())
             .chain(coordinators.problems())
+            .chain(replicas.problems())
             .collect()
     })
 }

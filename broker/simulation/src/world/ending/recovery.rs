@@ -4,13 +4,21 @@ use std::collections::BTreeMap;
 
 use crate::check::{Kind, report};
 use crate::os::clock;
-use crate::plan::{Protocol, Role};
-use crate::world::World;
+use crate::plan::{NodeId, Protocol, Role};
+use crate::world::{ADMIN, BROKER_PORT, World, address};
 
 /// It allows for the longest rebalance timeout that is drawn, and for the scrubber.
 const RECOVERY_MS_MAX: u64 = 420_000;
 /// A problem leaves `status` within this time.
 const STATUS_MS_MAX: u64 = 60_000;
+
+/// The broker and path of a stray that is among the problems of `status`.
+fn reported_stray(status: &serde_json::Value) -> Option<(NodeId, String)> {
+    status["problems"].as_array()?.iter().find_map(|problem| {
+        let mut words = problem.as_str()?.split(' ');
+        Some((words.nth(1)?.parse().ok()?, words.find(|word| word.ends_with("-stray"))?.to_owned()))
+    })
+}
 
 impl World {
     pub(super) async fn recover(&self) -> Result<(), String> {
@@ -25,6 +33,7 @@ impl World {
                 let problems = self.status().await.map(|status| status["problems"].to_string());
                 return Err(format!("{lack}; `status` has {problems:.300?}"));
             }
+            self.delete_reported_strays().await;
             clock::sleep(2000).await;
         }
         let recovered_ms = clock::now_ms();
@@ -48,7 +57,21 @@ impl World {
                 );
                 return Ok(());
             }
+            self.delete_reported_strays().await;
             clock::sleep(10_000).await;
+        }
+    }
+
+    /// Does what `status` asks for after a fault that leaves strays. Their records must be among those that may be lost.
+    async fn delete_reported_strays(&self) {
+        if !self.health.borrow().may_have_strays {
+            return;
+        }
+        while let Some((broker, path)) = self.status().await.as_ref().and_then(reported_stray) {
+            let line = format!("log-dirs --delete-stray {path} --broker {}:{BROKER_PORT}", address(broker));
+            if self.run(ADMIN, &line).await.is_err() {
+                return;
+            }
         }
     }
 
