@@ -13,8 +13,8 @@ use wire::messages::streams::{StreamsGroupHeartbeatRequest, Subtopology, Topolog
 
 use crate::Costs;
 use crate::Growth::{Constant, Linear};
-use crate::metadata::create_topics;
-use crate::node::{Node, name, repeat, until};
+use crate::metadata::{configure_topic, create_topics};
+use crate::node::{Node, REPEATS, name, repeat, until};
 
 /// The numeric suffix of the name of the group that all benchmark members join.
 const GROUP: usize = 1;
@@ -42,6 +42,37 @@ pub(crate) async fn groups(node: &mut Node, size: usize) -> Costs {
         ("one commits", Constant, node.cost_of_one(&commit).await),
         ("create a topic", Constant, node.cost_of_one(create_topic).await),
         ("start", Linear, node.restart().await),
+    ]
+}
+
+/// Groups with a regex subscription, beside `size` topics.
+pub(crate) async fn regex_groups(node: &mut Node, size: usize) -> Costs {
+    prepare(node, 1).await;
+    create_topics(node, 1..size, 1).await;
+    let heartbeat = async |group: usize, epoch| {
+        let request = ConsumerGroupHeartbeatRequest::default()
+            .with_group_id(name(GROUP + group))
+            .with_member_id(name(0))
+            .with_member_epoch(epoch)
+            .with_rebalance_timeout_ms(if epoch == 0 { TIMEOUT_MS } else { -1 })
+            .with_subscribed_topic_regex((epoch == 0).then(|| name(group)))
+            .with_topic_partitions((epoch == 0).then(Vec::new));
+        let response = node.call(request).await;
+        assert_eq!(response.error_code, 0, "{response:?}");
+        response.member_epoch
+    };
+    let mut epochs = [0; REPEATS];
+    let mut all =
+        async || node.cost_of_one(async |group| epochs[group] = heartbeat(group, epochs[group]).await).await;
+    all().await;
+    all().await;
+
+    configure_topic(node, size - 1, "retention.ms", "-1").await;
+    let after_config = all().await;
+    create_topics(node, size..size + 1, 1).await;
+    vec![
+        ("a heartbeat after a config change", Constant, after_config),
+        ("a heartbeat after a topic's creation", Constant, all().await),
     ]
 }
 

@@ -45,14 +45,16 @@ impl Growth {
 type Costs = Vec<(&'static str, Growth, Duration)>;
 type Measure = fn(&mut Node, usize) -> LocalBoxFuture<'_, Costs>;
 
-const DIMENSIONS: [(&str, usize, Measure); 11] = [
+const DIMENSIONS: [(&str, usize, Measure); 13] = [
     ("topics", 1000, |node, size| Box::pin(metadata::topics(node, size))),
     ("acls", 5000, |node, size| Box::pin(metadata::acls(node, AclKey::Resource, size))),
     ("acls-on-one-topic", 5000, |node, size| Box::pin(metadata::acls(node, AclKey::Principal, size))),
     ("segments", 1000, |node, size| Box::pin(records::segments(node, size))),
+    ("compacted-logs", 300, |node, size| Box::pin(records::compacted_logs(node, size))),
     ("producers", 2000, |node, size| Box::pin(records::producers(node, size))),
     ("transactional-ids", 2000, |node, size| Box::pin(records::transactional_ids(node, size))),
     ("groups", 2000, |node, size| Box::pin(groups::groups(node, size))),
+    ("topics-beside-regex-groups", 1000, |node, size| Box::pin(groups::regex_groups(node, size))),
     ("consumer-members", 200, |node, size| Box::pin(groups::consumer_members(node, size))),
     ("share-members", 100, |node, size| Box::pin(groups::share_members(node, size))),
     ("streams-members", 200, |node, size| Box::pin(groups::streams_members(node, size))),

@@ -33,7 +33,11 @@ pub(crate) async fn topics(node: &mut Node, size: usize) -> Costs {
         ("create all", Linear, node.cost(create_all).await),
         ("create one", Constant, node.cost_of_one(create_one).await),
         ("describe one", Constant, node.cost_of_one(async |it| describe_topic(node, it).await).await),
-        ("configure one", Constant, node.cost_of_one(async |it| configure_topic(node, it).await).await),
+        (
+            "configure one",
+            Constant,
+            node.cost_of_one(async |it| configure_topic(node, it, "retention.ms", "-1").await).await,
+        ),
         ("delete one", Constant, node.cost_of_one(async |it| delete_topic(node, it).await).await),
         ("an idle second", Linear, node.idle_second().await),
         ("start", Linear, node.restart().await),
@@ -93,8 +97,8 @@ async fn describe_topic(node: &Node, number: usize) {
     assert_eq!(response.topics[0].error_code, 0);
 }
 
-async fn configure_topic(node: &Node, number: usize) {
-    let config = AlterableConfig::default().with_name("retention.ms".into()).with_value(Some("-1".into()));
+pub(crate) async fn configure_topic(node: &Node, number: usize, key: &'static str, value: &'static str) {
+    let config = AlterableConfig::default().with_name(key.into()).with_value(Some(value.into()));
     let topic = AlterConfigsResource::default().with_resource_type(TOPIC_RESOURCE);
     let topic = topic.with_resource_name(name(number)).with_configs(vec![config]);
     let response = node.call(IncrementalAlterConfigsRequest::default().with_resources(vec![topic])).await;

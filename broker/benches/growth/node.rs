@@ -11,12 +11,13 @@ use wire::client::Client;
 /// How many times a constant-cost operation is repeated to measure its mean CPU time.
 pub(crate) const REPEATS: usize = 200;
 
-const SETTINGS: [&str; 8] = [
+const SETTINGS: [&str; 9] = [
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "allow.everyone.if.no.acl.found=true",
     "offsets.topic.num.partitions=1",
     "transaction.state.log.num.partitions=1",
     "share.coordinator.state.topic.num.partitions=1",
+    "log.cleaner.backoff.ms=500",
     "group.share.max.size=1000",
     "group.initial.rebalance.delay.ms=500",
     "group.streams.initial.rebalance.delay.ms=0",

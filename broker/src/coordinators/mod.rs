@@ -11,6 +11,7 @@ pub mod internal_topics;
 mod lead;
 mod leaders;
 mod markers;
+mod name_changes;
 mod peers;
 mod persister;
 mod producer_ids;
@@ -86,8 +87,12 @@ impl Coordinators {
         let metadata = lifecycle.metadata();
         let me = replicas.node_id();
         let group_config = Arc::new(config.groups.clone());
-        let topics =
-            Arc::new(LiveTopics { metadata: metadata.clone(), me, config: config.protocols.clone() });
+        let topics = Arc::new(LiveTopics {
+            metadata: metadata.clone(),
+            me,
+            config: config.protocols.clone(),
+            name_changes: Default::default(),
+        });
         let peers = Arc::new(Peers::new(me, config.inter_broker_listener.clone(), lifecycle));
         let persister = Arc::new(Persister::new(me, Arc::clone(&peers), metadata.clone()));
 

@@ -3,18 +3,21 @@
 use coordinator::group::{GroupConfig, MigrationPolicy, ProtocolSettings, Topic, Topics};
 use metadata::image::ConfigResource;
 use metadata::{BrokerImage, MetadataImage, TopicImage};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use wire::ids::{BrokerId, TopicId, TopicName};
 
+use super::name_changes::NameChanges;
 use crate::config::{GroupOverrides, GroupsConfig, assignor_name};
 use crate::lifecycle::Metadata;
 
 /// Looks up topics and group configs in the latest metadata image.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct LiveTopics {
     pub(super) metadata: watch::Receiver<Metadata>,
     pub(super) me: BrokerId,
     pub(super) config: GroupsConfig,
+    pub(super) name_changes: Mutex<NameChanges>,
 }
 
 impl LiveTopics {
@@ -97,6 +100,13 @@ impl Topics for LiveTopics {
         streams.group_size_max = usize::try_from(config.streams_max_size).unwrap_or(0);
         streams.stores_topology_descriptions = config.streams_topology_description_plugin_class.is_some();
         settings
+    }
+
+    fn names_changed_since(&self, version: i64) -> Option<Vec<TopicName>> {
+        let mut changes = self.name_changes.lock();
+        let Metadata { image, offset, .. } = self.metadata.borrow().clone();
+        changes.advance(&image, offset.0);
+        changes.since(version)
     }
 
     fn names(&self) -> Vec<TopicName> {

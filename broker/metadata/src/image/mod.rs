@@ -9,6 +9,7 @@ mod debug;
 mod removals;
 mod snapshot;
 mod topic;
+mod topic_names;
 
 use std::sync::Arc;
 
@@ -26,6 +27,7 @@ pub use builder::ImageBuilder;
 pub use config::ConfigResource;
 pub use removals::Removals;
 pub use topic::{PartitionImage, TopicImage};
+pub use topic_names::TopicNames;
 
 /// The cluster metadata at one offset. Clones share unchanged data, so it is cheap to create an image for
 /// each committed batch and to diff two images.
@@ -91,6 +93,11 @@ impl MetadataImage {
         broker: BrokerId,
     ) -> impl Iterator<Item = (&TopicImage, i32, &PartitionImage)> {
         self.indexed(&self.broker_partitions.all, broker)
+    }
+
+    /// The number of partitions in [`partitions_of`](Self::partitions_of).
+    pub(crate) fn replica_count(&self, broker: BrokerId) -> usize {
+        self.broker_partitions.counts.get(&broker).copied().unwrap_or(0)
     }
 
     /// Like [`partitions_of`](Self::partitions_of), but visits only the leaderless partitions.

@@ -1,7 +1,6 @@
 //! Applies a ConsumerGroupHeartbeat to the group's state.
 
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
@@ -240,24 +239,25 @@ impl GroupState {
         Ok(())
     }
 
-    /// Re-resolves regex subscriptions if the set of topic names has changed. Only changed results are stored,
-    /// which avoids needless log records.
+    /// Resolves the regex subscriptions again that a change since the metadata version `since` may affect. Only
+    /// changed results are stored, which avoids needless log records.
     pub(super) fn refresh_patterns(
         &mut self,
-        names_hash: &mut Option<u64>,
+        since: i64,
         filter: &TopicFilter,
         topics: &dyn Topics,
         now: Millis,
     ) {
-        let used: Vec<_> = self.members.patterns().cloned().collect();
-        if used.is_empty() {
-            return *names_hash = None;
+        let mut used: Vec<_> = self.members.patterns().cloned().collect();
+        if !used.is_empty()
+            && let Some(changed) = topics.names_changed_since(since)
+        {
+            used.retain(|pattern| matches_any(pattern, &changed));
         }
-        let names = filter.names(topics);
-        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&names);
-        if names_hash.replace(hash) == Some(hash) {
+        if used.is_empty() {
             return;
         }
+        let names = filter.names(topics);
         // Also resolve patterns that have no stored result. Logs written by Kafka can contain those, because Kafka
         // writes the member record before resolving its regex.
         for pattern in used {
@@ -321,6 +321,12 @@ impl Member {
         self.client = client.owned();
         self
     }
+}
+
+fn matches_any(pattern: &str, names: &[TopicName]) -> bool {
+    !names.is_empty()
+        && pattern::compile(pattern)
+            .is_some_and(|regex| names.iter().any(|name| regex.is_match(name.as_str().as_bytes())))
 }
 
 impl Matches {

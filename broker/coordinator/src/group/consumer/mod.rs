@@ -68,8 +68,6 @@ pub(crate) struct ConsumerGroup {
     pub(crate) state: Arc<GroupState>,
     /// The metadata version ([`Topics::version`]) at which the subscribed topics were last looked up.
     topics_version: i64,
-    /// The hash of the topic names that the regular expressions were last matched against.
-    names_hash: Option<u64>,
     /// The topic authorization filter of the member that sent the last heartbeat. Regex subscriptions match only the
     /// topics that pass it. While it is `None`, they keep their stored matches and are not resolved again.
     filter: Option<TopicFilter>,
@@ -77,7 +75,7 @@ pub(crate) struct ConsumerGroup {
 
 impl ConsumerGroup {
     pub(crate) fn new(id: StrBytes, state: Arc<GroupState>) -> Self {
-        Self { id, state, topics_version: -1, names_hash: None, filter: None }
+        Self { id, state, topics_version: -1, filter: None }
     }
 
     pub(crate) fn replay(&mut self, record: GroupRecord) {
@@ -88,7 +86,6 @@ impl ConsumerGroup {
         self.state = committed;
         // Force a new topic lookup at the next heartbeat, since the failed write may have included topic changes.
         self.topics_version = -1;
-        self.names_hash = None;
     }
 
     /// Returns a `Renewal` for each member, which the caller applies to restart the member's session and rebalance
@@ -195,11 +192,11 @@ impl ConsumerGroup {
     fn change<T>(&mut self, context: &Context<'_>, change: impl FnOnce(&mut GroupState) -> T) -> T {
         let state = Arc::make_mut(&mut self.state);
         let epoch = state.epoch;
-        let topics_version = context.topics.version();
-        if std::mem::replace(&mut self.topics_version, topics_version) != topics_version
+        let since = std::mem::replace(&mut self.topics_version, context.topics.version());
+        if since != self.topics_version
             && let Some(filter) = &self.filter
         {
-            state.refresh_patterns(&mut self.names_hash, filter, context.topics, context.wall);
+            state.refresh_patterns(since, filter, context.topics, context.wall);
         }
 
         let result = change(state);

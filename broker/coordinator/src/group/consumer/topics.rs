@@ -26,6 +26,12 @@ pub trait Topics: std::fmt::Debug + Send + Sync {
     /// All topic names.
     fn names(&self) -> Vec<TopicName>;
 
+    /// The names of the topics that were created or deleted since `version`, and perhaps others. `None` if any topic
+    /// may have become visible or hidden, as after a change of ACLs.
+    fn names_changed_since(&self, _version: i64) -> Option<Vec<TopicName>> {
+        None
+    }
+
     /// Returns the broker-wide `common` settings with the group's config overrides applied, or `None` to use `common`
     /// unchanged.
     fn settings_of(&self, _group_id: &str, _common: &GroupConfig) -> Option<GroupConfig> {
