@@ -138,13 +138,15 @@ impl Retention {
                 lowered(PRESSURE_TIME).is_some(),
                 "A disk that is nearly full deletes older records, read or not.",
             ),
-            (gains(UNCLEAN, "true"), "A replica that lacks records may be elected, which loses them."),
         ];
+        // This deletes nothing while a partition has a leader. The loss of one that has none is unknown.
+        let of_leaderless =
+            (gains(UNCLEAN, "true"), "A replica that lacks records may be elected, which loses them.");
         let may_delete_remote =
             gains(REMOTE_DELETE, "true") || (before.has(REMOTE, "true") && !self.has(REMOTE, "true"));
         let of_remote_records =
             (may_delete_remote, "Turning tiered storage off deletes the records in remote storage.");
-        let warnings = of_any_record.into_iter().chain([of_remote_records]);
+        let warnings = of_any_record.into_iter().chain([of_leaderless, of_remote_records]);
         let tightening = Tightening {
             time_ms: lowered(TIME),
             size_bytes: lowered(SIZE),
