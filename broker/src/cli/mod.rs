@@ -253,6 +253,7 @@ async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow
     };
     started(&node);
     notify_systemd(NotifyState::Ready);
+    notify_systemd(NotifyState::Status("running"));
     // SIGHUP starts the shutdown like SIGINT and SIGTERM. Unlike them, a second SIGHUP does not cut the shutdown
     // short, because a closing terminal sends several.
     tokio::select! {
@@ -260,6 +261,7 @@ async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow
         () = hang_up => tracing::info!("received SIGHUP; shutting down"),
     }
     notify_systemd(NotifyState::Stopping);
+    notify_systemd(NotifyState::Status("handing over its partitions, and stopping"));
     tokio::select! {
         () = node.until_safe_to_stop() => {}
         () = stop_signal() => tracing::warn!("received a second signal; shutting down without waiting"),

@@ -101,9 +101,11 @@ impl ServedMetrics {
         move || endpoints.upgrade().map(|endpoints| Vec::from_iter(endpoints.problems())).unwrap_or_default()
     }
 
-    /// Records the current start-up step. Health probes name it in their failure response until the node has started.
+    /// Records the current start-up step. Health probes and `systemctl status` name it until the node has started.
     pub(super) fn starting(&self, step: &'static str) {
         self.endpoints.starting(step);
+        // Ignore the result: a failure is reported when the node says that it is ready.
+        let _ = sd_notify::notify(&[sd_notify::NotifyState::Status(step)]);
     }
 
     pub(super) fn started(&self, controller: Option<&RunningController>, broker: Option<&RunningBroker>) {

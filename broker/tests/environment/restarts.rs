@@ -97,3 +97,25 @@ async fn the_images_metrics_listener_applies_only_if_the_mounted_file_has_none()
     node.start();
     node.until_ready().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn systemd_is_told_what_a_starting_node_waits_for() {
+    let mut nodes = crate::monitoring::process::cluster([BOTH, "controller"], &[]);
+    let path = nodes[0].home.path().join("notify");
+    let socket = tokio::net::UnixDatagram::bind(&path).unwrap();
+    let until_told = async |wanted: &str| {
+        let mut message = [0; 256];
+        let received = async {
+            while !message.starts_with(wanted.as_bytes()) {
+                socket.recv(&mut message).await.unwrap();
+            }
+        };
+        tokio::time::timeout(std::time::Duration::from_secs(60), received).await.expect(wanted);
+    };
+    nodes[0].set(&[("NOTIFY_SOCKET", path.to_str().unwrap())]);
+    nodes[0].start();
+    until_told("STATUS=waiting for the controller").await;
+    nodes[1].start();
+    until_told("READY=1").await;
+    until_told("STATUS=running").await;
+}

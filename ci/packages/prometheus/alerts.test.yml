@@ -46,9 +46,21 @@ tests:
           - {labels: '{alertname="PlimsollCertificateExpiring", instance="bad"}', value: 1}
           - {labels: '{alertname="PlimsollFileLimitNear", instance="bad"}', value: 1}
 
+  - name: every pod is pending or gone
+    interval: 1m
+    input_series:
+      - {series: 'up{job="plimsoll", instance="bad"}', values: 1x10 stale}
+      - {series: 'up{job="other", instance="good"}', values: 1x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="PlimsollNodesMissing"}', value: 1}
+
   - name: disks
     interval: 1m
     input_series:
+      - {series: 'up{job="plimsoll", instance="good"}', values: 1x60}
       - {series: 'plimsoll_log_directory_state{instance="bad", path="/a", state="saturated"}', values: 0x29 1}
       - {series: 'plimsoll_log_directory_state{instance="bad", path="/b", state="stalled"}', values: 0x29 1}
       - {series: 'plimsoll_log_directory_state{instance="good", state="saturated"}', values: 0x30}
@@ -97,6 +109,7 @@ tests:
   - name: partitions and clients
     interval: 1m
     input_series:
+      - {series: 'up{job="plimsoll", instance="good"}', values: 1x60}
       - {series: 'plimsoll_offline_partitions{job="bad", instance="1"}', values: 2x30}
       - {series: 'plimsoll_offline_partitions{job="bad", instance="2"}', values: 2x30}
       - {series: 'plimsoll_controller_offline_partitions{job="no-brokers", instance="1"}', values: 2x30}

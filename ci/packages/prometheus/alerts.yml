@@ -12,6 +12,14 @@ groups:
           summary: "{{ $labels.instance }} does not respond to scrapes"
           runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsollnodedown
 
+      - alert: PlimsollNodesMissing
+        expr: absent(up{job=~".*plimsoll.*"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus finds no node to scrape"
+          runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsollnodesmissing
+
       - alert: PlimsollBrokerFenced
         expr: max without (instance, pod, kubernetes_pod_name) (plimsoll_controller_fenced_brokers) > 0
         for: 10m
