@@ -7,8 +7,10 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
 
+use super::durability::{FinalReading, Reading};
 use super::ledger::{Counts, Ledger};
 use super::{Expectation, Offsets, Tail};
+use crate::check::Removals;
 use crate::cluster::Cluster;
 use crate::operator::{Operator, PartitionOffsets};
 use crate::report::{Recorder, TrafficSample};
@@ -87,6 +89,8 @@ impl Auditor {
         };
 
         state.read_commits()?;
+        // Read the output before a later step can delete it. An error is reported by the final check.
+        let _ = state.read_output();
         let lag = lag(goal, &state.committed);
         Ok(Probe::holds(lag == 0, || {
             let progress = if state.committed.is_empty() {
@@ -98,8 +102,34 @@ impl Auditor {
         }))
     }
 
-    /// Reads the output to its end, and fails unless the expectation holds for the input before `goal`.
-    pub(crate) fn verify(&self, goal: &Offsets, timeout: Duration) -> anyhow::Result<Counts> {
+    /// The offsets up to which applications that have ended took the input before `goal`. Without a group, that is
+    /// all of it, unless the scenario has interrupted them.
+    pub(crate) fn processed(&self, goal: &Offsets, was_interrupted: bool) -> anyhow::Result<Offsets> {
+        let mut state = self.state.lock();
+        let reached = if self.expectation.group.is_some() {
+            state.read_commits()?;
+            state.committed.clone()
+        } else if was_interrupted {
+            state.read_output()?;
+            state.ledger.answered_ends()
+        } else {
+            return Ok(goal.clone());
+        };
+        Ok(goal
+            .iter()
+            .map(|(partition, end)| (*partition, *reached.get(partition).unwrap_or(&0).min(end)))
+            .collect())
+    }
+
+    /// Reads the output to its end, and then again from its start. Fails unless the expectation holds for the input
+    /// before `goal`, and `removals` explains every output that is gone.
+    pub(crate) fn verify(
+        &self,
+        cluster: &Cluster,
+        (goal, processed): (&Offsets, &Offsets),
+        removals: &Removals,
+        timeout: Duration,
+    ) -> anyhow::Result<Counts> {
         let ends = self.offsets(&self.expectation.output, |offsets| offsets.end, timeout)?;
         let state = wait::until(timeout, || {
             let mut state = self.state.lock();
@@ -111,9 +141,25 @@ impl Auditor {
         })?;
         state.sample();
 
-        let findings = state.ledger.findings(goal);
+        let mut findings = state.ledger.findings(goal, processed);
+        let last = wait::until(timeout, || self.read_again(cluster, &state).map(Probe::Ready))?;
+        findings.extend(state.ledger.output_reading.lost_in(&last, removals, &self.expectation.output));
         ensure!(findings.is_empty(), "{}", findings.join("\n"));
         Ok(state.ledger.counts)
+    }
+
+    fn read_again(&self, cluster: &Cluster, state: &State) -> anyhow::Result<FinalReading> {
+        let topic = &self.expectation.output;
+        let all = self.operator.partition_offsets(topic)?;
+        let offsets = |select: fn(&PartitionOffsets) -> i64| {
+            Offsets::from_iter(all.iter().map(|(partition, offsets)| (*partition, select(offsets))))
+        };
+        let (starts, ends) = (offsets(|it| it.start), offsets(|it| it.end));
+        let mut tail = Tail::new(cluster, topic, starts.clone());
+        let mut reading = Reading::default();
+        tail.read(|record| reading.add(&record))?;
+        tail.check_reached(&ends)?;
+        Ok(FinalReading { reading, starts, ends, at: state.recorder.clock().now() })
     }
 
     fn offsets(

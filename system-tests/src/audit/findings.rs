@@ -12,8 +12,8 @@ type Match<'a> = (&'a Label, &'a InputEntry, &'a OutputEntry);
 
 impl Ledger {
     /// Returns one message per kind of violation found. Input records at or after the `goal` offsets need not have
-    /// an output yet.
-    pub(super) fn findings(&self, goal: &Offsets) -> Vec<String> {
+    /// an output yet. Those from `processed` on are not lost, because the application would get them at its next start.
+    pub(super) fn findings(&self, goal: &Offsets, processed: &Offsets) -> Vec<String> {
         if let Some(reason) = self.inconclusive(goal) {
             return vec![reason];
         }
@@ -22,7 +22,12 @@ impl Ledger {
         let mut matches: Vec<_> = matches.collect();
         matches.sort_unstable_by_key(|(_, input, _)| input.position);
 
-        let mut findings = Vec::from_iter(self.missing(goal).map(|missing| format!("lost: {missing}")));
+        let lost = self.missing_between(&Offsets::new(), processed);
+        let unprocessed = self.missing_between(processed, goal);
+        let mut findings = Vec::from_iter(lost.map(|missing| format!("lost: {missing}")));
+        findings.extend(
+            unprocessed.map(|missing| format!("unprocessed, because no application is running: {missing}")),
+        );
         if self.expectation.delivery == Delivery::ExactlyOnce {
             findings.extend(self.duplicated(&matches));
         }
@@ -50,10 +55,26 @@ impl Ledger {
         None
     }
 
+    /// The offset after the last input that has an output, in each partition.
+    pub(super) fn answered_ends(&self) -> Offsets {
+        let mut ends = Offsets::new();
+        for (_, input) in self.inputs.iter().filter(|(id, _)| self.outputs.contains_key(id)) {
+            let end = ends.entry(input.position.partition).or_default();
+            *end = (input.position.offset + 1).max(*end);
+        }
+        ends
+    }
+
     pub(super) fn missing(&self, goal: &Offsets) -> Option<String> {
+        self.missing_between(&Offsets::new(), goal)
+    }
+
+    fn missing_between(&self, starts: &Offsets, ends: &Offsets) -> Option<String> {
         let inputs = self.inputs.iter().map(|(id, input)| (input.position, id));
-        let due = inputs
-            .filter(|(position, _)| goal.get(&position.partition).is_some_and(|end| position.offset < *end));
+        let due = inputs.filter(|(position, _)| {
+            let offset_in = |offsets: &Offsets| offsets.get(&position.partition).copied().unwrap_or(0);
+            (offset_in(starts)..offset_in(ends)).contains(&position.offset)
+        });
         let mut missing: Vec<_> = due.filter(|(_, id)| !self.outputs.contains_key(id)).collect();
         missing.sort_unstable_by_key(|(position, _)| *position);
 
@@ -128,7 +149,7 @@ impl Ledger {
 }
 
 /// Formats `heading` followed by a list of the first few examples. Returns `None` if there are no examples.
-fn paragraph(heading: String, examples: impl Iterator<Item = String>) -> Option<String> {
+pub(super) fn paragraph(heading: String, examples: impl Iterator<Item = String>) -> Option<String> {
     let examples: Vec<_> = examples.take(EXAMPLES).collect();
     (!examples.is_empty()).then(|| format!("{heading}, such as\n- {}", examples.join("\n- ")))
 }

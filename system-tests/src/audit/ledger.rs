@@ -5,9 +5,10 @@ use std::collections::hash_map::Entry;
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 
+use super::durability::Reading;
 use super::{Expectation, Offsets, Record};
 
-/// The maximum number of records tracked per topic. Each takes up to 300 bytes of memory.
+/// The maximum number of records tracked per topic. Each takes up to 400 bytes of memory.
 const RECORDS_MAX: u64 = 2_000_000;
 /// The maximum number of bytes of a record ID or key that are stored for use in error messages.
 const LABEL_BYTES: usize = 40;
@@ -41,7 +42,7 @@ pub(super) struct Position {
 }
 
 impl Position {
-    const fn of(record: &Record) -> Self {
+    pub(super) const fn of(record: &Record) -> Self {
         Self { partition: record.partition, offset: record.offset }
     }
 
@@ -78,6 +79,8 @@ pub(super) struct Ledger {
     pub(super) expectation: Expectation,
     pub(super) inputs: HashMap<Label, InputEntry>,
     pub(super) outputs: HashMap<Label, OutputEntry>,
+    /// Every output record, also those without an id.
+    pub(super) output_reading: Reading,
     /// The offset after the last input record of each partition. The application's consumer group reaches this offset
     /// once it has processed all input.
     pub(super) input_ends: Offsets,
@@ -92,6 +95,7 @@ impl Ledger {
             expectation,
             inputs: HashMap::new(),
             outputs: HashMap::new(),
+            output_reading: Reading::default(),
             input_ends: Offsets::new(),
             counts: Counts::default(),
             error: None,
@@ -140,6 +144,7 @@ impl Ledger {
 
     fn match_output(&mut self, record: &Record) -> Result<(), String> {
         check_limit(self.counts.outputs)?;
+        self.output_reading.add(record);
         let id = match self.expectation.output_id.id(record) {
             Err(_) if self.expectation.allow_unmatched => return Ok(()),
             id => Label::new(&id?),
@@ -166,7 +171,7 @@ fn unmatchable(topic: &str, record: &Record, cause: &str) -> String {
     format!("the record at {} cannot be matched: {cause}", Position::of(record).describe(topic))
 }
 
-fn hash(value: impl Hash) -> u64 {
+pub(super) fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()

@@ -1,6 +1,7 @@
 //! Writes the input of a user's application, and compares its output with that input.
 
 mod auditor;
+mod durability;
 mod expectation;
 mod feeder;
 mod findings;

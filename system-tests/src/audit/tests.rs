@@ -1,5 +1,9 @@
+use std::time::Duration;
+
+use super::durability::{FinalReading, Reading};
 use super::ledger::Ledger;
 use super::*;
+use crate::check::Removals;
 
 fn expectation(delivery: Delivery) -> Expectation {
     Expectation {
@@ -36,7 +40,7 @@ fn ledger(expectation: Expectation, input: &str, output: &str) -> Ledger {
 
 fn verdict(expectation: Expectation, input: &str, output: &str) -> String {
     let ledger = ledger(expectation, input, output);
-    ledger.findings(&ledger.input_ends).join("\n")
+    ledger.findings(&ledger.input_ends, &ledger.input_ends).join("\n")
 }
 
 #[test]
@@ -80,7 +84,7 @@ fn a_repeated_input_may_be_passed_on_or_dropped() {
 #[test]
 fn input_after_the_goal_needs_no_output() {
     let ledger = ledger(expectation(Delivery::ExactlyOnce), "a1 a2 a3 | b1", "a1 a2");
-    assert!(ledger.findings(&[(0, 1)].into()).is_empty());
+    assert!(ledger.findings(&[(0, 1)].into(), &[(0, 1)].into()).is_empty());
 }
 
 #[test]
@@ -125,4 +129,38 @@ fn an_id_is_the_same_in_a_key_a_header_and_json() {
         assert_eq!(id(text).unwrap(), b"7", "{text}");
     }
     assert_eq!(id("json:none").unwrap_err(), "its value has no field none");
+}
+
+#[test]
+fn input_that_was_not_taken_is_unprocessed() {
+    let ledger = ledger(expectation(Delivery::AtLeastOnce), "a1 b1 c1 d1 e1", "a1 c1");
+    let findings = ledger.findings(&ledger.input_ends, &ledger.answered_ends());
+    assert!(findings[0].starts_with("lost: 1 of 5") && findings[0].contains("b1"), "{findings:?}");
+    assert!(findings[1].starts_with("unprocessed") && findings[1].contains("2 of 5"), "{findings:?}");
+}
+
+/// The number of records of `a1 b1 a2` that count as lost, if the final read from `start` finds `last`. There, `-`
+/// is an offset without a record.
+fn lost_at_the_end(start: i64, last: &str, removals: &Removals) -> usize {
+    let ledger = ledger(expectation(Delivery::AtLeastOnce), "", "a1 b1 a2");
+    let mut reading = Reading::default();
+    records(last).filter(|record| record.value != Some("-".into())).for_each(|record| reading.add(&record));
+    let last =
+        FinalReading { reading, starts: [(0, start)].into(), ends: [(0, 3)].into(), at: Duration::ZERO };
+    let finding = ledger.output_reading.lost_in(&last, removals, "out");
+    finding.map_or(0, |finding| finding.split(' ').nth(1).unwrap().parse().unwrap())
+}
+
+#[test]
+fn an_output_may_be_gone_only_if_the_scenario_removed_it() {
+    let mut compacted = Removals::default();
+    compacted.is_compacted = true;
+    let all = [Removals::default(), Removals::below([(0, 1)].into()), compacted];
+    let lost = |start, last| all.each_ref().map(|removals| lost_at_the_end(start, last, removals));
+    assert_eq!(lost(0, "a1 b1 a2"), [0, 0, 0]);
+    assert_eq!(lost(1, "- b1 a2"), [1, 0, 0]);
+    assert_eq!(lost(0, "- b1 a2"), [1, 1, 0]);
+    assert_eq!(lost(3, ""), [3, 2, 2]);
+    assert_eq!(lost(0, "a1 b1"), [1, 1, 1]);
+    assert_eq!(lost(0, "a1 c1 a2"), [1, 1, 1]);
 }

@@ -129,13 +129,13 @@ impl Removals {
 
     /// Whether retention, `DeleteRecords` or a data loss that the scenario allows can explain why a replica's log
     /// starts at offset `start`. `bytes` is the log's size, which is compared with `retention.bytes`.
-    pub(super) fn permit_start(&self, partition: i32, start: i64, bytes: u64, now: Duration) -> bool {
+    pub(crate) fn permit_start(&self, partition: i32, start: i64, bytes: u64, now: Duration) -> bool {
         let last = Candidate { partition, offset: start - 1, sent_at: Duration::ZERO, bytes_from: bytes };
         start <= 0 || self.lost_until.is_some() || self.permit(last, now)
     }
 
     /// Whether compaction may have removed a tombstone by `now`.
-    pub(super) fn permit_expiry(&self, sent_at: Duration, now: Duration) -> bool {
+    pub(crate) fn permit_expiry(&self, sent_at: Duration, now: Duration) -> bool {
         self.tombstone_ms.is_some_and(|lifetime_ms| self.age_ms(sent_at, now) >= lifetime_ms)
     }
 

@@ -16,13 +16,14 @@ pub(super) fn document(run: &RunRecord) -> String {
         testsuites {
             testsuite name="system-tests" tests=(run.scenarios.len()) failures=(failures) skipped=(skipped) {
                 @for scenario in &run.scenarios {
-                    testcase classname=(scenario.target) name=(scenario.name) time=(seconds(scenario.duration_s)) {
+                    testcase classname=(as_xml_text(&scenario.target)) name=(as_xml_text(&scenario.name)) time=(seconds(scenario.duration_s)) {
                         @match &scenario.verdict {
                             TestOutcome::Held => {}
                             TestOutcome::Failed(reason) => {
+                                @let reason = as_xml_text(reason);
                                 failure message=(reason.lines().next().unwrap_or_default()) { (reason) }
                             }
-                            TestOutcome::Skipped(reason) => { skipped message=(reason) {} }
+                            TestOutcome::Skipped(reason) => { skipped message=(as_xml_text(reason)) {} }
                         }
                     }
                 }
@@ -30,4 +31,12 @@ pub(super) fn document(run: &RunRecord) -> String {
         }
     }
     .into_string()
+}
+
+/// Removes terminal escapes, and replaces the other characters that XML 1.0 cannot represent.
+fn as_xml_text(text: &str) -> String {
+    let is_invalid = |found: char| {
+        found.is_control() && !matches!(found, '\n' | '\t') || matches!(found, '\u{fffe}' | '\u{ffff}')
+    };
+    anstream::adapter::strip_str(text).to_string().replace(is_invalid, "\u{fffd}")
 }

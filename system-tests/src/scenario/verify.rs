@@ -80,7 +80,7 @@ impl TestContext {
 
     /// Works out which records of `topic` may legitimately be missing, given the retention settings, deletions and
     /// declared losses in the scenario.
-    pub(super) fn removals(&self, cluster: &Cluster, topic: &str) -> Removals {
+    pub(crate) fn removals(&self, cluster: &Cluster, topic: &str) -> Removals {
         let nodes =
             cluster.nodes().iter().map(|node| Box::new(|key: &str| node.setting(key)) as NodeSettings<'_>);
         Removals::of(topic, &cluster.operator().journal().entries(), &nodes.collect::<Vec<_>>(), self.clock())

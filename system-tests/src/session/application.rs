@@ -111,6 +111,11 @@ impl Program {
         Ok(status)
     }
 
+    /// Whether a step has stopped or killed it.
+    pub(super) const fn was_interrupted(&self) -> bool {
+        self.is_stopped || self.is_killed
+    }
+
     pub(super) fn log(&self) -> &Path {
         &self.log
     }

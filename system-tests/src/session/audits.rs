@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 
 use super::Session;
+use super::application::Program;
 use crate::audit::{Auditor, Feeder, Offsets};
 use crate::plan::{Condition, PlanStep, Task};
 use crate::wait::Probe;
@@ -75,9 +76,12 @@ impl Session<'_> {
             self.run_step(&task.into())?;
         }
 
-        for (auditor, goal) in auditors.iter().zip(&goals) {
+        for (auditor, (goal, processed)) in auditors.iter().zip(&goals) {
             let name = format!("expect that {}", auditor.expectation);
-            let counts = self.context.step(&name, || auditor.verify(goal, self.timeout()))?;
+            let cluster = &*self.injector.cluster;
+            let removals = self.context.removals(cluster, &auditor.expectation.output);
+            let verify = || auditor.verify(cluster, (goal, processed), &removals, self.timeout());
+            let counts = self.context.step(&name, verify)?;
             self.context.recorder().say(&format!("    {} inputs, {} outputs", counts.inputs, counts.outputs));
         }
         Ok(())
@@ -96,19 +100,26 @@ impl Session<'_> {
     }
 
     /// Waits until the applications have processed the input topic's current records, or have all exited. Returns
-    /// the input topic's end offsets.
-    fn drain(&mut self, auditor: &Auditor) -> anyhow::Result<Offsets> {
+    /// the input topic's end offsets, and those up to which it is processed.
+    fn drain(&mut self, auditor: &Auditor) -> anyhow::Result<(Offsets, Offsets)> {
         let timeout = self.timeout();
-        let name = Task::Wait(Condition::Processed(auditor.expectation.input.clone())).to_string();
+        let topic = auditor.expectation.input.clone();
+        let name = match self.have_applications_exited()? {
+            true => format!("find how much of {topic} the applications processed before they ended"),
+            false => Task::Wait(Condition::Processed(topic)).to_string(),
+        };
         self.context.step(&name, || {
             let goal = auditor.goal(timeout)?;
+            let mut processed = goal.clone();
             self.wait(timeout, |session| {
-                if session.have_applications_exited()? {
-                    return Ok(Probe::Ready(()));
+                if !session.have_applications_exited()? {
+                    return auditor.has_processed(&goal);
                 }
-                auditor.has_processed(&goal)
+                let was_interrupted = session.applications.values().any(Program::was_interrupted);
+                processed = auditor.processed(&goal, was_interrupted)?;
+                Ok(Probe::Ready(()))
             })?;
-            Ok(goal)
+            Ok((goal, processed))
         })
     }
 

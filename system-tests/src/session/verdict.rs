@@ -31,12 +31,12 @@ impl Session<'_> {
         if plan.heal {
             self.heal()?;
         }
+        self.declare_plan();
         self.finish_applications()?;
         let checked = plan.producers.iter().filter(|producer| producer.check);
         let written: Vec<_> = checked
             .filter_map(|producer| Some((producer, self.producers.remove(&producer.load.topic)?.stop())))
             .collect();
-        self.declare_plan();
         written.into_iter().try_for_each(|(producer, written)| self.verify(producer, written))?;
         self.check_processes()?;
         if plan.heal {
