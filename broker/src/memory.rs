@@ -11,9 +11,9 @@ use rustix::process::{Resource, getrlimit};
 const SHARE_DIVISOR: u64 = 8;
 
 /// A replica takes about 9 KiB. This much of the budget for each leaves more than half of it to the load.
-const BYTES_PER_REPLICA: u64 = 24 << 10;
+const BYTES_PER_REPLICA: u64 = 32 << 10;
 /// With this much for each replica, a node still has the memory to start and to delete topics.
-const BYTES_PER_OPEN_LOG: u64 = 20 << 10;
+const BYTES_PER_OPEN_LOG: u64 = 24 << 10;
 
 /// The lowest of the limits on the process's memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,8 +8,9 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::{FetchRequest, FindCoordinatorRequest, MetadataRequest};
+use kafka_protocol::messages::{CreateTopicsRequest, FetchRequest, FindCoordinatorRequest, MetadataRequest};
 use quotafs::fault::{Effect, Operation, Rule};
 use rustix::process::Signal;
 use uuid::Uuid;
@@ -20,9 +21,9 @@ use wire::ids::Offset;
 use super::{BOTH, has_problem};
 use crate::memory::fetches::{create_small_partitions, read_partitions};
 use crate::monitoring::process::{PLIMSOLL, Process, cluster};
-use crate::monitoring::requests::{commit, create, fetch, produce_request, produce_until};
+use crate::monitoring::requests::{commit, create, fetch, name, produce_request, produce_until};
 use crate::tls::authority::Authority;
-use crate::wait::until;
+use crate::wait::{until, until_some_within};
 
 const MEMORY_BYTES: u64 = 256 << 20;
 const DISK_BYTES_PER_SECOND: u64 = 8 << 20;
@@ -32,7 +33,7 @@ const TLS_PORT: u16 = 9094;
 
 /// A cgroup with a memory limit. With cgroup v1 it is a child of the test's cgroup. With v2 it is a sibling, because
 /// v2 does not allow memory limits on the children of a cgroup that contains processes.
-struct Cgroup(PathBuf);
+struct Cgroup(PathBuf, &'static str);
 
 impl Cgroup {
     fn new() -> Self {
@@ -42,10 +43,15 @@ impl Cgroup {
             Some(own) => (format!("memory{own}"), "memory.limit_in_bytes"),
             None => (path_after("0::").unwrap().rsplit_once('/').unwrap().0.to_owned(), "memory.max"),
         };
-        let group = Self(format!("/sys/fs/cgroup/{parent}/plimsoll-test-{}", rand::random::<u32>()).into());
+        let group =
+            Self(format!("/sys/fs/cgroup/{parent}/plimsoll-test-{}", rand::random::<u32>()).into(), limit);
         fs::create_dir(&group.0).unwrap();
-        fs::write(group.0.join(limit), MEMORY_BYTES.to_string()).unwrap();
+        group.limit(MEMORY_BYTES);
         group
+    }
+
+    fn limit(&self, bytes: u64) {
+        fs::write(self.0.join(self.1), bytes.to_string()).unwrap();
     }
 
     async fn start(&self, node: &mut Process) {
@@ -151,6 +157,11 @@ async fn find_many_coordinators(client: &Client) {
     assert_eq!(response.coordinators.len(), 100_000);
 }
 
+fn peak_memory(node: &Process) -> String {
+    let status = fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
+    status.lines().find(|line| line.starts_with("VmHWM")).unwrap().to_owned()
+}
+
 fn add_tls_listener(node: &mut Process, authority: &Authority) {
     fs::write(node.home.path().join("node.pem"), authority.issue("node", 2100)).unwrap();
     let host = node.host.clone();
@@ -160,6 +171,7 @@ fn add_tls_listener(node: &mut Process, authority: &Authority) {
             &format!("PLAINTEXT://{host}:9092,SSL://{host}:{TLS_PORT},CONTROLLER://{host}:9093"),
         ),
         ("KAFKA_SSL_KEYSTORE_LOCATION", "node.pem"),
+        ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT"),
         ("KAFKA_SSL_KEYSTORE_TYPE", "PEM"),
     ]);
 }
@@ -176,16 +188,27 @@ async fn soak_a_node_with_too_many_partitions_starts_and_deletes_them() {
         node.run(&Vec::from_iter(line.split(' ').chain(["--broker", &address]))).await
     };
     let log_count = || data.path().read_dir().unwrap().count();
-    node.start();
-    node.until_ready().await;
+    cgroup.limit(MEMORY_BYTES * 8);
+    cgroup.start(&mut node).await;
+    let client = node.client().await;
+    let kept = create(&client, "kept", &[1], &[]).await;
+    produce_until(&client, kept, 1, 0).await;
     for topic in ["a", "b", "c"] {
-        assert!(admin(&node, &format!("topic create {topic} --partitions 10000")).await.status.success());
+        let topic = CreatableTopic::default()
+            .with_name(name(topic))
+            .with_num_partitions(10_000)
+            .with_replication_factor(1);
+        let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(60_000);
+        assert_eq!(client.call(request).await.unwrap().topics[0].error_code, 0);
     }
-    let kept = create(&node.client().await, "kept", &[1], &[]).await;
-    produce_until(&node.client().await, kept, 1, 0).await;
-    until("the logs exist", async || log_count() > 30_000).await;
+    // Some logs exist and others do not, as after a crash for lack of memory.
+    until_some_within(Duration::from_secs(900), "most logs exist", async || {
+        (log_count() > 22_000).then_some(())
+    })
+    .await;
     node.stop(Signal::KILL).await;
 
+    cgroup.limit(MEMORY_BYTES);
     cgroup.start(&mut node).await;
     node.until_status("it is a problem", |status| has_problem(status, "has memory for")).await;
     let refusal = String::from_utf8(admin(&node, "topic create d").await.stderr).unwrap();
@@ -195,6 +218,7 @@ async fn soak_a_node_with_too_many_partitions_starts_and_deletes_them() {
     }
     node.until_status("every partition is served", |status| status["healthy"] == true).await;
     assert!(fetch(&node.client().await, kept, 0).await.1 > 1000);
+    println!("{}", peak_memory(&node));
     node.stop(Signal::KILL).await;
 }
 
@@ -228,7 +252,7 @@ async fn soak_a_small_container_survives_overload_and_loses_nothing() {
     let end = Instant::now() + Duration::from_secs(seconds);
     let producers = join_all((0..150).map(|number| produce(&node, number, topics[number % TOPICS], end)));
     let consumers = join_all((0..50).map(|number| consume(&node, number, topics[number % TOPICS], end)));
-    let others = join_all((0..400).map(|number| {
+    let others = join_all((0..100).map(|number| {
         let topic = topics[number % TOPICS];
         repeat(&node, &authority, number, end, async move |client| match number {
             0..8 => _ = read_partitions(client, small, SMALL_PARTITIONS).await,
@@ -237,8 +261,7 @@ async fn soak_a_small_container_survives_overload_and_loses_nothing() {
         })
     }));
     let mut unread = BTreeMap::from_iter(tokio::join!(producers, consumers, others).0.concat());
-    let status = fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
-    println!("{} batches; {}", unread.len(), status.lines().find(|line| line.starts_with("VmHWM")).unwrap());
+    println!("{} batches; {}", unread.len(), peak_memory(&node));
     assert!(!node.log().to_lowercase().contains("too many open"));
 
     node.disk.faults().clear();

@@ -23,9 +23,10 @@ use crate::replica::saturation::{ReplicaView, has_reserve};
 
 /// The delay before reconciling a partition again, after a failure whose end causes no event.
 pub(super) const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The maximum number of reconciliation tasks that have been spawned but not yet polled. Tasks that have started and
-/// are waiting for a disk do not count.
-const UNSTARTED_MAX: usize = 64;
+/// The maximum number of reconciliation tasks, apart from those that are stuck.
+const RUNNING_MAX: usize = 256;
+/// The running tasks count as stuck when none of them has finished for this long.
+const STUCK_AFTER: Duration = Duration::from_millis(100);
 
 impl ReplicaManager {
     pub(super) fn reconcile_all(self: &Arc<Self>, image: &MetadataImage) {
@@ -100,16 +101,22 @@ impl ReplicaManager {
         }
     }
 
-    /// Spawns a reconciliation task for each queued partition, only as fast as the runtime polls them. Spawning
-    /// all at once would delay heartbeats and requests, and each waiting task would use memory.
+    /// Spawns a reconciliation task for each queued partition, only as fast as others finish. Spawning all at once
+    /// would delay heartbeats and requests, and a task that waits for its disk takes as much memory as a replica.
     pub(super) async fn start_reconciliations(self: Arc<Self>, mut queue: UnboundedReceiver<TopicPartition>) {
-        let unstarted = Arc::new(Semaphore::new(UNSTARTED_MAX));
+        let mut running = Arc::new(Semaphore::new(RUNNING_MAX));
         while let Some(partition) = queue.recv().await {
-            let permit = Arc::clone(&unstarted).acquire_owned().await;
+            let permit = loop {
+                match tokio::time::timeout(STUCK_AFTER, Arc::clone(&running).acquire_owned()).await {
+                    Ok(permit) => break permit,
+                    // Stop counting these, so that a hung directory does not block the others.
+                    Err(_) => running = Arc::new(Semaphore::new(RUNNING_MAX)),
+                }
+            };
             let manager = Arc::clone(&self);
             self.spawn(async move {
-                drop(permit);
                 manager.reconcile_until_done(partition).await;
+                drop(permit);
             });
         }
     }
