@@ -1,4 +1,4 @@
-//! A transactional batch is a duplicate only if its records are in the log. A coordinator that has lost records gives
+//! A transactional batch is a duplicate only if its records are in the open transaction. A coordinator that has lost records gives
 //! an epoch to a second producer, whose sequence numbers then repeat those of the first.
 
 use wire::batch::{Compression, Marker};
@@ -41,7 +41,7 @@ fn only_the_same_records_are_acknowledged_again() {
             let end_offset = log.reader().end_offset();
 
             assert_eq!(send(&mut log, "b", NOW_MS, codec), OUT_OF_ORDER_SEQUENCE);
-            let expected = if committed == Some(false) { OUT_OF_ORDER_SEQUENCE } else { Ok(0) };
+            let expected = if committed.is_some() { OUT_OF_ORDER_SEQUENCE } else { Ok(0) };
             assert_eq!(
                 [NOW_MS, NOW_MS + 5].map(|time_ms| send(&mut log, "a", time_ms, codec)),
                 [expected; 2]

@@ -53,23 +53,21 @@ impl Log {
         }))
     }
 
-    /// Whether the batch at `offset` has the records of the transactional `batch`, and was not aborted.
+    /// Whether the batch at `offset` is in the open transaction, and has the records of `batch`. A producer ends a
+    /// transaction only when it waits for no more responses.
     fn has_records_of(&self, batch: &Batch, offset: Offset) -> bool {
-        let id = batch.header.producer_id;
+        let producer = self.producers.get(batch.header.producer_id);
+        if producer.and_then(|producer| producer.transaction_start).is_none_or(|start| start > offset) {
+            return false;
+        }
         let reader = self.reader();
         let stored = reader.read(offset, 1, reader.end_offset()).ok().and_then(|slice| slice.read().ok());
-        let is_same = stored.and_then(|stored| is_same(stored, batch));
-        let open_from = self.producers.get(id).and_then(|producer| producer.transaction_start);
-        if open_from.is_some_and(|start| start <= offset) {
-            // A real retry must not fail because the records cannot be compared.
-            return is_same.unwrap_or(true);
-        }
-        let aborted = reader.aborted_transactions(offset, offset.plus(1));
-        is_same == Some(true) && aborted.is_ok_and(|all| all.iter().all(|aborted| aborted.producer_id != id))
+        // A real retry must not fail because the records cannot be compared.
+        stored.and_then(|stored| is_same(stored, batch)).unwrap_or(true)
     }
 }
 
-/// Whether both batches have the same keys and values; `None` if one cannot be decoded. Timestamps do not count,
+/// Whether both batches have the same keys, values and headers; `None` if one cannot be decoded. Timestamps do not count,
 /// because some clients set them anew for a retry.
 fn is_same(mut stored: Bytes, batch: &Batch) -> Option<bool> {
     let stored = Batch::split_from(&mut stored).ok()?;
@@ -82,7 +80,7 @@ fn is_same(mut stored: Bytes, batch: &Batch) -> Option<bool> {
     let stored = stored.read_records(COMPARED_BYTES_MAX).ok()?;
     for (old, new) in stored.zip(batch.read_records(COMPARED_BYTES_MAX).ok()?) {
         let (old, new) = (old.ok()?, new.ok()?);
-        if old.key != new.key || old.value != new.value {
+        if old.key != new.key || old.value != new.value || old.headers != new.headers {
             return Some(false);
         }
     }
