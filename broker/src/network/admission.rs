@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use kafka_protocol::messages::ProduceRequest;
+use kafka_protocol::protocol::Request as _;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
@@ -22,7 +24,7 @@ const RESPONSE_BYTES_MIN: usize = 16 << 20;
 /// The elements of a request may be charged this much without waiting for memory.
 const SMALL_CHARGE_BYTES: usize = 256 << 10;
 /// The lowest charge that makes a request wait for all others of such a size.
-const LARGE_CHARGE_BYTES_MIN: usize = 8 << 20;
+const LARGE_CHARGE_BYTES_MIN: usize = 16 << 20;
 
 /// The limits of a broker or of a controller, over all its listeners.
 #[derive(Clone, Copy, Debug)]
@@ -71,13 +73,48 @@ pub struct Admission {
     /// The part of `queued_bytes` that is responses.
     response_bytes: AtomicUsize,
     has_response_room: Notify,
-    /// The part of `queued_bytes` that is requests other than Produce.
-    non_produce_bytes: AtomicUsize,
+    /// The part of `queued_bytes` that is requests of each [`Class`].
+    class_bytes: [AtomicUsize; 3],
     /// A single permit that lets one request be read beyond the memory limit. Without it, partly read requests could
     /// hold all the memory, and none could complete and release any.
     exception: Arc<Semaphore>,
-    /// A single permit for requests whose elements take a large part of the memory, or more than all of it.
-    large: Arc<Semaphore>,
+    /// For each [`Class`], a single permit for requests whose elements take a large part of the memory.
+    large: [Arc<Semaphore>; 3],
+}
+
+/// Requests of one class never wait for those of another. Producers wait for followers, and an idle consumer's fetch
+/// keeps its memory for long.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Class {
+    Produce,
+    Replication,
+    Other,
+}
+
+impl Class {
+    /// A follower is known by its client id, because its request has not been read yet. A client that uses such an id
+    /// gains no more than that class's memory.
+    pub(super) fn of(api_key: Option<i16>, client_id: Option<&str>) -> Self {
+        match api_key {
+            Some(ProduceRequest::KEY) | None => Self::Produce,
+            _ if client_id.is_some_and(is_of_follower) => Self::Replication,
+            _ => Self::Other,
+        }
+    }
+
+    const fn pick<T>(self, [produce, replication, other]: &[T; 3]) -> &T {
+        match self {
+            Self::Produce => produce,
+            Self::Replication => replication,
+            Self::Other => other,
+        }
+    }
+}
+
+/// Plimsoll's fetchers are named `replica-fetcher-N`, and Kafka's `broker-N-fetcher-M`.
+fn is_of_follower(client_id: &str) -> bool {
+    client_id.starts_with("replica-fetcher-")
+        || client_id.starts_with("broker-") && client_id.contains("-fetcher-")
 }
 
 #[derive(Debug, Default)]
@@ -100,7 +137,7 @@ pub(super) struct RequestMemory {
     bytes: usize,
     exception: Option<OwnedSemaphorePermit>,
     _large: Option<OwnedSemaphorePermit>,
-    is_non_produce: bool,
+    class: Class,
 }
 
 impl Admission {
@@ -134,9 +171,9 @@ impl Admission {
             has_room: Notify::new(),
             response_bytes: AtomicUsize::new(0),
             has_response_room: Notify::new(),
-            non_produce_bytes: AtomicUsize::new(0),
+            class_bytes: Default::default(),
             exception: Arc::new(Semaphore::new(1)),
-            large: Arc::new(Semaphore::new(1)),
+            large: std::array::from_fn(|_| Arc::new(Semaphore::new(1))),
         })
     }
 
@@ -193,27 +230,12 @@ impl Admission {
     }
 
     /// Starts to count the memory of a new request.
-    pub(super) fn request(self: &Arc<Self>) -> RequestMemory {
-        RequestMemory {
-            admission: Arc::clone(self),
-            bytes: 0,
-            exception: None,
-            _large: None,
-            is_non_produce: false,
-        }
+    pub(super) fn request(self: &Arc<Self>, class: Class) -> RequestMemory {
+        RequestMemory { admission: Arc::clone(self), bytes: 0, exception: None, _large: None, class }
     }
 
-    /// Like [`request`](Self::request), but for a request other than Produce, which may use the memory reserved for
-    /// non-Produce requests.
-    pub(super) fn non_produce_request(self: &Arc<Self>) -> RequestMemory {
-        let mut memory = self.request();
-        memory.is_non_produce = true;
-        memory
-    }
-
-    /// The memory that is always available to requests other than Produce. Without it, Produce requests could use up
-    /// all memory while waiting for replication, and block the follower fetches that they are waiting for.
-    fn non_produce_allowance_bytes(&self) -> usize {
+    /// The memory that is always available to each [`Class`].
+    fn allowance_bytes(&self) -> usize {
         self.limits.queued_bytes_max.div_ceil(4)
     }
 
@@ -278,10 +300,7 @@ impl RequestMemory {
             if admission.queued_bytes() < admission.limits.queued_bytes_max {
                 return;
             }
-            if self.is_non_produce
-                && admission.non_produce_bytes.load(Ordering::Acquire)
-                    < admission.non_produce_allowance_bytes()
-            {
+            if self.class.pick(&admission.class_bytes).load(Ordering::Acquire) < admission.allowance_bytes() {
                 return;
             }
             tokio::select! {
@@ -296,8 +315,9 @@ impl RequestMemory {
         if bytes > self.bytes.max(SMALL_CHARGE_BYTES) {
             Box::pin(self.wait_for_capacity()).await;
         }
-        if bytes > self.admission.non_produce_allowance_bytes().max(LARGE_CHARGE_BYTES_MIN) {
-            self._large = Box::pin(Arc::clone(&self.admission.large).acquire_owned()).await.ok();
+        if bytes > self.admission.allowance_bytes().max(LARGE_CHARGE_BYTES_MIN) {
+            self._large =
+                Box::pin(Arc::clone(self.class.pick(&self.admission.large)).acquire_owned()).await.ok();
         }
         self.holds(self.bytes + bytes);
     }
@@ -306,9 +326,7 @@ impl RequestMemory {
     pub(super) fn holds(&mut self, bytes: usize) {
         let added_bytes = bytes.saturating_sub(self.bytes);
         self.admission.queued_bytes.fetch_add(added_bytes, Ordering::AcqRel);
-        if self.is_non_produce {
-            self.admission.non_produce_bytes.fetch_add(added_bytes, Ordering::AcqRel);
-        }
+        self.class.pick(&self.admission.class_bytes).fetch_add(added_bytes, Ordering::AcqRel);
         self.bytes += added_bytes;
     }
 }
@@ -317,14 +335,8 @@ impl Drop for RequestMemory {
     fn drop(&mut self) {
         let admission = &self.admission;
         admission.release(self.bytes);
-        if self.is_non_produce {
-            subtract(
-                &admission.non_produce_bytes,
-                self.bytes,
-                admission.non_produce_allowance_bytes(),
-                &admission.has_room,
-            );
-        }
+        let class_bytes = self.class.pick(&admission.class_bytes);
+        subtract(class_bytes, self.bytes, admission.allowance_bytes(), &admission.has_room);
     }
 }
 
@@ -359,5 +371,26 @@ pub(super) async fn wait_until(changed: &Notify, condition: impl Fn() -> bool) {
             return;
         }
         changed.await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn no_class_waits_for_another() {
+        let admission = Admission::new(Limits { queued_bytes_max: 32 << 20, ..Limits::default() });
+        let classes = [(0, "producer"), (1, "consumer"), (1, "replica-fetcher-2")];
+        let classes = classes.map(|(api_key, client_id)| Class::of(Some(api_key), Some(client_id)));
+        let mut requests = classes.map(|class| admission.request(class));
+        for request in &mut requests {
+            assert_eq!(request.charge(40 << 20).now_or_never(), Some(()));
+        }
+        for class in classes {
+            assert_eq!(admission.request(class).charge(40 << 20).now_or_never(), None);
+        }
     }
 }

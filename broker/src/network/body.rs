@@ -4,13 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use kafka_protocol::messages::ProduceRequest;
-use kafka_protocol::protocol::Request as _;
 use tokio::io::AsyncRead;
 use tokio::time::{Instant, timeout_at};
 use wire::frame::{FrameError, FrameReader};
 
-use super::admission::{Admission, RequestMemory};
+use super::admission::{Admission, Class, RequestMemory};
 use super::select::{lazy_sleep, unless};
 
 /// The minimum rate at which a peer must transfer a frame once its grace period is over. A slower peer would tie up
@@ -29,16 +27,15 @@ pub(super) async fn read(
     frames: &mut FrameReader<impl AsyncRead + Unpin>,
     length: usize,
     admission: &Arc<Admission>,
+    client_id: Option<&str>,
     max_wait: Duration,
 ) -> Result<Option<(Bytes, RequestMemory)>, FrameError> {
     let deadline = Instant::now() + max_wait;
     let Some(start) = unless(lazy_sleep(max_wait), frames.peek(length.min(size_of::<i16>()))).await else {
         return Ok(None);
     };
-    let mut memory = match start?.first_chunk().copied().map(i16::from_be_bytes) {
-        Some(ProduceRequest::KEY) | None => admission.request(),
-        Some(_) => admission.non_produce_request(),
-    };
+    let api_key = start?.first_chunk().copied().map(i16::from_be_bytes);
+    let mut memory = admission.request(Class::of(api_key, client_id));
 
     let frame = frames.begin(length);
     memory.holds(frame.len());
@@ -82,7 +79,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_fetch_that_arrives_byte_by_byte_does_not_wait_for_producers() {
         let admission = Admission::new(Limits { queued_bytes_max: 1000, ..Limits::default() });
-        let mut produce = admission.request();
+        let mut produce = admission.request(Class::Produce);
         produce.holds(1000);
         produce.wait_for_capacity().await;
         let (mut peer, socket) = tokio::io::duplex(1);
@@ -91,7 +88,7 @@ mod tests {
         let max_wait = Duration::from_secs(30);
         let fetch = [0, 1, 0, 17];
         let both = futures::future::join(
-            read(&mut frames, fetch.len(), &admission, max_wait),
+            read(&mut frames, fetch.len(), &admission, None, max_wait),
             peer.write_all(&fetch),
         );
         let (read, _) = tokio::time::timeout(max_wait, both).await.unwrap();
@@ -103,7 +100,7 @@ mod tests {
         const LENGTH: usize = 1 << 20;
         for sent_bytes in [0, LENGTH / 2, LENGTH] {
             let admission = Admission::new(Limits { queued_bytes_max: 1, ..Limits::default() });
-            let mut other = admission.request();
+            let mut other = admission.request(Class::Produce);
             other.holds(1);
             other.wait_for_capacity().await;
             let (mut peer, socket) = tokio::io::duplex(64 << 10);
@@ -114,7 +111,7 @@ mod tests {
                 tokio::time::sleep(Duration::from_secs(100)).await;
                 drop(other);
             };
-            let read = read(&mut frames, LENGTH, &admission, Duration::from_secs(30));
+            let read = read(&mut frames, LENGTH, &admission, None, Duration::from_secs(30));
             let (read, _, ()) = tokio::join!(read, peer.write_all(&body), release);
             assert_eq!(read.unwrap().is_some(), sent_bytes == LENGTH);
         }

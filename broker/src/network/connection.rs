@@ -150,7 +150,8 @@ async fn read_requests<'a, S: Service>(
 
         let Some(permit) = unless(stopped.as_mut(), backlog.admit(length)).await else { return Ok(()) };
         let max_wait = GRACE + Duration::from_secs(length as u64 / PACE_BYTES_PER_S);
-        let frame = body::read(frames, length, &server.admission, max_wait).await?;
+        let client_id = peer.client_id.get().map(String::as_str);
+        let frame = body::read(frames, length, &server.admission, client_id, max_wait).await?;
         let (mut frame, mut memory) = frame.ok_or(ConnectionError::Stalled { length })?;
 
         let since = Instant::now();

@@ -14,6 +14,8 @@ const KEPT_MAX: u64 = 1024;
 pub(crate) enum Priority {
     /// The second descriptor of an idle connection, which only saves a system call.
     Duplicate,
+    /// The second descriptor during a transfer. It only saves a copy, so it leaves some to new connections.
+    Transfer,
     Client,
     /// Replication and monitoring listeners. They may use only half of the reserved descriptors, because clients
     /// may connect to them too.
@@ -28,6 +30,7 @@ pub(crate) fn may_keep(connection: &impl AsRawFd, priority: Priority) -> bool {
     let kept = (limit / KEPT_DIVISOR).min(KEPT_MAX);
     let kept = match priority {
         Priority::Duplicate => limit / 2,
+        Priority::Transfer => 2 * kept,
         Priority::Client => kept,
         Priority::Cluster => kept / 2,
         Priority::Quorum => 0,

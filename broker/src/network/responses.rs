@@ -11,7 +11,7 @@ use kafka_protocol::protocol::Request as _;
 use tokio::time::sleep;
 use tracing::Span;
 
-use super::admission::{Admission, RequestMemory};
+use super::admission::{Admission, Class, RequestMemory};
 use super::backlog::{Backlog, InFlightPermit, ResponseMemory};
 use super::body::PACE_BYTES_PER_S;
 use super::connection_error::ConnectionError;
@@ -46,7 +46,7 @@ impl<'a> InFlightRequest<'a> {
             request_bytes: 0,
             response_bytes: 0,
             since: Instant::now(),
-            _memory: admission.request(),
+            _memory: admission.request(Class::Other),
             _permit: None,
             _response: None,
         }

@@ -130,10 +130,10 @@ async fn write(writer: &mut (impl AsyncWrite + Unpin), pieces: &[Bytes]) -> io::
     Ok(())
 }
 
-/// A second descriptor of the socket, unless it would be one that is kept for segments.
+/// A second descriptor of the socket, unless it would be one that is kept for segments or connections.
 fn duplicate(stream: &TcpStream) -> Option<Arc<OwnedFd>> {
     let socket = stream.as_fd().try_clone_to_owned().ok()?;
-    descriptors::may_keep(&socket, Priority::Client).then(|| Arc::new(socket))
+    descriptors::may_keep(&socket, Priority::Transfer).then(|| Arc::new(socket))
 }
 
 /// Writes a response through memory, for TLS or for lack of descriptors. Records are read in chunks, each while the

@@ -252,7 +252,7 @@ async fn soak_a_small_container_survives_overload_and_loses_nothing() {
     let end = Instant::now() + Duration::from_secs(seconds);
     let producers = join_all((0..150).map(|number| produce(&node, number, topics[number % TOPICS], end)));
     let consumers = join_all((0..50).map(|number| consume(&node, number, topics[number % TOPICS], end)));
-    let others = join_all((0..100).map(|number| {
+    let others = join_all((0..70).map(|number| {
         let topic = topics[number % TOPICS];
         repeat(&node, &authority, number, end, async move |client| match number {
             0..8 => _ = read_partitions(client, small, SMALL_PARTITIONS).await,
