@@ -19,6 +19,17 @@ impl TopicFilter {
         Self(Some(Arc::new(retain)))
     }
 
+    /// The names of the topics that pass, and of the others.
+    pub(super) fn partition(&self, topics: &dyn Topics) -> (Vec<TopicName>, Vec<TopicName>) {
+        let Some(retain) = &self.0 else { return (topics.names(), Vec::new()) };
+        let mut hidden = topics.names();
+        let mut names = hidden.clone();
+        retain(&mut names);
+        let passing = std::collections::HashSet::<_>::from_iter(&names);
+        hidden.retain(|name| !passing.contains(name));
+        (names, hidden)
+    }
+
     pub(super) fn names(&self, topics: &dyn Topics) -> Vec<TopicName> {
         let mut names = topics.names();
         if let Some(retain) = &self.0 {

@@ -240,14 +240,14 @@ impl GroupState {
     }
 
     /// Resolves the regex subscriptions again that a change since the metadata version `since` may affect. Only
-    /// changed results are stored, which avoids needless log records.
+    /// changed results are stored, which avoids needless log records. Returns whether `filter` hides a matching topic.
     pub(super) fn refresh_patterns(
         &mut self,
         since: i64,
         filter: &TopicFilter,
         topics: &dyn Topics,
         now: Millis,
-    ) {
+    ) -> bool {
         let mut used: Vec<_> = self.members.patterns().cloned().collect();
         if !used.is_empty()
             && let Some(changed) = topics.names_changed_since(since)
@@ -255,9 +255,10 @@ impl GroupState {
             used.retain(|pattern| matches_any(pattern, &changed));
         }
         if used.is_empty() {
-            return;
+            return false;
         }
-        let names = filter.names(topics);
+        let (names, hidden) = filter.partition(topics);
+        let hides_a_match = used.iter().any(|pattern| matches_any(pattern, &hidden));
         // Also resolve patterns that have no stored result. Logs written by Kafka can contain those, because Kafka
         // writes the member record before resolving its regex.
         for pattern in used {
@@ -267,6 +268,7 @@ impl GroupState {
                 self.patterns.insert(pattern, found);
             }
         }
+        hides_a_match
     }
 
     /// Refreshes the hash of the subscribed topics' ids and partition counts. If the hash has changed, raises the

@@ -68,6 +68,8 @@ pub(crate) struct ConsumerGroup {
     pub(crate) state: Arc<GroupState>,
     /// The metadata version ([`Topics::version`]) at which the subscribed topics were last looked up.
     topics_version: i64,
+    /// Whether the filter hid a topic that a regex matches. Another member may see it, so every change resolves again.
+    has_hidden_match: bool,
     /// The topic authorization filter of the member that sent the last heartbeat. Regex subscriptions match only the
     /// topics that pass it. While it is `None`, they keep their stored matches and are not resolved again.
     filter: Option<TopicFilter>,
@@ -75,7 +77,7 @@ pub(crate) struct ConsumerGroup {
 
 impl ConsumerGroup {
     pub(crate) fn new(id: StrBytes, state: Arc<GroupState>) -> Self {
-        Self { id, state, topics_version: -1, filter: None }
+        Self { id, state, topics_version: -1, has_hidden_match: false, filter: None }
     }
 
     pub(crate) fn replay(&mut self, record: GroupRecord) {
@@ -196,7 +198,8 @@ impl ConsumerGroup {
         if since != self.topics_version
             && let Some(filter) = &self.filter
         {
-            state.refresh_patterns(since, filter, context.topics, context.wall);
+            let since = if self.has_hidden_match { -1 } else { since };
+            self.has_hidden_match = state.refresh_patterns(since, filter, context.topics, context.wall);
         }
 
         let result = change(state);
