@@ -100,7 +100,7 @@ async fn the_images_metrics_listener_applies_only_if_the_mounted_file_has_none()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn systemd_is_told_what_a_starting_node_waits_for() {
-    let mut nodes = crate::monitoring::process::cluster([BOTH, "controller"], &[]);
+    let mut nodes = cluster([BOTH, "controller"], &[]);
     let path = nodes[0].home.path().join("notify");
     let socket = tokio::net::UnixDatagram::bind(&path).unwrap();
     let until_told = async |wanted: &str| {
@@ -118,4 +118,28 @@ async fn systemd_is_told_what_a_starting_node_waits_for() {
     nodes[1].start();
     until_told("READY=1").await;
     until_told("STATUS=running").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_acknowledged_trim_survives_a_kill() {
+    use kafka_protocol::messages::DeleteRecordsRequest;
+    use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+
+    use crate::monitoring::requests::{create, fetch, name, produce_until};
+
+    let [mut node] = started([BOTH], &[]).await;
+    let client = node.client().await;
+    let id = create(&client, "t", &[1], &[]).await;
+    produce_until(&client, id, 10, 0).await;
+    let partitions = vec![DeleteRecordsPartition::default().with_offset(5)];
+    let topic = DeleteRecordsTopic::default().with_name(name("t")).with_partitions(partitions);
+    let response = client.call(DeleteRecordsRequest::default().with_topics(vec![topic])).await.unwrap();
+    node.stop(Signal::KILL).await;
+    assert_eq!(response.topics[0].partitions[0].low_watermark, 5);
+
+    node.start();
+    node.until_ready().await;
+    let client = node.client().await;
+    crate::wait::until("it leads", async || fetch(&client, id, 5).await.0 == 0).await;
+    assert_eq!(fetch(&client, id, 0).await.0, 1, "offset 0 is not out of range");
 }

@@ -222,6 +222,22 @@ impl World {
         Some(())
     }
 
+    /// Whether enough replicas have been in sync since `since_ms`. Otherwise one that is not may still be elected.
+    fn has_min_isr(&self, (topic, index): (usize, usize), since_ms: u64) -> bool {
+        let topic = &self.plan.topics[topic];
+        let view = self.view.borrow();
+        let Some(assignment) = view.topics.get(&topic.name).and_then(|partitions| partitions.get(index))
+        else {
+            return false;
+        };
+        let in_sync = assignment
+            .in_sync
+            .iter()
+            .filter(|node| self.health.borrow().is_undisturbed_since(**node, since_ms));
+        in_sync.count()
+            >= topic.setting("min.insync.replicas").parse().unwrap_or(1).min(assignment.replicas.len())
+    }
+
     async fn trim(&self, topic: usize, percent: i64) -> Option<()> {
         let partition = (topic, self.draw(|random| random.index(self.plan.topics[topic].partitions.len())));
         let offset = self.records.borrow().known_end(partition) * percent / 100;
@@ -237,7 +253,7 @@ impl World {
         .await
         .ok()?;
         // Without a free block, the new start is durable only from the next checkpoint that fits.
-        if had_space && self.health.borrow().full_disks == 0 {
+        if had_space && self.health.borrow().full_disks == 0 && self.has_min_isr(partition, began_ms) {
             self.records.borrow_mut().on_trimmed(partition, began_ms, offset);
         }
         self.health.borrow_mut().last_trim_ms = clock::now_ms();

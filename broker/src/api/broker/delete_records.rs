@@ -36,7 +36,24 @@ pub(super) async fn handle(
 
     let topics =
         last_offsets(request).into_iter().map(|(name, offsets)| delete_from(broker, name, offsets, deadline));
-    DeleteRecordsResponse::default().with_topics(join_all(topics).await)
+    let topics = join_all(topics).await;
+    save_start_offsets(broker, &topics).await;
+    DeleteRecordsResponse::default().with_topics(topics)
+}
+
+/// Makes the deletions survive a crash, with one write for each directory.
+async fn save_start_offsets(broker: &Broker, topics: &[DeleteRecordsTopicResult]) {
+    let mut by_directory = BTreeMap::new();
+    for topic in topics {
+        for result in topic.partitions.iter().filter(|result| result.error_code == 0) {
+            if let Ok(partition) = broker.replicas.find(&topic.name, Uuid::nil(), result.partition_index) {
+                by_directory.insert(partition.log().directory().0, partition);
+            }
+        }
+    }
+    for partition in by_directory.into_values() {
+        broker.logs.save_start_offsets(partition.log()).await;
+    }
 }
 
 /// Groups the requested offsets by topic and partition. As in Kafka, if a partition is listed more than once, its

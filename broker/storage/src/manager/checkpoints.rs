@@ -24,3 +24,14 @@ pub(super) fn offsets(directory: &Arc<LogDirectory>, logs: &Logs) -> Checkpointe
     }
     offsets
 }
+
+impl super::LogManager {
+    /// Writes the checkpoints of the directory of `log` now, if a log's start has moved since they were written. A
+    /// failure shows in the directory's state, and the write is tried again later.
+    pub async fn save_start_offsets(&self, log: &crate::PartitionLog) {
+        let directory = Arc::clone(&log.place().directory);
+        let (target, logs) = (Arc::clone(&directory), Arc::clone(&self.logs));
+        let renew = move || target.renew_checkpoints(|| offsets(&target, &logs));
+        let _ = directory.unless_stalled(directory.run(Access::Administer, renew)).await;
+    }
+}

@@ -413,9 +413,9 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Durably advances the log start offset, at most to the high watermark, and returns the new value.
-    /// Earlier records become unreadable, and the next retention run deletes them. On a disk without any free
-    /// block, the new value is durable only from the next checkpoint that fits.
+    /// Advances the log start offset, at most to the high watermark, and returns the new value. Earlier records become
+    /// unreadable, and the next retention run deletes them. The new value is durable from the next checkpoint that
+    /// fits, which follows shortly or [on request](crate::LogManager::save_start_offsets).
     ///
     /// # Errors
     /// When its directory is offline.
