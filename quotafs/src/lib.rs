@@ -38,6 +38,7 @@
 //! backing directory.
 
 pub mod cli;
+mod command_disk;
 pub mod control;
 mod deprecated;
 pub mod durability;
@@ -53,8 +54,6 @@ pub mod sweep;
 mod sync_calls;
 pub mod trace;
 pub mod volume;
-mod watchdog;
-mod watched;
 
 pub use mount::Mount;
 pub use quota_dir::{Builder, Error, QuotaDir};

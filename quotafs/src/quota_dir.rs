@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use crate::durability::{Loss, Model, Survives};
 use crate::fault::Faults;
+use crate::mount::Mount;
 use crate::quota::{Limits, LimitsError};
 use crate::trace::Trace;
 use crate::volume::{CrashError, LimitError, OpenError, Status, Verification, Volume};
-use crate::watched::Watched;
 
 /// Why a directory could not be mounted or changed.
 #[derive(Debug, thiserror::Error)]
@@ -115,8 +115,8 @@ impl Builder {
         let volume = self.model.into_iter().fold(volume, Volume::with_model);
         let volume = if self.copies_on_write { volume.with_copy_on_write() } else { volume };
         let faults = Faults::new(self.seed, self.model.is_some());
-        let watched = Watched::mount(volume, faults, &mountpoint).map_err(failed("mount"))?;
-        Ok(QuotaDir { watched, _directory: directory })
+        let mount = Mount::temporary(volume, faults, &mountpoint).map_err(failed("mount"))?;
+        Ok(QuotaDir { mount, _directory: directory })
     }
 }
 
@@ -125,7 +125,7 @@ impl Builder {
 #[derive(Debug)]
 pub struct QuotaDir {
     // Fields are dropped in order, and the unmount must precede the directory's removal.
-    watched: Watched,
+    mount: Mount,
     _directory: tempfile::TempDir,
 }
 
@@ -137,7 +137,7 @@ impl QuotaDir {
 
     /// The mount point.
     pub fn path(&self) -> &Path {
-        self.watched.mount.path()
+        self.mount.path()
     }
 
     /// Changes the byte quota, effective from the next system call.
@@ -164,27 +164,27 @@ impl QuotaDir {
 
     /// Simulates a power loss: discards unsynced changes and invalidates all open files.
     pub fn crash(&self, survives: Survives) -> Result<Loss, Error> {
-        Ok(self.watched.mount.crash(survives)?)
+        Ok(self.mount.crash(survives)?)
     }
 
     /// Makes all changes durable. Use this instead of `sync(2)` or `syncfs(2)`, which the kernel does not forward to
     /// this mount.
     pub fn sync(&self) -> Result<(), Error> {
-        self.watched.mount.sync().map_err(|source| Error::Io { operation: "sync", source })
+        self.mount.sync().map_err(|source| Error::Io { operation: "sync", source })
     }
 
     /// Starts tracing the mount's operations.
     pub fn trace(&self) -> Trace {
-        self.watched.mount.trace()
+        self.mount.trace()
     }
 
     /// The fault rules.
     pub fn faults(&self) -> &Faults {
-        self.watched.mount.faults()
+        self.mount.faults()
     }
 
     /// The underlying filesystem.
     pub fn volume(&self) -> &Volume {
-        self.watched.mount.volume()
+        self.mount.volume()
     }
 }

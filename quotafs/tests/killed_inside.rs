@@ -42,6 +42,8 @@ fn a_process_that_is_killed_in_a_call_on_its_own_disk_ends_and_leaves_no_mount()
     process.kill().unwrap();
     until("the process has ended", || process.try_wait().unwrap().is_some());
     until("nothing is mounted", || !is_mounted());
+    let home = std::fs::read_dir(directory.path()).unwrap().next().unwrap().unwrap().path();
+    until("the mount point cannot take writes", || !home.join("mount").exists());
     directory.close().unwrap();
 }
 

@@ -22,10 +22,10 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::command_disk::{DIRECTORY_VARIABLE, SOCKET_VARIABLE};
 use crate::control::{Client, ClientError, Found, InternalRequest, Request, find, mounted, socket_of};
 use crate::durability::{Loss, Survives};
 use crate::volume::{Status, Verification};
-use crate::watched::{DIRECTORY_VARIABLE, SOCKET_VARIABLE};
 
 /// A FUSE filesystem with adjustable quotas and fault injection.
 #[derive(Debug, Parser)]

@@ -17,7 +17,7 @@ use super::fault::warn_of_unfired;
 use super::{Failure, find_mount};
 use crate::control::{Client, ClientError, Request, Server, Stop, mounted, socket_of};
 use crate::fault::{Faults, RuleStatus};
-use crate::mount::detach;
+use crate::mount::{detach, find_dead};
 use crate::volume::Volume;
 use crate::{Mount as Mounted, Size};
 
@@ -50,8 +50,12 @@ pub(super) struct Mount {
 impl Mount {
     pub(super) fn run(self, control: Option<&Path>) -> Result<(), Failure> {
         let backing = directory(&self.backing, "the backing directory")?;
-        let mountpoint = directory(&self.mountpoint, "the mount point")?;
-        check(&backing, &mountpoint)?;
+        // A mount whose process was killed stays until the new one replaces it, so that writes keep failing meanwhile.
+        let mountpoint = match find_dead(&self.mountpoint) {
+            Some(mountpoint) => mountpoint,
+            None => unused_mountpoint(&self.mountpoint, &backing)?,
+        };
+        check_nesting(&backing, &mountpoint)?;
         let disk = self.disk.check(false)?;
         if !self.detached {
             disk.warn_of_ineffective_rules(&[&mountpoint, &backing]);
@@ -87,18 +91,28 @@ pub(super) fn directory(path: &Path, what: &str) -> Result<PathBuf, Failure> {
     })
 }
 
-fn check(backing: &Path, mountpoint: &Path) -> Result<(), Failure> {
+/// The absolute path of an empty directory on which nothing is mounted.
+fn unused_mountpoint(path: &Path, backing: &Path) -> Result<PathBuf, Failure> {
+    let mountpoint = directory(path, "the mount point")?;
+    let m = mountpoint.display();
+    let wrong = if mounted()?.iter().any(|(path, _)| *path == mountpoint) {
+        format!("{m} is a mount point already: choose another, or unmount it first")
+    } else if std::fs::read_dir(&mountpoint)?.next().is_some() && !backing.starts_with(&mountpoint) {
+        // `check_nesting` has a better message if the directory holds the backing directory.
+        format!("the mount point {m} is not empty: its files would be hidden")
+    } else {
+        return Ok(mountpoint);
+    };
+    Err(Failure::Usage(wrong))
+}
+
+fn check_nesting(backing: &Path, mountpoint: &Path) -> Result<(), Failure> {
     let b = backing.display();
     let m = mountpoint.display();
-    let is_mounted = mounted()?.iter().any(|(path, _)| path == mountpoint);
-    let wrong = if is_mounted {
-        format!("{m} is a mount point already: choose another, or unmount it first")
-    } else if backing.starts_with(mountpoint) {
+    let wrong = if backing.starts_with(mountpoint) {
         format!("the backing directory {b} lies in the mount point {m}, which would hide it")
     } else if mountpoint.starts_with(backing) {
         format!("the mount point {m} lies in the backing directory {b}, so the mount would hold itself")
-    } else if std::fs::read_dir(mountpoint)?.next().is_some() {
-        format!("the mount point {m} is not empty: its files would be hidden")
     } else {
         return Ok(());
     };

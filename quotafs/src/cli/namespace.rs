@@ -14,8 +14,6 @@ use rustix::mount::{MountPropagationFlags, mount_bind, mount_change};
 use rustix::process::{chdir, getegid, geteuid};
 use rustix::thread::{UnshareFlags, unshare_unsafe};
 
-use crate::mount::fusermount;
-
 /// The `uid_map` and `gid_map` lines that map the caller's user and group to themselves.
 struct IdentityMaps(String, String);
 
@@ -53,6 +51,12 @@ pub(super) fn prepare_to_mount() {
     {
         tracing::warn!(%errno, "mounting needs root, fusermount3 (package fuse3) or user namespaces");
     }
+}
+
+/// Looks up `fusermount3` in `PATH` and returns its file metadata.
+fn fusermount() -> Option<std::fs::Metadata> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).find_map(|directory| directory.join("fusermount3").metadata().ok())
 }
 
 /// Bind-mounts `mountpoint` over `directory` in a mount namespace that is private to the command.

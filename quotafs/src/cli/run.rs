@@ -16,11 +16,11 @@ use signal_hook::iterator::Signals;
 use super::disk::DiskOptions;
 use super::trace::Printer;
 use super::{Failure, fault, mount, namespace, warn};
+use crate::command_disk::CommandDisk;
 use crate::control::socket_of;
 use crate::fault::Faults;
 use crate::script_path;
 use crate::sync_calls::SyncCalls;
-use crate::watched::Watched;
 
 /// Exit codes for failures to run the command, following the convention of env(1) and timeout(1).
 const OWN_FAILURE: u8 = 125;
@@ -88,20 +88,21 @@ impl Run {
         let volume = disk.open(over.as_ref().unwrap_or(&backing), &mut |_| ())?;
         let volume = if over.is_some() { volume } else { volume.disposable() };
         disk.faults.stay_off();
-        let mut watched = Watched::mount(volume, disk.faults.clone(), &mountpoint).context("cannot mount")?;
-        watched.listen(std::path::absolute(control.unwrap_or_else(|| socket_of(&mountpoint)))?)?;
+        let socket = std::path::absolute(control.unwrap_or_else(|| socket_of(&mountpoint)))?;
+        let mounted =
+            CommandDisk::mount(volume, disk.faults.clone(), &mountpoint, socket).context("cannot mount")?;
 
         let words = if over.is_some() { self.command } else { script_path::in_arguments(self.command) };
         let mut command = Command::new(words.first().cloned().unwrap_or_default());
         command.args(words.iter().skip(1));
-        watched.export(over.as_ref().unwrap_or(&mountpoint), &mut command);
+        mounted.export(over.as_ref().unwrap_or(&mountpoint), &mut command);
         match &over {
             Some(over) => namespace::bind_over(&mut command, &mountpoint, over)?,
             None => drop(command.current_dir(&mountpoint).env("PWD", &mountpoint)),
         }
 
-        let sync_calls = watch_sync_calls(&mut command, &watched)?;
-        let trace = printer.map(|printer| (watched.mount.trace(), printer));
+        let sync_calls = watch_sync_calls(&mut command, &mounted)?;
+        let trace = printer.map(|printer| (mounted.mount.trace(), printer));
         let mut run = || wait(&mut start(&mut command)?, &mut signals, &disk.faults);
         let code = match trace {
             Some((trace, printer)) => printer.print_during(|timeout: Duration| trace.read(timeout), run)?,
@@ -117,7 +118,7 @@ impl Run {
 }
 
 /// Intercepts the command's `sync(2)` and `syncfs(2)`, if the disk tracks durability.
-fn watch_sync_calls(command: &mut Command, disk: &Watched) -> io::Result<Option<SyncCalls>> {
+fn watch_sync_calls(command: &mut Command, disk: &CommandDisk) -> io::Result<Option<SyncCalls>> {
     if !disk.mount.volume().has_record() {
         return Ok(None);
     }

@@ -106,7 +106,7 @@ pub fn socket_of(mountpoint: &Path) -> PathBuf {
 }
 
 /// Addresses a socket through `/proc/self/fd`, because `sun_path` holds at most 107 bytes.
-fn with_short_path<T>(
+pub(crate) fn with_short_path<T>(
     socket: &Path,
     use_path: impl FnOnce(&Path) -> std::io::Result<T>,
 ) -> std::io::Result<T> {

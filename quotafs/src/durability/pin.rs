@@ -16,8 +16,8 @@ use rustix::fs::{Mode, OFlags, open};
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
+use crate::mount::watchdog::close_descriptors;
 use crate::volume::{by_descriptor, reopen_as_owner};
-use crate::watchdog::close_descriptors;
 
 const PATH_ONLY: OFlags = OFlags::PATH.union(OFlags::CLOEXEC);
 /// The capacity of the message queue of each helper thread that holds descriptors (see `Table`).

@@ -11,9 +11,9 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use super::point::{Fault, Observed, Point, adds_name};
 use crate::durability::Model;
 use crate::fault::{Aftermath, Call, Effect, ErrorNumber, Operation, Subject, When};
+use crate::mount::watchdog;
 use crate::trace::{Observer, Traced};
 use crate::volume::Volume;
-use crate::watchdog;
 
 const EIO: Effect = Effect::Errno(ErrorNumber(Errno::IO));
 

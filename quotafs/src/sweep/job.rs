@@ -18,11 +18,11 @@ use super::child::{Exit, Launcher};
 use super::injector::{History, Injector};
 use super::step::{Action, Context};
 use super::{Error, Fault, Point, Step, Sweep, tree};
+use crate::command_disk::CommandDisk;
 use crate::control::socket_of;
 use crate::durability::{Loss, Snapshot, Survives, Survivors};
 use crate::fault::{Faults, Operation};
 use crate::volume::Volume;
-use crate::watched::Watched;
 
 /// The number of runs after which the disk is remounted. The volume assigns new inode numbers at each simulated crash
 /// or reload, up to twice per run. The numbers repeat after 256 such changes, and could then collide with inodes that
@@ -44,7 +44,7 @@ pub(super) struct Job<'a> {
     sweep: &'a Sweep,
     number: usize,
     home: PathBuf,
-    disk: Option<Watched>,
+    disk: Option<CommandDisk>,
     runs: usize,
     pub(super) timeout: Duration,
     /// Whether to rerun the workload before each check. This is needed if the check consumes state that the workload
@@ -136,14 +136,13 @@ impl<'a> Job<'a> {
         let volume = Volume::open(&self.home.join("backing"), self.sweep.limits, &mut |_| ());
         let volume = volume.map_err(io::Error::other)?.with_model(self.sweep.model).disposable();
         let mountpoint = self.home.join("mount");
-        let mut disk =
-            Watched::mount(volume, Faults::new(self.sweep.seed, true), &mountpoint).map_err(Error::Mount)?;
-        disk.listen(socket_of(&mountpoint))?;
-        self.disk = Some(disk);
+        let faults = Faults::new(self.sweep.seed, true);
+        let disk = CommandDisk::mount(volume, faults, &mountpoint, socket_of(&mountpoint));
+        self.disk = Some(disk.map_err(Error::Mount)?);
         Ok(())
     }
 
-    fn disk(&self) -> io::Result<&Watched> {
+    fn disk(&self) -> io::Result<&CommandDisk> {
         self.disk.as_ref().ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 

@@ -1,9 +1,12 @@
 //! Tests what happens when the process that serves a mount is killed.
 
 use std::os::unix::fs::FileExt;
+use std::process::Child;
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use rustix::fs::{FallocateFlags, fallocate};
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::daemon::Fixture;
 
@@ -28,11 +31,8 @@ fn synced_data_and_exact_accounting_survive_a_kill() {
 
     serving.kill().unwrap();
     serving.wait().unwrap();
-    if fixture.is_mounted() {
-        // Ignore the exit status, because `fusermount3`'s auto-unmount may already have removed the mount.
-        super::daemon::quotafs(["unmount", fixture.mountpoint().to_str().unwrap()]);
-    }
-    until("nothing is mounted", || !fixture.is_mounted());
+    fixture.run("unmount", &[]);
+    assert!(!fixture.is_mounted());
     assert_eq!(std::fs::read(fixture.backing().join("whole")).unwrap(), vec![1; 1_000_000]);
 
     fixture.mount(&["--quota", "16MiB"]);
@@ -43,7 +43,79 @@ fn synced_data_and_exact_accounting_survive_a_kill() {
     fixture.run("unmount", &[]);
 }
 
-fn until(what: &str, condition: impl Fn() -> bool) {
+#[test]
+fn writes_to_a_killed_mount_fail_until_a_new_mount_replaces_it() {
+    let fixture = Fixture::new();
+    let mut serving = fixture.serve(&[]);
+    let watchdog = watchdog_of(&serving);
+    serving.kill().unwrap();
+    serving.wait().unwrap();
+    until("the watchdog has ended", || !is_running(watchdog));
+
+    let file = fixture.mountpoint().join("file");
+    assert_eq!(std::fs::write(&file, "data").unwrap_err().raw_os_error(), Some(libc::ENOTCONN));
+
+    fixture.mount(&[]);
+    std::fs::write(&file, "data").unwrap();
+    assert!(fixture.backing().join("file").exists());
+    fixture.run("unmount", &[]);
+    assert!(!fixture.is_mounted());
+    assert!(!file.exists());
+}
+
+#[test]
+fn no_signal_leaves_the_server_or_a_hung_reader_blocked() {
+    for signal in [Signal::KILL, Signal::USR1, Signal::INT, Signal::HUP] {
+        let fixture = Fixture::new();
+        let mut serving = fixture.serve(&[]);
+        let watchdog = watchdog_of(&serving);
+        let reader = block_an_invalidation(&fixture);
+
+        // A service manager sends its signal to every process of the service.
+        if signal != Signal::KILL {
+            kill_process(watchdog, signal).unwrap();
+        }
+        kill_process(Pid::from_child(&serving), signal).unwrap();
+        until("the server has ended", || serving.try_wait().unwrap().is_some());
+        until("the read has returned", || reader.is_finished());
+        until("the watchdog has ended", || !is_running(watchdog));
+
+        let is_handled = [Signal::INT, Signal::HUP].contains(&signal);
+        assert_eq!(reader.join().unwrap().is_ok(), is_handled, "{signal:?}");
+        assert_eq!(fixture.is_mounted(), !is_handled, "{signal:?}");
+    }
+}
+
+/// Starts a read that hangs with a locked page, and changes the rules. The server's thread that invalidates the page
+/// then waits for the server's own reply.
+fn block_an_invalidation(fixture: &Fixture) -> JoinHandle<std::io::Result<usize>> {
+    std::fs::write(fixture.mountpoint().join("file"), [1; 8192]).unwrap();
+    let file = std::fs::File::open(fixture.mountpoint().join("file")).unwrap();
+    fixture.run("fault", &["add", "stuck", "--hang", "--on", "read"]);
+    let reader = std::thread::spawn(move || file.read_at(&mut [0; 1], 0));
+    until("the read hangs", || fixture.run("events", &[]).contains("stuck"));
+    fixture.run("fault", &["add", "slow", "--delay-ms", "1", "--on", "write"]);
+    reader
+}
+
+fn watchdog_of(server: &Child) -> Pid {
+    let name_and_parent = format!("(fuse-watchdog) S {} ", server.id());
+    let mut found = None;
+    until("the watchdog waits", || {
+        let processes = std::fs::read_dir("/proc").unwrap().flatten();
+        let mut stats = processes.filter_map(|entry| std::fs::read_to_string(entry.path().join("stat")).ok());
+        found = stats.find(|stat| stat.contains(&name_and_parent));
+        found.is_some()
+    });
+    Pid::from_raw(found.unwrap().split(' ').next().unwrap().parse().unwrap()).unwrap()
+}
+
+fn is_running(process: Pid) -> bool {
+    std::fs::read_to_string(format!("/proc/{}/stat", process.as_raw_pid()))
+        .is_ok_and(|stat| !stat.contains(") Z "))
+}
+
+fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(60);
     while !condition() {
         assert!(Instant::now() < deadline, "waited in vain until {what}");

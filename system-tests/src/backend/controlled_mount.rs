@@ -13,9 +13,6 @@ use quotafs::quota::Limits;
 use quotafs::volume::Volume;
 
 /// A quotafs mount with a control socket, unmounted on drop. Its files are removed with the test run's directory.
-///
-/// The test runner serves this mount, so it must never access the mount itself. A process that is killed during a
-/// system call on its own FUSE mount cannot exit.
 #[derive(Debug)]
 pub(super) struct ControlledMount {
     pub(super) mount: Mount,
@@ -36,7 +33,7 @@ impl ControlledMount {
         limits.check()?;
         let volume = Volume::open(&backing, limits, &mut |_| ())?;
         let volume = if power_loss { volume.with_record() } else { volume };
-        let mount = Mount::new(volume, Faults::new(0, power_loss), &mountpoint, channel().0)?;
+        let mount = Mount::temporary(volume, Faults::new(0, power_loss), &mountpoint)?;
 
         let (stop, stops) = channel::<Stop>();
         let server =

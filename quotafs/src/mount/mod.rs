@@ -1,20 +1,24 @@
 //! Mounts and unmounts a volume.
 
+mod connection;
+pub(crate) mod watchdog;
+
 use std::io;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 
 use fuser::{BackgroundSession, MountOption, Session, SessionACL};
-use rustix::io::Errno;
-use rustix::mount::UnmountFlags;
 
 use crate::durability::{Loss, Survives};
 use crate::fault::Faults;
 use crate::fuse::{Kernel, Server, Turns};
 use crate::trace::Trace;
 use crate::volume::{CrashError, Volume};
+use connection::Connection;
+pub(crate) use connection::{detach, find_dead};
+use watchdog::{AfterDeath, Watchdog};
 
 /// The FUSE subtype: `/proc/mounts` shows the type as `fuse.quotafs`.
 pub(crate) const SUBTYPE: &str = "quotafs";
@@ -26,27 +30,36 @@ fn threads() -> usize {
     std::thread::available_parallelism().map_or(2, |processors| (processors.get() / 2).clamp(2, 8))
 }
 
-/// A mounted volume; unmounted on drop.
+/// A mounted volume. Dropping it unmounts it, after which every call on a file that is still open in it fails.
+///
+/// A watchdog process fails all calls on the mount if this process dies, so that no process stays blocked. It is
+/// forked, and so keeps the files that are mapped at that time in use until the mount is dropped.
 #[derive(Debug)]
 pub struct Mount {
     volume: Arc<Volume>,
     faults: Faults,
     kernel: Kernel,
     path: PathBuf,
+    connection: Connection,
+    abort_file: Option<OwnedFd>,
     session: Option<BackgroundSession>,
+    // Fields are dropped in declaration order, and the watchdog must outlive the session.
+    _watchdog: Watchdog,
 }
 
 impl Mount {
-    /// Mount a volume on an empty directory. `ended` is notified when it is unmounted for any reason.
+    /// Mounts a volume on an empty directory. `ended` is notified when it is unmounted for any reason.
+    ///
+    /// If this process dies, the mount stays in place and fails every call with `ENOTCONN`, so that no write lands in
+    /// the directory below it. `quotafs unmount` removes such a mount, and a new mount at `path` replaces it.
     pub fn new(volume: Volume, faults: Faults, path: &Path, ended: Sender<()>) -> io::Result<Self> {
-        Self::start(volume, faults, path, ended, fusermount().is_some())
+        Self::start(volume, faults, path, ended, AfterDeath::KeepMounted)
     }
 
-    /// Like [`new`](Self::new), for a mount that a watchdog process cleans up if this process dies. It does not use
-    /// `fusermount3`'s auto-unmount, which does not abort the FUSE connection and so could leave the mount's users
-    /// blocked.
-    pub(crate) fn watched(volume: Volume, faults: Faults, path: &Path) -> io::Result<Self> {
-        Self::start(volume, faults, path, channel().0, false)
+    /// Mounts a volume on an empty directory that exists only for this mount. If this process dies, the volume is
+    /// unmounted and the directory is removed.
+    pub fn temporary(volume: Volume, faults: Faults, path: &Path) -> io::Result<Self> {
+        Self::start(volume, faults, path, channel().0, AfterDeath::Remove)
     }
 
     fn start(
@@ -54,11 +67,13 @@ impl Mount {
         faults: Faults,
         path: &Path,
         ended: Sender<()>,
-        uses_fusermount: bool,
+        after_death: AfterDeath,
     ) -> io::Result<Self> {
-        for root in
-            [std::fs::canonicalize(path)?, std::path::absolute(path)?, std::path::absolute(volume.root())?]
-        {
+        if let Some(dead) = find_dead(path) {
+            detach(&dead, true)?;
+        }
+        let mountpoint = std::fs::canonicalize(path)?;
+        for root in [mountpoint.clone(), std::path::absolute(path)?, std::path::absolute(volume.root())?] {
             faults.add_root(root);
         }
 
@@ -68,9 +83,11 @@ impl Mount {
         let turns = Arc::new(Turns::new(threads));
         let server = Server::new(faults.clone(), kernel.clone(), (threads, turns.clone()), ended);
 
-        let session = Session::new(server, path, &config(&volume, threads, uses_fusermount))?;
+        let session = Session::new(server, path, &config(&volume, threads))?;
         turns.connect(session.as_fd().try_clone_to_owned()?);
         let session = session.spawn()?;
+        let connection = Connection::of(&mountpoint)?;
+        let watchdog = Watchdog::start(connection.clone(), after_death)?;
         kernel.connect(session.notifier());
 
         faults.on_change({
@@ -81,7 +98,16 @@ impl Mount {
                 kernel.invalidate_all();
             }
         });
-        Ok(Self { volume, faults, kernel, path: path.to_owned(), session: Some(session) })
+        Ok(Self {
+            volume,
+            faults,
+            kernel,
+            path: path.to_owned(),
+            abort_file: connection.open_abort_file(),
+            connection,
+            session: Some(session),
+            _watchdog: watchdog,
+        })
     }
 
     /// The mount point.
@@ -127,8 +153,8 @@ impl Mount {
         }
         self.faults.clear();
         match self.session.take().map(BackgroundSession::umount_and_join) {
-            // A forced unmount ignores `EBUSY`. Processes that still use the mount are served until this process
-            // exits.
+            // A forced unmount ignores `EBUSY`. Processes that still use the mount are served until this value is
+            // dropped.
             Some(Err(error)) if force && error.raw_os_error() == Some(libc::EBUSY) => Ok(()),
             // Ignore `EINVAL`: `detach` has already unmounted, but fuser tries again if the kernel has not yet
             // closed the connection.
@@ -138,54 +164,33 @@ impl Mount {
     }
 }
 
-/// Unmounts `path`. With `force` the unmount is lazy, so it also works on a busy or dead mount.
-pub(crate) fn detach(path: &Path, force: bool) -> io::Result<()> {
-    let flags = if force { UnmountFlags::DETACH } else { UnmountFlags::empty() } | UnmountFlags::NOFOLLOW;
-    match rustix::mount::unmount(path, flags) {
-        // Unprivileged users must go through `fusermount3`.
-        Err(Errno::PERM) => {
-            let options = if force { "-uz" } else { "-u" };
-            let output =
-                std::process::Command::new("fusermount3").arg(options).arg("--").arg(path).output()?;
-            let reason = || io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned());
-            if output.status.success() { Ok(()) } else { Err(reason()) }
-        }
-        result => Ok(result?),
-    }
-}
-
 impl Drop for Mount {
     fn drop(&mut self) {
+        // Abort the FUSE connection, because files may still be open, for example after a test panics. A pending
+        // request on such a file would keep this process from exiting.
+        self.connection.abort(self.abort_file.as_ref().map(AsFd::as_fd));
+        if self.connection.is_attached()
+            && let Err(error) = detach(self.connection.path(), true)
+        {
+            tracing::warn!(%error, path = %self.path.display(), "cannot unmount");
+        }
         self.faults.clear();
     }
 }
 
-fn config(volume: &Volume, threads: usize, uses_fusermount: bool) -> fuser::Config {
+fn config(volume: &Volume, threads: usize) -> fuser::Config {
     let mut config = fuser::Config::default();
-    let is_root = rustix::process::geteuid().is_root();
-    // A mount made without `fusermount3` has no subtype field, so prefix the source name with `quotafs#` instead, as
-    // libfuse does.
-    let subtype = if is_root && !uses_fusermount { format!("{SUBTYPE}#") } else { String::new() };
     config.mount_options = vec![
-        MountOption::FSName(format!("{subtype}{}", volume.root().display())),
-        MountOption::Subtype(SUBTYPE.to_owned()),
+        MountOption::FSName(volume.root().display().to_string()),
+        // fuser passes `MountOption::Subtype` only to `fusermount3`, and this form to the kernel too.
+        MountOption::CUSTOM(format!("subtype={SUBTYPE}")),
         MountOption::DefaultPermissions,
     ];
-    if is_root {
+    if rustix::process::geteuid().is_root() {
         config.acl = SessionACL::All;
         config.mount_options.extend([MountOption::Dev, MountOption::Suid]);
-        if uses_fusermount {
-            // Have `fusermount3` unmount the filesystem when this process exits, even if it is killed.
-            config.mount_options.push(MountOption::AutoUnmount);
-        }
     }
     config.n_threads = Some(threads);
     config.clone_fd = true;
     config
-}
-
-/// Looks up `fusermount3` in `PATH` and returns its file metadata.
-pub(crate) fn fusermount() -> Option<std::fs::Metadata> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).find_map(|directory| directory.join("fusermount3").metadata().ok())
 }
