@@ -15,6 +15,7 @@ mod directories_with_limits;
 mod faults;
 mod full_like_tmpfs;
 mod killed_inside;
+mod mappings;
 mod power_loss;
 mod real_programs;
 mod refused_writes;

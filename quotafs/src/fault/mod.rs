@@ -86,6 +86,8 @@ struct Shared {
     /// Serializes rule changes. Calls keep using the old rules until the new set is built.
     changing: Mutex<()>,
     changed: Mutex<Option<Box<Changed>>>,
+    /// A callback run before a rule makes the disk full.
+    before_full: Mutex<Option<Box<dyn Fn() + Send + Sync>>>,
 }
 
 /// A callback run after each rule change. Its argument is whether any rule injects stale data.
@@ -163,6 +165,11 @@ impl Faults {
         }
         if rule.effect.needs_durability_tracking() && !self.shared.has_record {
             return Err(RuleError::NoRecord(rule.name));
+        }
+        if rule.effect == Effect::Full
+            && let Some(before_full) = &*self.shared.before_full.lock()
+        {
+            before_full();
         }
         Ok(Arc::new(Active::new(rule, self.shared.seed, self.shared.events.clone())?))
     }
@@ -299,6 +306,11 @@ impl Faults {
         let mut listener = self.shared.changed.lock();
         changed(self.needs_stale_data());
         *listener = Some(Box::new(changed));
+    }
+
+    /// Calls `callback` before each new rule that makes the disk full.
+    pub(crate) fn before_full(&self, callback: impl Fn() + Send + Sync + 'static) {
+        *self.shared.before_full.lock() = Some(Box::new(callback));
     }
 
     fn needs_stale_data(&self) -> bool {

@@ -9,11 +9,16 @@ use fuser::{INodeNo, Notifier};
 use parking_lot::Mutex;
 
 use crate::durability::{Loss, Survives, Survivors};
+use crate::quota::BLOCK_BYTES;
 use crate::trace::{Observers, Trace};
 use crate::volume::{CrashError, InodeId, Volume};
 
 /// An invalidation that takes longer than this is assumed to be blocked by a hung call on the inode.
 pub(super) const INVALIDATE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The number of blocks that one invalidation evicts. The kernel writes dirty pages one by one, and a step must end
+/// well within the timeout.
+const EVICT_BLOCKS: u64 = 64;
 
 /// A handle for invalidating the kernel's caches of a mount.
 #[derive(Debug, Clone)]
@@ -36,6 +41,13 @@ impl Kernel {
     pub(crate) fn connect(&self, notifier: Notifier) {
         // `set` cannot fail: a mount has only one FUSE session.
         let _ = self.notifier.set(notifier);
+        // The reference is weak, because the volume can outlive its mount.
+        let notifier = Arc::downgrade(&self.notifier);
+        self.volume.evict_with(move |blocks| {
+            if let Some(notifier) = notifier.upgrade() {
+                evict(notifier, blocks);
+            }
+        });
     }
 
     /// Invalidates all cached entries, attributes and data. Must not be called while serving a request,
@@ -140,4 +152,29 @@ impl Kernel {
             let _ = notifier.inval_inode(INodeNo(inode.0), 0, 0);
         }
     }
+}
+
+/// Writes back and evicts the cached pages of these blocks. If a hung call blocks that, it goes on in the background.
+fn evict(notifier: Arc<OnceLock<Notifier>>, blocks: Vec<(InodeId, Range<u64>)>) {
+    let (progress, steps) = channel();
+    let work = move || {
+        let Some(notifier) = notifier.get() else { return };
+        for (inode, run) in blocks {
+            for first in run.clone().step_by(EVICT_BLOCKS as usize) {
+                let length = (run.end - first).min(EVICT_BLOCKS) * BLOCK_BYTES;
+                // Ignore errors: `ENOENT` means that the kernel has already evicted the inode, and a send error that
+                // the caller has stopped waiting.
+                let _ = notifier.inval_inode(
+                    INodeNo(inode.0),
+                    (first * BLOCK_BYTES).cast_signed(),
+                    length.cast_signed(),
+                );
+                let _ = progress.send(());
+            }
+        }
+    };
+    if let Err(error) = std::thread::Builder::new().name("quotafs-forget".to_owned()).spawn(work) {
+        return tracing::error!(%error, "cannot start a thread to write mapped pages back");
+    }
+    while steps.recv_timeout(INVALIDATE_TIMEOUT).is_ok() {}
 }

@@ -24,6 +24,7 @@ use fuser::{InitFlags, KernelConfig, Request};
 use rustix::io::Errno;
 
 use crate::fault::{self, Caching, Call, Faults, Operation, Plan};
+use crate::quota::blocks_of;
 use crate::trace::Observation;
 use crate::volume::{InodeId, Result, Volume};
 pub(crate) use kernel::Kernel;
@@ -75,6 +76,8 @@ struct Planned {
     plan: Option<Plan>,
     caching: Caching,
     observation: Option<Observation>,
+    /// The files whose mappings must be written back before the call takes space.
+    mapped_at_risk: Vec<InodeId>,
 }
 
 /// The target of a request: an inode, and optionally a name in it.
@@ -242,7 +245,7 @@ impl Server {
         let id = subjects.0.0;
         let target = CallTarget { volume: &self.volume, subjects, is_paging };
         let (plan, caching) = self.faults.plan(&call, &target);
-        let mut planned = Planned { call, id, plan, caching, observation: None };
+        let mut planned = Planned { call, id, plan, caching, observation: None, mapped_at_risk: Vec::new() };
         if self.kernel.observers.is_observed() {
             let (observation, effects) = self.kernel.observers.begin(&call, &target);
             planned.observation = Some(observation);
@@ -254,6 +257,10 @@ impl Server {
             if self.maps_uncached_files && matches!(call.operation, Operation::Open | Operation::Create) {
                 planned.caching = Caching::Nothing;
             }
+        }
+        if matches!(call.operation, Operation::Write | Operation::Fallocate | Operation::CopyFileRange) {
+            let blocks = blocks_of(call.offset, call.length);
+            planned.mapped_at_risk = self.volume.mapped_files_at_risk(id, blocks, is_paging);
         }
         planned
     }
@@ -267,7 +274,8 @@ impl Server {
         reply: R,
         operation: impl FnOnce(&Volume, &mut R, Option<&Plan>) -> Result<T> + Send + 'static,
     ) {
-        let needs_thread = planned.plan.as_ref().is_some_and(Plan::needs_thread);
+        let needs_thread =
+            planned.plan.as_ref().is_some_and(Plan::needs_thread) || !planned.mapped_at_risk.is_empty();
         if !needs_thread && let Some(_permit) = self.workers.inline_permit(may_block) {
             return serve_now(&self.kernel, &self.faults, planned, reply, operation);
         }
@@ -281,13 +289,18 @@ impl Server {
 fn serve_now<T, R: SendReply<T>>(
     kernel: &Kernel,
     faults: &Faults,
-    Planned { call, id, plan, caching, observation }: Planned,
+    Planned { call, id, plan, caching, observation, mapped_at_risk }: Planned,
     mut reply: R,
     operation: impl FnOnce(&Volume, &mut R, Option<&Plan>) -> Result<T>,
 ) {
     // Check for a simulated power loss while holding the volume's lock, so that none can occur between the check
     // and the operation.
     let work = || {
+        if !mapped_at_risk.is_empty() {
+            kernel
+                .volume()
+                .write_back_mapped(&mapped_at_risk, Some((id, blocks_of(call.offset, call.length))));
+        }
         run(kernel.volume(), |volume| match faults.has_no_power(&call) {
             true => Err(Errno::IO),
             false => operation(volume, &mut reply, plan.as_ref()),

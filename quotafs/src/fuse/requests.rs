@@ -307,9 +307,13 @@ impl Filesystem for Server {
         let call = ranged(Operation::Read, request, offset, size as u64);
         let _turn = self.turns.take();
         // A read without a lock owner is a page cache fill: the kernel sets the owner only for direct reads.
-        let planned = self.plan(call, (id, None).into(), lock_owner.is_none());
+        let is_paging = lock_owner.is_none();
+        let planned = self.plan(call, (id, None).into(), is_paging);
         self.dispatch(false, planned, reply, move |volume, _, plan| {
             let mut data = volume.read(open, offset, size)?;
+            if is_paging {
+                volume.note_cached(id, offset, size as u64);
+            }
             if let Some(plan) = plan {
                 let length = data.len();
                 plan.damage_read(&mut data, || volume.past(id, offset, length))?;
@@ -345,7 +349,14 @@ impl Filesystem for Server {
         let reply = WriteReply { reply, kernel, id, range: offset..offset + data.len() as u64 };
 
         let write = move |volume: &Volume, offset: u64, data: &[u8]| {
-            let written = volume.write(open, offset, data, privileged)?;
+            let written = if is_paging {
+                volume.write_back(open, offset, data, privileged)?
+            } else {
+                volume.write(open, offset, data, privileged)?
+            };
+            if is_cached {
+                volume.note_cached_write(id, offset, written as u64);
+            }
             volume.sync_write(open, offset..offset + written as u64, flags.0)?;
             if kills_privileges {
                 volume.drop_privileges(id)?;
@@ -358,6 +369,7 @@ impl Filesystem for Server {
         let may_block = flags.0 & libc::O_DSYNC != 0 || self.may_block(Operation::Write);
         if planned.plan.is_none()
             && planned.observation.is_none()
+            && planned.mapped_at_risk.is_empty()
             && !self.faults.has_no_power(&call)
             && let Some(_permit) = self.workers.inline_permit(may_block)
         {

@@ -90,6 +90,10 @@ impl Mount {
         let watchdog = Watchdog::start(connection.clone(), after_death)?;
         kernel.connect(session.notifier());
 
+        faults.before_full({
+            let volume = volume.clone();
+            move || volume.write_back_all_mapped()
+        });
         faults.on_change({
             let kernel = kernel.clone();
             let volume = volume.clone();

@@ -110,6 +110,7 @@ impl Volume {
     /// Drops all in-memory state and rescans the backing directory.
     fn restart(&self) -> std::result::Result<(), CrashError> {
         self.handles.clear();
+        self.mapped.clear();
         self.paths.renamed();
         self.backing.restart();
         self.accounts.clear();

@@ -6,6 +6,7 @@
 use std::ops::Range;
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use parking_lot::RwLockUpgradableReadGuard;
 use rustix::buffer::spare_capacity;
@@ -142,6 +143,33 @@ impl Volume {
         let added = charge.extents.insert(blocks_of(offset, length));
         self.tree.release_blocks(charge.quota, charged - added);
         written
+    }
+
+    /// Like [`write`](Self::write), for pages that were changed through a mapping.
+    pub(crate) fn write_back(
+        &self,
+        handle: HandleId,
+        offset: u64,
+        data: &[u8],
+        privileged: bool,
+    ) -> Result<usize> {
+        if !self.is_filled.load(Ordering::Acquire) {
+            // The kernel takes a short writeback for a complete one, so go on until the error.
+            let mut written = 0;
+            while let Some(rest) = data.get(written..).filter(|rest| !rest.is_empty()) {
+                match self.write(handle, offset + written as u64, rest, privileged)? {
+                    0 => return Err(Errno::IO),
+                    bytes => written += bytes,
+                }
+            }
+            return Ok(written);
+        }
+        let handle = self.handles.get(handle)?;
+        let mut charge = handle.inode.account.charge.write();
+        let written = self.write_to(&handle, &charge.extents, offset, data)?;
+        let added = charge.extents.insert(blocks_of(offset, written as u64));
+        self.tree.adopt(charge.quota, added, 0);
+        Ok(written)
     }
 
     /// Simulates copy-on-write: charges `blocks` extra blocks for the duration of an overwrite.

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use parking_lot::Mutex;
 use rustix::buffer::spare_capacity;
@@ -108,6 +109,10 @@ pub(super) fn stored(found: &Found<'_>) -> Result<Option<Limits>, Errno> {
     Ok(limits.ok())
 }
 
+fn leaves_less_space(new: Limits, old: Limits) -> bool {
+    new.bytes.unwrap_or(u64::MAX) < old.bytes.unwrap_or(u64::MAX)
+}
+
 impl Volume {
     /// The mount's own limits.
     pub fn limits(&self) -> Limits {
@@ -117,14 +122,25 @@ impl Volume {
     /// Changes the mount's limits, effective from the next call.
     pub fn set_limits(&self, limits: Limits) -> Result<(), LimitsError> {
         limits.check()?;
-        self.tree.set_limits(Tree::ROOT, limits);
+        if leaves_less_space(limits, self.limits()) {
+            self.write_back_all_mapped();
+        }
+        self.give_space_back(limits);
         Ok(())
     }
 
-    /// Makes the disk full by lowering the mount's quota to the current usage, even if that is zero.
+    /// Makes the disk full by lowering the mount's quota to the current usage, even if that is zero. It may be called
+    /// during a request, when mappings cannot be written back first, so their writeback is not refused afterwards.
     pub(crate) fn leave_no_space(&self) {
         let bytes = Some(self.tree.space(Tree::ROOT).used_bytes);
         self.tree.set_limits(Tree::ROOT, Limits { bytes, reserved_bytes: 0, ..self.limits() });
+        self.is_filled.store(true, Ordering::Release);
+    }
+
+    /// Ends [`leave_no_space`](Self::leave_no_space) with limits that are known to be valid.
+    pub(crate) fn give_space_back(&self, limits: Limits) {
+        self.tree.set_limits(Tree::ROOT, limits);
+        self.is_filled.store(false, Ordering::Release);
     }
 
     /// The limits of a directory, given by its path in the mount.
@@ -138,6 +154,11 @@ impl Volume {
     pub fn set_directory_limits(&self, path: &Path, limits: Option<Limits>) -> Result<(), LimitError> {
         limits.as_ref().map_or(Ok(()), Limits::check)?;
         let directory = self.open_limited(path)?;
+        if let Some(limits) = limits
+            && leaves_less_space(limits, self.directory_limits(path)?.unwrap_or_default())
+        {
+            self.write_back_all_mapped();
+        }
         let _quiesced = self.running.write();
         let failed = |errno| LimitError::Backing { path: path.to_owned(), errno };
         let id = self.backing.id(&fstat(&directory).map_err(failed)?);

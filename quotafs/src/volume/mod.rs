@@ -15,6 +15,7 @@ mod extended;
 mod handles;
 mod inode;
 mod limits;
+mod mapped;
 mod measure;
 mod names;
 mod past;
@@ -29,7 +30,7 @@ use std::ffi::OsStr;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{RwLock, RwLockReadGuard};
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, Stat, fstat, open, statat};
@@ -85,6 +86,9 @@ pub struct Volume {
     /// off.
     record: Option<Record>,
     past: past::StaleData,
+    mapped: mapped::Mapped,
+    /// Whether [`leave_no_space`](Self::leave_no_space) has set the quota.
+    is_filled: AtomicBool,
     operations: AtomicU64,
     is_root: bool,
     /// Whether to skip syncing the backing filesystem, because its content is temporary.
@@ -138,6 +142,8 @@ impl Volume {
             running: RwLock::new(()),
             record: None,
             past: past::StaleData::default(),
+            mapped: mapped::Mapped::default(),
+            is_filled: AtomicBool::new(false),
             operations: AtomicU64::new(0),
             is_root: rustix::process::geteuid().is_root(),
             is_disposable: false,
@@ -238,6 +244,7 @@ impl Volume {
     pub fn forget(&self, id: InodeId, lookups: u64) {
         self.paths.forget(id);
         self.inodes.forget(&self.backing, id, lookups);
+        self.forget_mapped(id);
     }
 
     fn entry(&self, parent: &Arc<Inode>, name: &OsStr, found: &Arc<OwnedFd>, stat: &Stat) -> Result<Entry> {

@@ -1,0 +1,153 @@
+//! Data that is stored through a shared mapping while the disk has room keeps its space.
+
+use std::ffi::c_void;
+use std::fs::File;
+use std::io::Write;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use quotafs::fault::{Effect, Rule};
+use quotafs::quota::Limits;
+use quotafs::sweep::{Fault, Step, Sweep};
+use quotafs::{MIB, QuotaDir};
+use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
+use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
+
+const LENGTH: usize = MIB as usize;
+
+/// A sparse file whose mapping has been filled with ones.
+struct Stored {
+    file: File,
+    address: *mut c_void,
+}
+
+impl Stored {
+    fn new(path: &Path) -> std::io::Result<Self> {
+        let file = File::options().read(true).write(true).create_new(true).open(path)?;
+        file.set_len(LENGTH as u64)?;
+        let access = ProtFlags::READ | ProtFlags::WRITE;
+        // SAFETY: the kernel chooses an address that nothing else uses.
+        let address = unsafe { mmap(std::ptr::null_mut(), LENGTH, access, MapFlags::SHARED, &file, 0) }?;
+        let stored = Self { file, address };
+        stored.fill(1);
+        Ok(stored)
+    }
+
+    fn fill(&self, byte: u8) {
+        // SAFETY: the mapping is writable and has this length.
+        unsafe { self.address.cast::<u8>().write_bytes(byte, LENGTH) };
+    }
+
+    fn sync(&self) -> std::io::Result<()> {
+        // SAFETY: the mapping has this length.
+        match unsafe { libc::msync(self.address, LENGTH, libc::MS_SYNC) } {
+            0 => Ok(()),
+            _ => Err(std::io::Error::last_os_error()),
+        }
+    }
+
+    #[track_caller]
+    fn assert_survives(self, byte: u8) {
+        self.sync().unwrap();
+        let file = self.file.try_clone().unwrap();
+        drop(self);
+        fadvise(&file, 0, None, Advice::DontNeed).unwrap();
+        let mut data = vec![0; LENGTH];
+        file.read_exact_at(&mut data, 0).unwrap();
+        assert!(data.iter().all(|found| *found == byte));
+    }
+}
+
+impl Drop for Stored {
+    fn drop(&mut self) {
+        // `munmap` would write dirty pages back while it locks the address space, in which the server allocates too.
+        let _ = self.sync();
+        // SAFETY: nothing uses the mapping afterwards.
+        unsafe { munmap(self.address, LENGTH) }.unwrap();
+    }
+}
+
+fn disk(quota: u64) -> (QuotaDir, Stored) {
+    let disk = QuotaDir::builder().quota(quota).build().unwrap();
+    let stored = Stored::new(&disk.path().join("mapped")).unwrap();
+    (disk, stored)
+}
+
+fn fill(disk: &QuotaDir, name: &str) {
+    let mut file = File::options().append(true).create(true).open(disk.path().join(name)).unwrap();
+    while file.write_all(&vec![2; LENGTH]).is_ok() {}
+    assert_eq!(disk.status().unwrap().mount.used_bytes, disk.volume().limits().bytes.unwrap());
+}
+
+#[test]
+fn mapped_data_survives_calls_that_fill_the_disk() {
+    for name in ["other", "mapped"] {
+        let (disk, stored) = disk(16 * MIB);
+        fill(&disk, name);
+        stored.assert_survives(1);
+        assert_eq!(disk.verify().unwrap().drifts, []);
+    }
+
+    let (disk, stored) = disk(16 * MIB);
+    let other = File::create(disk.path().join("other")).unwrap();
+    assert_eq!(fallocate(&other, FallocateFlags::empty(), 0, 16 * MIB), Err(rustix::io::Errno::NOSPC));
+    fallocate(&other, FallocateFlags::empty(), 0, 15 * MIB).unwrap();
+    stored.assert_survives(1);
+}
+
+#[test]
+fn mapped_data_survives_a_lower_limit_and_a_rule() {
+    let changes: [fn(&QuotaDir); 2] = [
+        |disk| disk.set_quota(4096).unwrap(),
+        |disk| disk.faults().add(Rule::new("full", Effect::Full)).unwrap(),
+    ];
+    for change in changes {
+        let (disk, stored) = disk(16 * MIB);
+        change(&disk);
+        stored.assert_survives(1);
+    }
+
+    let disk = QuotaDir::builder().build().unwrap();
+    std::fs::create_dir(disk.path().join("logs")).unwrap();
+    let stored = Stored::new(&disk.path().join("logs/mapped")).unwrap();
+    disk.set_directory_limits("logs", Some(Limits { bytes: Some(4096), ..Limits::default() })).unwrap();
+    stored.assert_survives(1);
+}
+
+#[test]
+fn the_earlier_of_two_mappings_gets_the_space() {
+    let (disk, earlier) = disk(MIB + MIB / 2);
+    let later = Stored::new(&disk.path().join("later")).unwrap();
+    assert_eq!(later.sync().unwrap_err().raw_os_error(), Some(libc::ENOSPC));
+    earlier.assert_survives(1);
+}
+
+#[test]
+fn a_mapped_overwrite_survives_on_a_copy_on_write_disk() {
+    let disk = QuotaDir::builder().quota(16 * MIB).copy_on_write().build().unwrap();
+    let stored = Stored::new(&disk.path().join("mapped")).unwrap();
+    stored.sync().unwrap();
+    stored.fill(3);
+    fill(&disk, "other");
+    stored.assert_survives(3);
+}
+
+#[test]
+fn the_full_disk_of_a_sweep_keeps_mapped_data() {
+    let workload = Step::function(|disk| {
+        let _stored = Stored::new(&disk.path().join("mapped"))?;
+        disk.print("stored")?;
+        Ok(std::fs::write(disk.path().join("other"), [2; 9000])?)
+    });
+    let check = Step::function(|disk| {
+        if disk.output()?.is_empty() || std::fs::read(disk.path().join("mapped"))? == vec![1; LENGTH] {
+            Ok(())
+        } else {
+            Err("stored data is missing".into())
+        }
+    });
+    let saved = tempfile::tempdir().unwrap();
+    let sweep = Sweep::new(workload, check).faults([Fault::Full, Fault::ShortWrite]).jobs(1);
+    let report = sweep.save_to(saved.path()).run().unwrap();
+    assert!(report.passed(), "{report}");
+}
