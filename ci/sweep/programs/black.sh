@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2034
 # The source is whole, old or new, on a full disk.
 options=(--faults 'full,short-write')
-cause='truncated in place'
+cause='overwritten in place'
 export BLACK_CACHE_DIR=/dev/null/cache
 
 setup() { printf 'x%d=1\n' {1..1000} >source.py; }

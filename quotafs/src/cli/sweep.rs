@@ -58,7 +58,7 @@ pub(super) struct Sweep {
     /// The seed for the sample and for partial power losses
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// The most crash states to check for one power loss [default: 200]
+    /// The most crash states to check for one power loss; above 200, every block of a write is tried [default: 200]
     #[arg(long, value_name = "NUMBER")]
     states: Option<NonZeroUsize>,
     /// After each power loss, lose the power again at every change that the check makes, and check once more

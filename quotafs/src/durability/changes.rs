@@ -1,7 +1,4 @@
 //! Lists a filesystem snapshot's unsynced changes. A simulated power loss keeps or loses each change.
-//!
-//! A crash state is one possible outcome of the power loss. It is represented as a slice of booleans, one per change,
-//! where `true` means that the change is lost.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsString;
@@ -16,7 +13,7 @@ use super::files::Unsynced;
 use super::model::{Data, Fate, Journal};
 use super::names::UnsyncedName;
 use super::snapshot::number;
-use super::{Loss, Model};
+use super::{ChangeGroup, CrashState, Loss, Mix, MixedFile, Model, Part, WrittenBlocks};
 
 /// An inode number of the backing filesystem.
 pub(super) type InodeNumber = u64;
@@ -47,6 +44,8 @@ struct ChangedFile {
     path: PathBuf,
     number: InodeNumber,
     has_data: bool,
+    is_resized: bool,
+    is_truncated: bool,
     has_new_attributes: bool,
 }
 
@@ -82,15 +81,6 @@ pub(super) struct State<'a> {
     pub(super) names: HashMap<InodeNumber, Vec<(&'a OsString, Option<InodeNumber>)>>,
     /// The files that lose at least one unsynced change, and what each of them loses.
     pub(super) files: HashMap<InodeNumber, FileOutcome>,
-}
-
-/// A group of unsynced changes: either all changes to one file, or one atomic change to directory entries.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ChangeGroup {
-    pub(crate) changes: Range<usize>,
-    pub(crate) is_names: bool,
-    /// The index of the change that updates the file's length. Appended data is invisible if that change is lost.
-    pub(crate) inode: Option<usize>,
 }
 
 impl Changes {
@@ -153,11 +143,20 @@ impl Changes {
         }
 
         let file = self.files.len();
-        self.files.push(ChangedFile { path, number, has_data: data.is_some(), has_new_attributes });
+        let is_resized = data.is_some_and(Unsynced::is_resized);
+        let is_truncated = data.is_some_and(|data| data.min_size < data.size);
+        self.files.push(ChangedFile {
+            path,
+            number,
+            has_data: data.is_some(),
+            is_resized,
+            is_truncated,
+            has_new_attributes,
+        });
         self.all.extend(
             data.into_iter().flat_map(Unsynced::writes).map(|blocks| Change::Blocks { file, blocks }),
         );
-        if self.model == Model::Posix && (has_new_attributes || data.is_some_and(Unsynced::is_resized)) {
+        if self.model == Model::Posix && (has_new_attributes || is_resized) {
             self.all.push(Change::Inode { file });
         }
     }
@@ -168,12 +167,44 @@ impl Changes {
             let range = start..start + changes.len();
             start = range.end;
             let inode = matches!(changes.last(), Some(Change::Inode { .. })).then(|| range.end - 1);
-            ChangeGroup { changes: range, is_names: matches!(changes, [Change::Names { .. }]), inode }
+            let file = changes.first().and_then(|change| self.file_of(change));
+            let needs_journal = self.model == Model::Ext4 && file.is_some_and(|file| file.is_resized);
+            ChangeGroup {
+                changes: range,
+                is_names: matches!(changes, [Change::Names { .. }]),
+                inode,
+                needs_journal,
+            }
         };
         self.all
             .chunk_by(|one, other| one.file().is_some() && one.file() == other.file())
             .map(group)
             .collect()
+    }
+
+    /// The number of crash states, counting each block of a write by itself. It saturates at `u64::MAX`.
+    pub(crate) fn possible_states(&self) -> u64 {
+        let choices = self.all.iter().map(|change| match change {
+            Change::Blocks { blocks, .. } => blocks.end - blocks.start,
+            Change::Names { .. } | Change::Inode { .. } => 1,
+        });
+        2u64.saturating_pow(u32::try_from(choices.sum::<u64>()).unwrap_or(u32::MAX))
+    }
+
+    pub(crate) fn writes(&self) -> Vec<WrittenBlocks> {
+        let written = |(index, change): (usize, &Change)| {
+            let Change::Blocks { blocks, .. } = change else { return None };
+            Some(WrittenBlocks {
+                change: index,
+                path: self.file_of(change)?.path.clone(),
+                blocks: blocks.clone(),
+            })
+        };
+        self.all.iter().enumerate().filter_map(written).collect()
+    }
+
+    fn file_of(&self, change: &Change) -> Option<&ChangedFile> {
+        self.files.get(change.file()?)
     }
 
     /// Marks as lost the directory changes that depend on an already lost change:
@@ -215,7 +246,8 @@ impl Changes {
         }
     }
 
-    pub(super) fn state(&self, lost: &[bool]) -> State<'_> {
+    pub(super) fn state(&self, crash: &CrashState) -> State<'_> {
+        let CrashState { lost, tear } = crash;
         debug_assert_eq!(lost.len(), self.len(), "a crash state decides every change");
         let journal = match self.model {
             Model::Posix => Journal::None,
@@ -228,8 +260,8 @@ impl Changes {
             state.files.extend(self.files.iter().map(|file| (file.number, intact.clone())));
         }
 
-        for change in self.lost(lost) {
-            let file = change.file().and_then(|file| self.files.get(file));
+        for (index, change) in self.lost(crash) {
+            let file = self.file_of(change);
             let outcome = file.map(|file| state.files.entry(file.number).or_insert_with(|| intact.clone()));
             match (change, outcome) {
                 (Change::Names { names, .. }, _) => {
@@ -237,7 +269,10 @@ impl Changes {
                         state.names.entry(name.directory).or_default().push((&name.name, name.previous));
                     }
                 }
-                (Change::Blocks { blocks, .. }, Some(outcome)) => outcome.blocks.push(blocks.clone()),
+                (Change::Blocks { blocks, .. }, Some(outcome)) => match tear {
+                    Some(tear) if tear.change == index => outcome.blocks.extend(tear.blocks.iter().cloned()),
+                    _ => outcome.blocks.push(blocks.clone()),
+                },
                 (Change::Inode { .. }, Some(outcome)) => outcome.is_inode_lost = true,
                 (_, None) => {}
             }
@@ -245,11 +280,11 @@ impl Changes {
         state
     }
 
-    /// Lists the paths affected by the changes marked in `lost`, without computing byte counts.
-    pub(crate) fn loss(&self, lost: &[bool]) -> Loss {
+    /// Lists the paths affected by the lost changes, without computing byte counts.
+    pub(crate) fn loss(&self, crash: &CrashState) -> Loss {
         let mut loss = Loss::default();
-        let state = self.state(lost);
-        for change in self.lost(lost) {
+        let state = self.state(crash);
+        for (_, change) in self.lost(crash) {
             if let Change::Names { names, .. } = change {
                 loss.names.extend(names.iter().map(|name| name.path.clone()));
             }
@@ -267,8 +302,48 @@ impl Changes {
         loss
     }
 
-    fn lost<'a>(&'a self, lost: &[bool]) -> impl Iterator<Item = &'a Change> {
-        self.all.iter().zip(lost).filter_map(|(change, is_lost)| is_lost.then_some(change))
+    /// Lists the files that keep only a part of their changes.
+    pub(crate) fn mixed_files(&self, crash: &CrashState) -> Vec<MixedFile> {
+        let is_journal_lost = crash.lost.first() == Some(&true);
+        let torn = crash.tear.as_ref().and_then(|tear| self.all.get(tear.change));
+        let mixed = |group: ChangeGroup| {
+            let changes = self.all.get(group.changes.clone())?;
+            let file = self.file_of(changes.first()?)?;
+            let (mut kept, mut lost) = (Vec::new(), Vec::new());
+            for (change, is_lost) in changes.iter().zip(crash.of(&group)) {
+                let part = match change {
+                    Change::Blocks { blocks, .. } => Part::Blocks(blocks.clone()),
+                    Change::Names { .. } | Change::Inode { .. } => Part::Inode,
+                };
+                if *is_lost { lost.push(part) } else { kept.push(part) }
+            }
+
+            let has_only_truncation = !is_journal_lost && file.is_truncated && kept.is_empty();
+            let has_only_data = is_journal_lost && !file.is_truncated && lost.is_empty();
+            let mix = if let Some(Change::Blocks { blocks, .. }) = torn
+                && crash.tears(&group)
+            {
+                Mix::Torn(blocks.clone())
+            } else if !kept.is_empty() && !lost.is_empty() {
+                Mix::Changes { kept, lost }
+            } else if group.needs_journal && (has_only_truncation || has_only_data) {
+                Mix::Journal
+            } else {
+                return None;
+            };
+            Some(MixedFile { path: file.path.clone(), mix })
+        };
+        self.groups().into_iter().filter_map(mixed).collect()
+    }
+
+    /// The lost changes, with their indices.
+    fn lost<'a>(&'a self, crash: &CrashState) -> impl Iterator<Item = (usize, &'a Change)> {
+        self.all
+            .iter()
+            .enumerate()
+            .zip(&crash.lost)
+            .filter(|(_, is_lost)| **is_lost)
+            .map(|(change, _)| change)
     }
 }
 

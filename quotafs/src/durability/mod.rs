@@ -12,6 +12,7 @@
 
 mod attributes;
 mod changes;
+mod crash_state;
 mod files;
 mod model;
 mod names;
@@ -23,7 +24,7 @@ mod undo;
 use std::ops::Range;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use rustix::fs::{FileType, fstat};
 use rustix::io::Errno;
@@ -32,7 +33,8 @@ use serde::{Deserialize, Serialize};
 use crate::volume::InodeId;
 use attributes::Attributes;
 pub(crate) use attributes::SavedAttributes;
-pub(crate) use changes::ChangeGroup;
+pub(crate) use changes::Changes;
+pub(crate) use crash_state::{ChangeGroup, CrashState, Mix, MixedFile, Part, Tear, WrittenBlocks};
 pub(crate) use files::Files;
 pub(crate) use model::Survivors;
 pub use model::{Model, Survives};
@@ -53,6 +55,8 @@ pub(crate) struct Record {
     pub(crate) attributes: Attributes,
     /// The number of tracked files after the last pruning.
     files_after_pruning: AtomicUsize,
+    /// Whether the power was lost during a synchronous write, which therefore makes nothing durable.
+    is_write_interrupted: AtomicBool,
 }
 
 impl Record {
@@ -101,8 +105,16 @@ impl Record {
         Ok(())
     }
 
+    /// Leaves the synchronous write in progress unsynced. This lasts until the record is cleared.
+    pub(crate) fn interrupt_write(&self) {
+        self.is_write_interrupted.store(true, Ordering::Release);
+    }
+
     /// Make a part of a file durable, as a synchronous write and `msync` do.
     pub(crate) fn sync_range(&self, id: InodeId, bytes: Range<u64>, data_only: bool) -> Result<(), Errno> {
+        if self.is_write_interrupted.load(Ordering::Acquire) {
+            return Ok(());
+        }
         let is_resized = self.files.sync_range(id, bytes)?;
         if !data_only {
             self.attributes.take(id);
@@ -193,6 +205,7 @@ impl Record {
     }
 
     pub(crate) fn clear(&self) {
+        self.is_write_interrupted.store(false, Ordering::Release);
         self.names.clear();
         self.attributes.clear();
         self.files.clear();

@@ -15,11 +15,11 @@ use std::sync::Arc;
 use foldhash::quality::FixedState;
 use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, fstat, linkat, mknodat, open, readlinkat};
 
-use super::Record;
 use super::attributes::SavedAttributes;
 use super::changes::{Changes, FileOutcome, InodeNumber};
 use super::files::Unsynced;
 use super::undo::Undo;
+use super::{CrashState, Record};
 use crate::quota::BLOCK_BYTES;
 use crate::volume::{
     allocated_extents, by_descriptor, copy_limits, copy_sparse, read_limits, reopen_as_owner,
@@ -89,7 +89,7 @@ impl Record {
 
         // Prefer paths found by walking the tree. A descriptor reports the path it was opened with, even if that
         // hard link has since been removed.
-        let names = snapshot.walk(&vec![false; snapshot.changes.len()]);
+        let names = snapshot.walk(&vec![false; snapshot.changes.len()].into());
         let names: HashMap<_, _> = names.into_iter().map(|(path, number, _)| (number, path)).collect();
         let path = |inode: &OwnedFd, number| names.get(&number).cloned().unwrap_or_else(|| path(inode));
 
@@ -163,7 +163,7 @@ impl Snapshot {
     }
 
     /// Builds a crash state in the empty directory `to`, omitting the changes marked in `lost`.
-    pub(crate) fn make(&self, lost: &[bool], to: &Path) -> io::Result<()> {
+    pub(crate) fn make(&self, lost: &CrashState, to: &Path) -> io::Result<()> {
         let state = self.changes.state(lost);
         let mut made = HashMap::<InodeNumber, PathBuf>::new();
         let mut attributes = Vec::new();
@@ -195,7 +195,7 @@ impl Snapshot {
     }
 
     /// Hashes the names, contents and permissions of the crash state given by `lost`. Timestamps are ignored.
-    pub(crate) fn fingerprint(&mut self, lost: &[bool]) -> io::Result<u64> {
+    pub(crate) fn fingerprint(&mut self, lost: &CrashState) -> io::Result<u64> {
         let state = self.changes.state(lost);
         let mut hashes = std::mem::take(&mut self.hashes);
         let mut first_names = HashMap::new();
@@ -222,7 +222,7 @@ impl Snapshot {
     }
 
     /// Lists every path of a crash state, with each directory before its entries.
-    fn walk(&self, lost: &[bool]) -> Vec<(PathBuf, InodeNumber, &Node)> {
+    fn walk(&self, lost: &CrashState) -> Vec<(PathBuf, InodeNumber, &Node)> {
         let restored = self.changes.state(lost).names;
         let mut found = Vec::new();
         let mut directories = HashSet::new();

@@ -35,6 +35,14 @@ pub trait Subject {
     fn is_paging(&self) -> bool {
         false
     }
+    /// Whether the call is a write that is durable when it returns, as with `O_DSYNC`.
+    fn is_synchronous(&self) -> bool {
+        false
+    }
+    /// Whether writing this range of the file would allocate a block.
+    fn needs_space(&self, _offset: u64, _length: u64) -> bool {
+        false
+    }
 }
 
 /// Conditions in addition to the operation and the path. All that are set must hold.

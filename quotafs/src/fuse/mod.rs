@@ -33,7 +33,7 @@ pub(crate) use turns::Turns;
 use workers::Workers;
 
 /// The maximum size of a FUSE write request under the kernel's default `max_pages_limit`.
-const WRITE_BYTES_MAX: u32 = 1 << 20;
+pub(crate) const WRITE_BYTES_MAX: u32 = 1 << 20;
 /// The maximum number of pending background requests: readahead and asynchronous I/O.
 const BACKGROUND_MAX: u16 = 64;
 
@@ -96,7 +96,17 @@ impl<'a> From<Subject<'a>> for Subjects<'a> {
 struct CallTarget<'a> {
     volume: &'a Volume,
     subjects: Subjects<'a>,
-    is_paging: bool,
+    transfer: Transfer,
+}
+
+/// How a request moves data.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Transfer {
+    Ordinary,
+    /// A fill or a writeback of the page cache.
+    Paging,
+    /// A write that is durable when it returns.
+    Synchronous,
 }
 
 impl CallTarget<'_> {
@@ -140,7 +150,15 @@ impl fault::Subject for CallTarget<'_> {
     }
 
     fn is_paging(&self) -> bool {
-        self.is_paging
+        self.transfer == Transfer::Paging
+    }
+
+    fn is_synchronous(&self) -> bool {
+        self.transfer == Transfer::Synchronous
+    }
+
+    fn needs_space(&self, offset: u64, length: u64) -> bool {
+        !self.volume.blocks_to_allocate(self.subjects.0.0, blocks_of(offset, length)).is_empty()
     }
 }
 
@@ -220,7 +238,7 @@ impl Server {
         let _turn = self.turns.take();
         self.dispatch(
             self.may_block(call.operation),
-            self.plan(call, subject.into(), false),
+            self.plan(call, subject.into(), Transfer::Ordinary),
             reply,
             operation,
         );
@@ -241,9 +259,9 @@ impl Server {
     }
 
     /// Determines which faults to inject into a call, and reports the call to observers such as traces.
-    fn plan(&self, call: Call, subjects: Subjects<'_>, is_paging: bool) -> Planned {
+    fn plan(&self, call: Call, subjects: Subjects<'_>, transfer: Transfer) -> Planned {
         let id = subjects.0.0;
-        let target = CallTarget { volume: &self.volume, subjects, is_paging };
+        let target = CallTarget { volume: &self.volume, subjects, transfer };
         let (plan, caching) = self.faults.plan(&call, &target);
         let mut planned = Planned { call, id, plan, caching, observation: None, mapped_at_risk: Vec::new() };
         if self.kernel.observers.is_observed() {
@@ -260,7 +278,8 @@ impl Server {
         }
         if matches!(call.operation, Operation::Write | Operation::Fallocate | Operation::CopyFileRange) {
             let blocks = blocks_of(call.offset, call.length);
-            planned.mapped_at_risk = self.volume.mapped_files_at_risk(id, blocks, is_paging);
+            planned.mapped_at_risk =
+                self.volume.mapped_files_at_risk(id, blocks, transfer == Transfer::Paging);
         }
         planned
     }

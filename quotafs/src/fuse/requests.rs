@@ -17,7 +17,7 @@ use super::damage::{self, override_attributes, refuse_if_full};
 use super::reply::{SendReply, attributes};
 use super::sync_scope::{self, Scope};
 use super::unwritten::WriteReply;
-use super::{Server, Subjects, call, is_privileged, listing, ranged, run};
+use super::{Server, Subjects, Transfer, call, is_privileged, listing, ranged, run};
 use crate::fault::{Caching, Call, Operation, Plan};
 use crate::quota::BLOCK_BYTES;
 use crate::volume::{Change, HandleId, InodeId, New, Owner, Time, Volume};
@@ -308,7 +308,8 @@ impl Filesystem for Server {
         let _turn = self.turns.take();
         // A read without a lock owner is a page cache fill: the kernel sets the owner only for direct reads.
         let is_paging = lock_owner.is_none();
-        let planned = self.plan(call, (id, None).into(), is_paging);
+        let transfer = if is_paging { Transfer::Paging } else { Transfer::Ordinary };
+        let planned = self.plan(call, (id, None).into(), transfer);
         self.dispatch(false, planned, reply, move |volume, _, plan| {
             let mut data = volume.read(open, offset, size)?;
             if is_paging {
@@ -365,8 +366,14 @@ impl Filesystem for Server {
         };
 
         let call = ranged(Operation::Write, request, offset, data.len() as u64);
-        let planned = self.plan(call, (id, None).into(), is_paging);
-        let may_block = flags.0 & libc::O_DSYNC != 0 || self.may_block(Operation::Write);
+        let is_synchronous = flags.0 & libc::O_DSYNC != 0;
+        let transfer = match (is_paging, is_synchronous) {
+            (true, _) => Transfer::Paging,
+            (false, true) => Transfer::Synchronous,
+            (false, false) => Transfer::Ordinary,
+        };
+        let planned = self.plan(call, (id, None).into(), transfer);
+        let may_block = is_synchronous || self.may_block(Operation::Write);
         if planned.plan.is_none()
             && planned.observation.is_none()
             && planned.mapped_at_risk.is_empty()
@@ -427,6 +434,10 @@ impl Filesystem for Server {
             (inode(number), None),
             reply,
             move |volume, _, plan| match plan.and_then(Plan::failed_sync) {
+                // A sync that fails on a full disk reports the lack of space.
+                Some(aftermath) if plan.is_some_and(Plan::is_full) => {
+                    volume.fail_sync(open, aftermath).map_err(|_| Errno::NOSPC)
+                }
                 Some(aftermath) => volume.fail_sync(open, aftermath),
                 None if plan.is_some_and(Plan::is_not_durable) => Ok(()),
                 None if !volume.has_unsynced_data(inode(number)) => volume.sync(open, data_only),

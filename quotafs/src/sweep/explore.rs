@@ -1,5 +1,5 @@
-//! Runs the check command on the disk states that one power loss could leave. If the check fails, minimizes the set
-//! of lost changes that reproduces the failure.
+//! Runs the check command on the disk states that one power loss could leave. For each failure, minimizes the set of
+//! lost changes that reproduces it, and goes on with the states that this set does not explain.
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
@@ -7,8 +7,10 @@ use std::sync::atomic::Ordering;
 use parking_lot::Mutex;
 
 use super::child::Exit;
+use super::failures::Failures;
 use super::job::{Crash, Job, Trial};
 use super::{Error, Fault, Point, Sweep, states};
+use crate::durability::{ChangeGroup, CrashState};
 use crate::fault::random;
 
 /// Cached results of the check command. The key is the disk's fingerprint, the workload's output hash and exit
@@ -36,58 +38,73 @@ pub(super) struct Explorer<'a, 'b> {
     pub(super) sweep: &'a Sweep,
     pub(super) job: &'a mut Job<'b>,
     pub(super) verdicts: &'a Verdicts,
+    pub(super) failures: &'a Failures<'a>,
     pub(super) point: Point,
     pub(super) counts: Counts,
 }
 
+/// The result of checking one crash state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    Passed,
+    Failed,
+    /// The check fails only after a second power loss. Those failures have been collected.
+    FailedInRecovery,
+}
+
 impl Explorer<'_, '_> {
-    /// Runs the workload until the power loss at `self.point`, then checks the disk states that could result. If a
-    /// check fails, the job's directory holds the failing disk state and the commands' output.
-    pub(super) fn run(&mut self) -> Result<Trial, Error> {
+    /// Runs the workload until the power loss at `self.point`, then checks the disk states that could result and
+    /// collects their failures. Returns the run, and whether it passed.
+    pub(super) fn run(&mut self) -> Result<(Trial, bool), Error> {
         let (mut trial, crash) = self.job.run_until_power_loss(self.point)?;
-        if !matches!(trial.workload, Exit::TimedOut(_)) {
-            self.explore(&mut trial, crash)?;
+        if matches!(trial.workload, Exit::TimedOut(_)) {
+            self.failures.add(self.job, self.point, &trial)?;
+            return Ok((trial, false));
         }
-        Ok(trial)
+        let has_passed = self.explore(&mut trial, crash)?;
+        Ok((trial, has_passed))
     }
 
-    /// Runs the check on the disk states that `crash` could leave, and records the result in `trial`. Returns
-    /// whether all of them pass.
+    /// Runs the check on the disk states that `crash` could leave. Returns whether all of them pass.
     fn explore(&mut self, trial: &mut Trial, mut crash: Crash) -> Result<bool, Error> {
-        let groups = crash.snapshot.changes.groups();
+        let changes = &crash.snapshot.changes;
+        let groups = changes.groups();
         let seed = random::draw(self.sweep.seed, self.point.call);
-        let chosen = states::choose(&groups, seed, self.sweep.states);
-        let changes = u32::try_from(crash.snapshot.changes.len()).unwrap_or(u32::MAX);
-        self.counts.possible = self.counts.possible.saturating_add(2u64.saturating_pow(changes));
+        let chosen = states::choose(changes, trial.last_history(), seed, self.sweep.states);
+        self.counts.possible = self.counts.possible.saturating_add(changes.possible_states());
 
-        for mut lost in chosen {
-            self.counts.tried += 1;
-            crash.snapshot.changes.lose_dependents(&mut lost);
-            if self.passes(trial, &mut crash, &lost)? {
+        let interrupts = self.sweep.interrupts_recovery && !crash.is_in_recovery;
+        let mut has_passed = true;
+        let mut failing = Vec::new();
+        for state in chosen {
+            if failing.iter().any(|known| explains(known, &state, &groups)) {
                 continue;
             }
-            // If the failure came from a second power loss, injected while the check was recovering from this one,
-            // there is nothing left to do: the recursive `explore` of that second power loss has already minimized
-            // and saved the failing state.
-            if trial.recovery.is_some() && !crash.is_in_recovery {
-                return Ok(false);
+            self.counts.tried += 1;
+            let verdict = self.check(trial, &mut crash, &state, interrupts)?;
+            has_passed &= verdict == Verdict::Passed;
+            if verdict == Verdict::Failed {
+                let minimal = self.minimize(trial, &mut crash, state)?;
+                self.collect(trial, &crash, &minimal)?;
+                failing.push(minimal);
             }
-
-            let minimal = self.minimize(trial, &mut crash, lost)?;
-            self.counts.checks += 1;
-            let (exit, _) = self.job.check_state(self.point, trial, &crash, &minimal, None)?;
-            self.job.keep_state(&crash, &minimal)?;
-            // A flaky check that passes on this rerun still counts as a failure.
-            trial.check = Some(if exit == Exit::SUCCESS { Exit::Unrepeatable } else { exit });
-            trial.lost = crash.snapshot.changes.loss(&minimal);
-            trial.is_reordered = groups.iter().any(|group| {
-                let own = minimal.get(group.changes.clone()).unwrap_or_default();
-                own.contains(&true) && own.contains(&false)
-            });
-            return Ok(false);
         }
-        trial.check = Some(Exit::SUCCESS);
-        Ok(true)
+        Ok(has_passed)
+    }
+
+    /// Adds the failure of a minimized state. If the report will show it, runs the check again for its artifacts.
+    fn collect(&mut self, trial: &mut Trial, crash: &Crash, state: &CrashState) -> Result<(), Error> {
+        trial.lost = crash.snapshot.changes.loss(state);
+        trial.mixed = crash.snapshot.changes.mixed_files(state);
+        if self.failures.add_if_known(self.point, trial) {
+            return Ok(());
+        }
+        self.counts.checks += 1;
+        let (exit, _) = self.job.check_state(self.point, trial, crash, state, None)?;
+        self.job.keep_state(crash, state)?;
+        // A flaky check that passes on this rerun still counts as a failure.
+        trial.check = Some(if exit == Exit::SUCCESS { Exit::Unrepeatable } else { exit });
+        Ok(self.failures.add(self.job, self.point, trial)?)
     }
 
     /// Simplifies the set of lost changes while the check keeps failing. The first pass tries keeping all changes
@@ -97,64 +114,71 @@ impl Explorer<'_, '_> {
         &mut self,
         trial: &mut Trial,
         crash: &mut Crash,
-        mut lost: Vec<bool>,
-    ) -> Result<Vec<bool>, Error> {
+        mut state: CrashState,
+    ) -> Result<CrashState, Error> {
         for is_lost in [false, true] {
             for group in crash.snapshot.changes.groups() {
-                let mut varied = lost.clone();
-                let own = varied.get_mut(group.changes).unwrap_or_default();
-                if own.contains(&true) {
-                    own.fill(is_lost);
-                    crash.snapshot.changes.lose_dependents(&mut varied);
+                if !state.of(&group).contains(&true) {
+                    continue;
                 }
-                if varied != lost && !self.check_once(trial, crash, &varied, false)? {
-                    lost = varied;
+                let mut varied = state.with_group(&group, is_lost);
+                crash.snapshot.changes.lose_dependents(&mut varied.lost);
+                if varied != state && self.check(trial, crash, &varied, false)? == Verdict::Failed {
+                    state = varied;
                 }
             }
         }
-        Ok(lost)
+        Ok(state)
     }
 
-    fn passes(&mut self, trial: &mut Trial, crash: &mut Crash, lost: &[bool]) -> Result<bool, Error> {
-        self.check_once(trial, crash, lost, self.sweep.interrupts_recovery && !crash.is_in_recovery)
-    }
-
-    /// Runs the check on a crash state, or returns the cached result for an identical state.
-    fn check_once(
+    /// Runs the check on a crash state, or returns the cached result for an identical state. With `interrupts`, a check
+    /// that passes is also interrupted by a second power loss at each of its changes.
+    fn check(
         &mut self,
         trial: &mut Trial,
         crash: &mut Crash,
-        lost: &[bool],
+        state: &CrashState,
         interrupts: bool,
-    ) -> Result<bool, Error> {
+    ) -> Result<Verdict, Error> {
         if self.sweep.stop.load(Ordering::Relaxed) {
             return Err(Error::Interrupted);
         }
         let key =
-            (crash.snapshot.fingerprint(lost)?, trial.output_hash(), trial.workload.status(), interrupts);
+            (crash.snapshot.fingerprint(state)?, trial.output_hash(), trial.workload.status(), interrupts);
         let known = self.verdicts.lock().get(&key).copied();
-        // Use the cached result if there is one. The exception is a cached failure when power losses are also
-        // injected during recovery: that check is rerun, because the report needs the call at which it fails.
-        if let Some(has_passed) = known.filter(|has_passed| *has_passed || !interrupts) {
-            return Ok(has_passed);
+        match known {
+            Some(true) => return Ok(Verdict::Passed),
+            Some(false) if !interrupts => return Ok(Verdict::Failed),
+            // A failure with interruptions is repeated, because the report needs the check's call at which it occurs.
+            _ => {}
         }
 
         self.counts.checks += 1;
-        let (exit, history) = self.job.check_state(self.point, trial, crash, lost, None)?;
-        let mut has_passed = exit == Exit::SUCCESS;
-        if has_passed && interrupts {
+        let (exit, history) = self.job.check_state(self.point, trial, crash, state, None)?;
+        let mut verdict = if exit == Exit::SUCCESS { Verdict::Passed } else { Verdict::Failed };
+        if verdict == Verdict::Passed && interrupts {
             for cut in Point::all(&history.calls, &[Fault::PowerLoss], self.sweep.model) {
                 self.counts.checks += 1;
-                let (_, history) = self.job.check_state(self.point, trial, crash, lost, Some(cut))?;
+                let (_, history) = self.job.check_state(self.point, trial, crash, state, Some(cut))?;
                 let second = self.job.take_crash(true)?;
+                trial.recovery = Some(history);
                 if !self.explore(trial, second)? {
-                    trial.recovery = Some(history);
-                    has_passed = false;
-                    break;
+                    verdict = Verdict::FailedInRecovery;
                 }
+                trial.recovery = None;
             }
         }
-        self.verdicts.lock().insert(key, has_passed);
-        Ok(has_passed)
+        self.verdicts.lock().insert(key, verdict == Verdict::Passed);
+        Ok(verdict)
     }
+}
+
+/// Whether `state` damages every file and name that the minimized state `failing` needs, and in the same way. Its check
+/// would then most likely fail for the same cause.
+fn explains(failing: &CrashState, state: &CrashState, groups: &[ChangeGroup]) -> bool {
+    groups.iter().filter(|group| failing.of(group).contains(&true)).all(|group| {
+        let loses_length = group.needs_journal && state.lost.first() == Some(&true);
+        let is_damaged = state.of(group).contains(&true) || loses_length;
+        is_damaged && (failing.loses_all_of(group) || failing.tears(group) == state.tears(group))
+    })
 }

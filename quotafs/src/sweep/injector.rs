@@ -12,10 +12,12 @@ use super::point::{Fault, Observed, Point, adds_name};
 use crate::durability::Model;
 use crate::fault::{Aftermath, Call, Effect, ErrorNumber, Operation, Subject, When};
 use crate::mount::watchdog;
+use crate::quota::Limits;
 use crate::trace::{Observer, Traced};
 use crate::volume::Volume;
 
 const EIO: Effect = Effect::Errno(ErrorNumber(Errno::IO));
+const ENOSPC: Effect = Effect::Errno(ErrorNumber(Errno::NOSPC));
 
 #[derive(Debug)]
 pub(super) struct Injector {
@@ -30,6 +32,10 @@ pub(super) struct Injector {
 struct State {
     history: History,
     is_off: bool,
+    /// The limits to restore after the next `ENOSPC`, if the disk gets its space back.
+    returning_limits: Option<Limits>,
+    /// Whether the disk becomes full when the call that got the fault has completed.
+    fills_after_hit: bool,
     /// The workload's process group, which a simulated power loss kills. It is set only while the workload's command
     /// is running.
     group: Option<Pid>,
@@ -48,6 +54,15 @@ pub(super) struct History {
 impl History {
     pub(super) fn hit(&self) -> Option<&Observed> {
         self.calls.get(self.hit?)
+    }
+
+    pub(super) fn before_fault(&self) -> &[Observed] {
+        self.hit.and_then(|hit| self.calls.get(..hit)).unwrap_or(&self.calls)
+    }
+
+    /// In a run that ended with a power loss, the synchronous write that was in progress then.
+    pub(super) fn interrupted_write(&self) -> Option<&Observed> {
+        self.hit().filter(|call| call.is_synchronous && call.has_changed_disk())
     }
 }
 
@@ -70,7 +85,7 @@ impl Injector {
 
     /// Handles an intercepted `sync(2)` or `syncfs(2)`. A power loss may be injected before the call takes effect.
     pub(super) fn sync_all(&self, process: u32) {
-        let mut traced = Traced {
+        let traced = Traced {
             number: 0,
             time_us: 0,
             process,
@@ -83,8 +98,17 @@ impl Injector {
             bytes: None,
             error: None,
         };
+        let call = Observed {
+            traced,
+            file_bytes: 0,
+            output_bytes: self.output_bytes(),
+            is_sync_of_all: true,
+            needs_space: false,
+            is_paging: false,
+            is_synchronous: false,
+        };
         let mut state = self.state.lock();
-        let is_refused = state.is_off || self.observe(&mut traced, 0, true, &mut state).is_some();
+        let is_refused = state.is_off || !self.observe(call, &mut state).is_empty();
         state.unflushed.clear();
         drop(state);
         if !is_refused && let Err(error) = self.volume.sync_all() {
@@ -92,46 +116,57 @@ impl Injector {
         }
     }
 
-    /// Assigns the call its sequence number, records it, and returns the fault to inject, if any.
-    fn observe(
-        &self,
-        traced: &mut Traced,
-        file_bytes: u64,
-        is_sync_of_all: bool,
-        state: &mut State,
-    ) -> Option<Effect> {
+    fn output_bytes(&self) -> u64 {
+        self.output.metadata().map_or(0, |output| output.len())
+    }
+
+    /// Assigns the call its sequence number, records it, and returns the effects to inject.
+    fn observe(&self, mut call: Observed, state: &mut State) -> Vec<Effect> {
         let index = state.history.calls.len();
-        traced.number = index as u64 + 1;
-        let output_bytes = self.output.metadata().map_or(0, |output| output.len());
-        let call = Observed { traced: traced.clone(), file_bytes, output_bytes, is_sync_of_all };
+        call.traced.number = index as u64 + 1;
 
         // `point.call` is the call's number in the fault-free run. If this run has diverged, the call with that
         // number may not support the fault, so inject it at the first call from there on that does.
-        let is_due = |point: &Point| traced.number >= point.call && point.fault.suits(&call, self.model);
-        let due = self.point.filter(|point| state.history.hit.is_none() && is_due(point));
-        let effect = due.and_then(|point| {
+        let mut effects = Vec::new();
+        if let Some(point) = self.point
+            && state.history.hit.is_none()
+            && call.traced.number >= point.call
+            && point.fault.suits(&call, self.model)
+        {
             state.history.hit = Some(index);
-            self.inject(point.fault, &call, state)
-        });
+            effects = self.inject(point.fault, &call, state);
+        }
         state.history.calls.push(call);
-        effect
+        effects
     }
 
-    fn inject(&self, fault: Fault, call: &Observed, state: &mut State) -> Option<Effect> {
+    fn inject(&self, fault: Fault, call: &Observed, state: &mut State) -> Vec<Effect> {
         state.is_off = matches!(fault, Fault::PowerLoss | Fault::TornWrite);
         state.kill_if_off();
-        match fault {
-            Fault::Full => {
+        if fault == Fault::SpaceReturns {
+            state.returning_limits = Some(self.volume.limits());
+        }
+        match (fault, call.short_length()) {
+            (Fault::ShortWrite | Fault::SpaceReturns, Some(length)) => {
+                state.fills_after_hit = true;
+                vec![Effect::ShortBytes(length)]
+            }
+            (Fault::Full | Fault::ShortWrite | Fault::SpaceReturns, _) => {
                 self.volume.leave_no_space();
-                adds_name(call.traced.operation).then_some(Effect::Errno(ErrorNumber(Errno::NOSPC)))
+                if adds_name(call.traced.operation) { vec![ENOSPC] } else { Vec::new() }
             }
-            Fault::ShortWrite => call.short_length().map(Effect::ShortBytes),
-            Fault::Close => Some(Effect::FailedSync(Aftermath::Dropped)),
-            Fault::Fsync if call.traced.operation != Operation::Fsyncdir => {
-                Some(Effect::FailedSync(Aftermath::Clean))
+            (Fault::Close, _) => vec![Effect::FailedSync(Aftermath::Dropped)],
+            (Fault::Fsync, _) if call.traced.operation != Operation::Fsyncdir => {
+                vec![Effect::FailedSync(Aftermath::Clean)]
             }
-            Fault::Eio | Fault::Fsync | Fault::PowerLoss => Some(EIO),
-            Fault::TornWrite => call.torn_length(self.model).map(Effect::ShortBytes),
+            (Fault::FsyncFull, _) => vec![Effect::FailedSync(Aftermath::Clean), Effect::Full],
+            // No power loss falls between such a write and its sync, so only this one can lose some of its blocks.
+            (Fault::PowerLoss, _) if call.is_synchronous && call.blocks().nth(1).is_some() => {
+                self.volume.interrupt_write();
+                Vec::new()
+            }
+            (Fault::Eio | Fault::Fsync | Fault::PowerLoss, _) => vec![EIO],
+            (Fault::TornWrite, _) => Vec::from_iter(call.torn_length(self.model).map(Effect::ShortBytes)),
         }
     }
 }
@@ -169,7 +204,9 @@ impl Observer for Injector {
     }
 
     fn before(&self, operation: &mut Traced, subject: &dyn Subject) -> Vec<(Effect, When)> {
-        let file = (operation.operation == Operation::Write).then(|| subject.file()).flatten();
+        let changes_data = operation.operation.changes() && operation.operation.has_range();
+        let file = if changes_data { subject.file() } else { None };
+        let needs_space = changes_data && subject.needs_space(operation.offset, operation.length);
         let mut state = self.state.lock();
         if !state.follow_writes(operation) {
             return Vec::new();
@@ -178,18 +215,30 @@ impl Observer for Injector {
             return vec![(EIO, When::Before)];
         }
 
-        let effect = self.observe(operation, file.map_or(0, |(_, bytes)| bytes), false, &mut state);
-        effect.map(|effect| (effect, When::Before)).into_iter().collect()
+        let call = Observed {
+            traced: operation.clone(),
+            file_bytes: file.map_or(0, |(_, bytes)| bytes),
+            output_bytes: self.output_bytes(),
+            is_sync_of_all: false,
+            needs_space,
+            is_paging: subject.is_paging(),
+            is_synchronous: subject.is_synchronous(),
+        };
+        let effects = self.observe(call, &mut state);
+        operation.number = state.history.calls.len() as u64;
+        effects.into_iter().map(|effect| (effect, When::Before)).collect()
     }
 
     fn after(&self, operation: Traced) {
         let index = operation.number.checked_sub(1).and_then(|index| usize::try_from(index).ok());
         let mut state = self.state.lock();
-        if index.is_some()
-            && index == state.history.hit
-            && self.point.is_some_and(|it| it.fault == Fault::ShortWrite)
-        {
+        if index == state.history.hit && std::mem::take(&mut state.fills_after_hit) {
             self.volume.leave_no_space();
+        }
+        if operation.error.as_deref() == Some("ENOSPC")
+            && let Some(limits) = state.returning_limits.take()
+        {
+            self.volume.give_space_back(limits);
         }
         if let Some(call) = index.and_then(|index| state.history.calls.get_mut(index)) {
             call.traced = operation;

@@ -20,7 +20,7 @@ use super::step::{Action, Context};
 use super::{Error, Fault, Point, Step, Sweep, tree};
 use crate::command_disk::CommandDisk;
 use crate::control::socket_of;
-use crate::durability::{Loss, Snapshot, Survives, Survivors};
+use crate::durability::{CrashState, Loss, MixedFile, Snapshot, Survives, Survivors};
 use crate::fault::{Faults, Operation};
 use crate::volume::Volume;
 
@@ -70,12 +70,13 @@ pub(super) struct Trial {
     pub(super) history: History,
     pub(super) workload: Exit,
     output: Vec<u8>,
-    /// The changes discarded by the power loss that made the check fail. `is_reordered` is set if a file lost only
-    /// some of its changes.
+    /// The length of the workload's whole output.
+    pub(super) output_bytes: u64,
+    /// The changes discarded by the power loss that made the check fail, and the files that lost only some of theirs.
     pub(super) lost: Loss,
-    pub(super) is_reordered: bool,
-    /// The filesystem calls that the check command made. Set only if the failure was caused by a second power loss,
-    /// injected while the check was running.
+    pub(super) mixed: Vec<MixedFile>,
+    /// The filesystem calls that the check command made. Set only while the states of a second power loss are checked,
+    /// which was injected while the check was running.
     pub(super) recovery: Option<History>,
     /// How the check command ended, or `None` if it was skipped because the workload timed out.
     pub(super) check: Option<Exit>,
@@ -84,6 +85,11 @@ pub(super) struct Trial {
 impl Trial {
     pub(super) fn output_hash(&self) -> u64 {
         foldhash::quality::FixedState::default().hash_one(&self.output)
+    }
+
+    /// The calls up to the latest fault.
+    pub(super) fn last_history(&self) -> &History {
+        self.recovery.as_ref().unwrap_or(&self.history)
     }
 
     pub(super) fn has_passed(&self) -> bool {
@@ -178,7 +184,7 @@ impl<'a> Job<'a> {
             (Some(Fault::Fsync), Some(Operation::Fsyncdir)) => {
                 Some(Survivors { names: Survives::Nothing, data: Survives::Everything })
             }
-            (Some(Fault::Fsync | Fault::TornWrite), _) => Some(Survives::Everything.into()),
+            (Some(fault), _) if fault.loses_power() => Some(Survives::Everything.into()),
             _ => None,
         };
         if let Some(survivors) = survivors {
@@ -224,7 +230,7 @@ impl<'a> Job<'a> {
         point: Point,
         trial: &Trial,
         crash: &Crash,
-        lost: &[bool],
+        lost: &CrashState,
         cut: Option<Point>,
     ) -> Result<(Exit, History), Error> {
         if std::mem::replace(&mut self.has_checked_since_workload, true) && self.repeats_workload {
@@ -243,7 +249,7 @@ impl<'a> Job<'a> {
     }
 
     /// Saves a crash state as the run's `disk` artifact, which shows the disk before the check ran.
-    pub(super) fn keep_state(&self, crash: &Crash, lost: &[bool]) -> io::Result<()> {
+    pub(super) fn keep_state(&self, crash: &Crash, lost: &CrashState) -> io::Result<()> {
         tree::empty(&self.path(DISK))?;
         crash.snapshot.make(lost, &self.path(DISK))
     }
@@ -296,8 +302,9 @@ impl<'a> Job<'a> {
             history,
             workload,
             output: before,
+            output_bytes: output.metadata()?.len(),
             lost: Loss::default(),
-            is_reordered: false,
+            mixed: Vec::new(),
             recovery: None,
             check: None,
         })
@@ -386,7 +393,7 @@ impl<'a> Job<'a> {
         self.launcher.get().is_some_and(Launcher::sees_sync_calls)
     }
 
-    /// Moves the last run's artifacts to a new directory on the same filesystem.
+    /// Copies the last run's artifacts into an empty directory.
     pub(super) fn save(&self, trial: &Trial, to: &Path) -> io::Result<()> {
         let mut trace = io::BufWriter::new(self.create(TRACE)?);
         for (heading, history) in [("", Some(&trial.history)), ("the check:\n", trial.recovery.as_ref())] {
@@ -398,8 +405,7 @@ impl<'a> Job<'a> {
             }
         }
         trace.flush()?;
-        fs::rename(self.home.join("run"), to)?;
-        fs::create_dir_all(self.path(DISK))
+        tree::copy(&self.home.join("run"), to)
     }
 }
 

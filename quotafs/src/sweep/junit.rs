@@ -7,19 +7,20 @@ use super::{Outcome, PointResult, Report};
 impl Report {
     /// Renders the report as JUnit XML, with one test case for each injected fault.
     pub fn junit(&self) -> String {
-        let failures =
-            self.failures.iter().flat_map(|failure| failure.points.iter().map(move |point| (point, failure)));
-        let failures: BTreeMap<_, _> = failures.collect();
+        let mut failures = BTreeMap::<_, Vec<_>>::new();
+        for failure in &self.failures {
+            for point in &failure.points {
+                failures.entry(point).or_default().push(failure);
+            }
+        }
 
         let case = |PointResult { point, call, outcome }: &PointResult| {
             let name = escape(format!("{point} {}", call.as_deref().unwrap_or_default()).trim_end());
             let body = match (failures.get(point), outcome) {
-                (Some(failure), _) => {
-                    format!(
-                        "<failure message=\"{}\">{}</failure>",
-                        escape(&failure.cause),
-                        escape(&failure.to_string())
-                    )
+                (Some(failures), _) => {
+                    let causes: Vec<_> = failures.iter().map(|failure| failure.cause.as_str()).collect();
+                    let text: String = failures.iter().map(ToString::to_string).collect();
+                    format!("<failure message=\"{}\">{}</failure>", escape(&causes.join("; ")), escape(&text))
                 }
                 (None, Outcome::NotReached) => {
                     "<skipped message=\"the workload did not make this call\"/>".to_owned()

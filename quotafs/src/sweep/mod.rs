@@ -22,6 +22,7 @@
 mod cause;
 mod child;
 mod explore;
+mod failures;
 mod injector;
 mod job;
 mod junit;
@@ -34,6 +35,7 @@ mod runner;
 mod save;
 mod states;
 mod step;
+mod tears;
 mod tree;
 
 use std::path::PathBuf;
@@ -217,7 +219,8 @@ impl Sweep {
         Self { seed, ..self }
     }
 
-    /// Sets the maximum number of possible disk states to check for each power loss. The default is 200.
+    /// Sets the maximum number of possible disk states to check for each power loss. The default is 200. A larger
+    /// number also has every block of every unsynced write lost alone and kept alone.
     pub fn states(self, states: usize) -> Self {
         Self { states, ..self }
     }

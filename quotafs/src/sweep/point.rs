@@ -1,6 +1,7 @@
 //! The faults of a sweep, and the calls at which they are injected.
 
 use std::fmt;
+use std::ops::Range;
 use std::str::FromStr;
 
 use clap::ValueEnum;
@@ -8,7 +9,8 @@ use serde::{Serialize, Serializer};
 
 use crate::durability::Model;
 use crate::fault::{Operation, random};
-use crate::quota::BLOCK_BYTES;
+use crate::fuse::WRITE_BYTES_MAX;
+use crate::quota::{BLOCK_BYTES, blocks_of};
 use crate::trace::Traced;
 
 const SECTOR_BYTES: u64 = 512;
@@ -37,6 +39,12 @@ pub enum Fault {
     ShortWrite,
     /// This close fails with EIO and the file's unsynced data is lost, as on NFS
     Close,
+    /// The disk fills during this write, and has space again once a call has failed with ENOSPC
+    #[value(alias = "space_returns")]
+    SpaceReturns,
+    /// Like fsync, but the sync fails with ENOSPC
+    #[value(alias = "fsync-enospc", alias = "fsync_full")]
+    FsyncFull,
 }
 
 impl Fault {
@@ -49,10 +57,17 @@ impl Fault {
         Self::TornWrite,
         Self::ShortWrite,
         Self::Close,
+        Self::SpaceReturns,
+        Self::FsyncFull,
     ];
 
+    /// Whether the power is lost in a run with this fault, at the fault or after the workload's exit.
+    pub(super) fn loses_power(self) -> bool {
+        matches!(self, Self::Fsync | Self::FsyncFull | Self::PowerLoss | Self::TornWrite)
+    }
+
     pub(super) fn suits(self, call: &Observed, model: Model) -> bool {
-        use Operation::{CopyFileRange, Fallocate, Flush, Write};
+        use Operation::{CopyFileRange, Fallocate, Fdatasync, Flush, Fsync, Write};
         let operation = call.traced.operation;
         match self {
             _ if operation == Flush => self == Self::Close,
@@ -65,6 +80,8 @@ impl Fault {
             Self::TornWrite => call.torn_length(model).is_some(),
             Self::ShortWrite => call.short_length().is_some(),
             Self::Close => false,
+            Self::SpaceReturns => call.needs_space && !call.is_paging,
+            Self::FsyncFull => matches!(operation, Fsync | Fdatasync),
         }
     }
 }
@@ -85,20 +102,67 @@ impl fmt::Display for Fault {
 #[derive(Debug, Clone)]
 pub(super) struct Observed {
     pub(super) traced: Traced,
-    /// The length of the file before a write.
+    /// The length of the file before a write or a truncation.
     pub(super) file_bytes: u64,
     /// The length of the workload's output before the call.
     pub(super) output_bytes: u64,
     /// Whether the call is `sync(2)` or `syncfs(2)`. Traces show both as a directory sync with the path `*`.
     pub(super) is_sync_of_all: bool,
+    /// Whether the call allocates a block.
+    pub(super) needs_space: bool,
+    /// Whether the call comes from the page cache, such as the writeback of a mapping.
+    pub(super) is_paging: bool,
+    /// Whether the call is a write that is durable when it returns.
+    pub(super) is_synchronous: bool,
 }
 
 impl Observed {
+    pub(super) fn has_changed_disk(&self) -> bool {
+        self.traced.operation.changes() && self.traced.error.is_none()
+    }
+
+    /// The offset behind the call's range.
+    pub(super) fn end(&self) -> u64 {
+        self.traced.offset.saturating_add(self.traced.bytes.unwrap_or(self.traced.length))
+    }
+
+    /// The blocks that a write or a truncation changes.
+    pub(super) fn blocks(&self) -> Range<u64> {
+        let end = if self.traced.operation == Operation::Truncate { self.file_bytes } else { self.end() };
+        blocks_of(self.traced.offset, end.saturating_sub(self.traced.offset))
+    }
+
+    pub(super) fn overlaps(&self, blocks: &Range<u64>) -> bool {
+        let own = self.blocks();
+        own.start < blocks.end && blocks.start < own.end
+    }
+
+    /// Whether the call changes the file's length.
+    pub(super) fn is_resize(&self) -> bool {
+        match self.traced.operation {
+            Operation::Truncate => self.traced.offset != self.file_bytes,
+            _ => self.end() > self.file_bytes,
+        }
+    }
+
+    /// Whether this call and `earlier` look like parts of one long write, which the kernel has split. A part is up to a
+    /// page shorter than the limit if the caller's buffer is not aligned.
+    pub(super) fn continues(&self, earlier: &Self) -> bool {
+        let (this, other) = (&self.traced, &earlier.traced);
+        matches!(this.operation, Operation::Write | Operation::CopyFileRange)
+            && (this.operation, this.process, &this.path) == (other.operation, other.process, &other.path)
+            && this.offset == earlier.end()
+            && earlier.end() - other.offset > u64::from(WRITE_BYTES_MAX) - BLOCK_BYTES
+    }
+
     /// Returns how many bytes of this write succeed if the disk fills up partway through: enough to fill about half
     /// of the blocks that it would allocate. Returns `None` unless the call is a write that needs at least two new
     /// blocks.
     pub(super) fn short_length(&self) -> Option<u64> {
         let Traced { operation: Operation::Write, offset, length, .. } = self.traced else { return None };
+        if self.is_paging {
+            return None;
+        }
         let first_new = self.file_bytes.div_ceil(BLOCK_BYTES).max(offset / BLOCK_BYTES);
         let new_blocks = (offset + length).div_ceil(BLOCK_BYTES).saturating_sub(first_new);
         (new_blocks > 1).then(|| (first_new + new_blocks / 2) * BLOCK_BYTES - offset)

@@ -71,7 +71,8 @@ pub enum Outcome {
     NotReached,
 }
 
-/// A group of fault points that failed with the same cause. The details are those of the first point.
+/// A group of fault points that failed with the same cause. The details are those of the first point that showed
+/// the cause by itself. A power loss can have several causes.
 #[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
 pub struct Failure {
@@ -140,7 +141,7 @@ impl fmt::Display for Report {
             if points().next().is_some() {
                 writeln!(
                     formatter,
-                    "{:<11} {:>6} points {failed:>6} failed",
+                    "{:<13} {:>6} points {failed:>6} failed",
                     fault.to_string(),
                     points().count()
                 )?;

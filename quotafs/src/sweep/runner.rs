@@ -1,7 +1,5 @@
 //! Records a workload's calls in a fault-free run, then reruns it for each fault point on parallel workers.
 
-use std::collections::BTreeMap;
-use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -10,11 +8,10 @@ use parking_lot::Mutex;
 
 use super::child::Exit;
 use super::explore::{Counts, Explorer, Verdicts};
-use super::injector::History;
+use super::failures::Failures;
 use super::job::{CHECK_OUTPUT, ERRORS, Job, OUTPUT, Trial};
 use super::recording::Recording;
-use super::{Error, Failure, Fault, Outcome, Point, PointResult, Progress, Report, Sweep, cause, save, tree};
-use crate::durability::Loss;
+use super::{Error, Fault, Outcome, Point, PointResult, Progress, Report, Sweep, save, tree};
 use crate::sync_calls;
 
 /// The default timeout for the setup and the fault-free run. Runs with a fault get `TIMEOUT_FACTOR` times the
@@ -26,7 +23,8 @@ const TIMEOUT_MIN: Duration = Duration::from_secs(30);
 struct Runner<'a> {
     sweep: &'a Sweep,
     work: &'a Path,
-    recording: Recording,
+    recording: &'a Recording,
+    failures: Failures<'a>,
     points: Vec<Point>,
     next: AtomicUsize,
     has_error: AtomicBool,
@@ -38,8 +36,6 @@ struct Runner<'a> {
 struct Results {
     points: Vec<PointResult>,
     failed: usize,
-    /// The failures, grouped by the path pattern and the description of their cause.
-    failures: BTreeMap<(String, String), Failure>,
     counts: Counts,
     /// The number of runs that diverged from the fault-free run before their fault was injected.
     diverged: usize,
@@ -68,18 +64,26 @@ pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
 
     let misses_sync_calls = !job.sees_sync_calls() || sweep.workload.words().is_none();
     let (next, has_error, results, verdicts) = Default::default();
-    let runner = Runner { sweep, work: &work, recording, points, next, has_error, results, verdicts };
+    let failures = Failures::new(&work, &recording);
+    let runner = Runner {
+        sweep,
+        work: &work,
+        recording: &recording,
+        failures,
+        points,
+        next,
+        has_error,
+        results,
+        verdicts,
+    };
     let interrupted = match runner.run_jobs(job, setup_timeout) {
         Err(Error::Interrupted) => true,
         finished => finished.map(|()| false)?,
     };
 
-    let Results { mut points, failures, counts, diverged, difference, .. } = runner.results.into_inner();
+    let Results { mut points, counts, diverged, difference, .. } = runner.results.into_inner();
     points.sort_by_key(|result| result.point);
-    let mut failures: Vec<_> = failures.into_values().collect();
-    failures.iter_mut().for_each(|failure| failure.points.sort());
-    failures.sort_by_key(|failure| failure.points.first().copied());
-    save::failures(sweep, &mut failures)?;
+    let failures = save::failures(sweep, runner.failures.merged())?;
     tree::empty(&work)?;
 
     let not_reached = points.iter().filter(|result| result.outcome == Outcome::NotReached).count();
@@ -94,13 +98,11 @@ pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
         ));
     }
 
-    let loses_power = points
-        .iter()
-        .any(|result| matches!(result.point.fault(), Fault::Fsync | Fault::PowerLoss | Fault::TornWrite));
+    let loses_power = points.iter().any(|result| result.point.fault().loses_power());
     Ok(Report {
         model: sweep.model,
         seed: sweep.seed,
-        calls: runner.recording.calls.len(),
+        calls: recording.calls.len(),
         total_points,
         runs: counts.checks,
         crash_states: counts.tried,
@@ -121,7 +123,8 @@ pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
 /// warnings.
 fn record(sweep: &Sweep, job: &mut Job<'_>) -> Result<(Recording, Vec<String>), Error> {
     let start = Instant::now();
-    let recording = Recording::new(run_without_fault(job)?.history.calls);
+    let Trial { history, output_bytes, .. } = run_without_fault(job)?;
+    let recording = Recording::new(history.calls, output_bytes);
     if recording.calls.is_empty() {
         return Err(Error::NoCalls);
     }
@@ -154,27 +157,6 @@ fn run_without_fault(job: &mut Job<'_>) -> Result<Trial, Error> {
             Err(Error::Check { exit: exit.to_string(), output: job.tail(CHECK_OUTPUT) })
         }
         _ => Err(Error::Workload { exit: trial.workload.to_string(), output: job.tail(ERRORS) }),
-    }
-}
-
-fn describe(Loss { files, names, attributes }: &Loss, is_reordered: bool) -> String {
-    const PATHS_SHOWN: usize = 3;
-    let data = if is_reordered { "some writes to" } else { "the data of" };
-    let files: Vec<_> = files.iter().map(|(path, _)| path.clone()).collect();
-    let parts =
-        [(data, &files), ("the names", names), ("the attributes of", attributes)].map(|(what, paths)| {
-            let shown = paths
-                .iter()
-                .take(PATHS_SHOWN)
-                .map(|path| format!("/{}", path.to_string_lossy().escape_debug()));
-            let more = if paths.len() > PATHS_SHOWN { " and others" } else { "" };
-            (!paths.is_empty()).then(|| format!("{what} {}{more}", Vec::from_iter(shown).join(", ")))
-        });
-    let parts = Vec::from_iter(parts.into_iter().flatten());
-    if parts.is_empty() {
-        "that kept every change".to_owned()
-    } else {
-        format!("that lost {}", parts.join(" and "))
     }
 }
 
@@ -214,26 +196,32 @@ impl Runner<'_> {
                 break;
             }
 
-            let (trial, counts) = if point.fault() == Fault::PowerLoss {
+            let ((trial, has_passed), counts) = if point.fault() == Fault::PowerLoss {
                 let mut explorer = Explorer {
                     sweep: self.sweep,
                     job,
                     verdicts: &self.verdicts,
+                    failures: &self.failures,
                     point,
                     counts: Counts::default(),
                 };
                 (explorer.run()?, explorer.counts)
             } else {
-                (job.run(Some(point))?, Counts { checks: 1, ..Counts::default() })
+                let trial = job.run(Some(point))?;
+                let has_passed = trial.has_passed();
+                if !has_passed {
+                    self.failures.add(job, point, &trial)?;
+                }
+                ((trial, has_passed), Counts { checks: 1, ..Counts::default() })
             };
-            self.add(job, point, &trial, counts)?;
+            self.add(point, &trial, has_passed, counts);
         }
         Ok(())
     }
 
-    fn add(&self, job: &Job<'_>, point: Point, trial: &Trial, counts: Counts) -> io::Result<()> {
+    fn add(&self, point: Point, trial: &Trial, has_passed: bool, counts: Counts) {
         let call = trial.history.hit().map(|call| call.traced.call());
-        let outcome = match trial.has_passed() {
+        let outcome = match has_passed {
             false => Outcome::Failed,
             true if call.is_none() && point.call().is_some() => Outcome::NotReached,
             true => Outcome::Passed,
@@ -251,61 +239,9 @@ impl Runner<'_> {
         }
         if outcome == Outcome::Failed {
             results.failed += 1;
-            self.add_failure(&mut results, job, point, trial)?;
         }
         results.points.push(PointResult { point, call, outcome });
         self.show_progress(&results);
-        Ok(())
-    }
-
-    /// Groups a failure with others of the same cause. Each group keeps the artifacts of only one run, the one whose
-    /// fault was injected earliest.
-    fn add_failure(
-        &self,
-        results: &mut Results,
-        job: &Job<'_>,
-        point: Point,
-        trial: &Trial,
-    ) -> io::Result<()> {
-        let cause::Cause { path, text } = cause::of(point, trial);
-        let key = (self.recording.pattern(&path), text.clone());
-        let mut points = vec![point];
-        if let Some(known) = results.failures.get_mut(&key) {
-            if known.points.iter().any(|known| *known < point) {
-                known.points.push(point);
-                return Ok(());
-            }
-            points.append(&mut known.points);
-            tree::remove(&known.saved)?;
-        }
-
-        let call_of = |history: &History| {
-            history.hit().map_or_else(|| "the exit".to_owned(), |call| format!("`{}`", call.traced.call()))
-        };
-        let mut call = call_of(&trial.history);
-        if let Some(recovery) = &trial.recovery {
-            call = format!("{call}, and another in the check at {}", call_of(recovery));
-        }
-        let check = trial.check.map(|exit| format!("the check {exit}"));
-        let check = check.unwrap_or_else(|| format!("the workload {}", trial.workload));
-        let detail = match point.fault() {
-            Fault::PowerLoss => {
-                format!("a power loss at {call} {}; {check}", describe(&trial.lost, trial.is_reordered))
-            }
-            fault => format!("{fault} at {call}; {check}"),
-        };
-
-        let failure = Failure {
-            cause: format!("/{}: {text}", path.escape_debug()),
-            points,
-            detail,
-            check_output: job.tail(CHECK_OUTPUT),
-            saved: self.work.join(point.to_string()),
-            replay: String::new(),
-        };
-        job.save(trial, &failure.saved)?;
-        results.failures.insert(key, failure);
-        Ok(())
     }
 
     fn show_progress(&self, results: &Results) {

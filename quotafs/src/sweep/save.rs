@@ -1,5 +1,6 @@
 //! Keeps the state of failed runs, with a command that replays them.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -8,31 +9,36 @@ use std::path::{Path, PathBuf};
 use super::job::{DISK, TRACE};
 use super::{Failure, Point, Sweep, tree};
 
-/// Copies each failure's artifacts from the temporary work directory to a permanent one.
-pub(super) fn failures(sweep: &Sweep, failures: &mut [Failure]) -> io::Result<()> {
+/// Copies each failure's artifacts from the temporary work directory to a permanent one. Each comes with the point
+/// whose artifacts it has.
+pub(super) fn failures(sweep: &Sweep, failures: Vec<(Failure, Point)>) -> io::Result<Vec<Failure>> {
     if failures.is_empty() {
-        return Ok(());
+        return Ok(Vec::new());
     }
     let directory = match &sweep.save_to {
         Some(directory) => std::path::absolute(directory)?,
         None => tempfile::Builder::new().prefix("quotafs-failures-").tempdir()?.keep(),
     };
-    for failure in failures {
-        let Some(&point) = failure.points.first() else { continue };
-        let saved = free_name(&directory, point)?;
+    let mut causes_at = BTreeMap::<Point, usize>::new();
+    let save = |(failure, point): (Failure, Point)| {
+        let number = causes_at.entry(point).or_default();
+        *number += 1;
+        let saved = free_name(&directory, point, *number)?;
         tree::copy(&failure.saved, &saved)?;
-        failure.replay = match command(sweep, point) {
+        let replay = match command(sweep, point) {
             Some(command) => write_script(&saved, command)?,
             None => format!(".replay(\"{point}\".parse()?)"),
         };
-        failure.saved = saved;
-    }
-    Ok(())
+        Ok(Failure { saved, replay, ..failure })
+    };
+    failures.into_iter().map(save).collect()
 }
 
-/// Creates an empty directory for a fault point's artifacts, replacing any that an earlier sweep saved.
-fn free_name(directory: &Path, point: Point) -> io::Result<PathBuf> {
-    let saved = directory.join(point.to_string().replace(':', "-"));
+/// Creates an empty directory for the artifacts of a point's cause with this number, replacing any that an earlier
+/// sweep saved.
+fn free_name(directory: &Path, point: Point, number: usize) -> io::Result<PathBuf> {
+    let name = point.to_string().replace(':', "-");
+    let saved = directory.join(if number == 1 { name } else { format!("{name}-{number}") });
     if saved.join(TRACE).is_file() && saved.join(DISK).is_dir() {
         tree::remove(&saved)?;
     }

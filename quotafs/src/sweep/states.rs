@@ -1,9 +1,11 @@
-//! Chooses which crash states to test for a power loss. A crash state has one flag per unsynced change, which is true
-//! if that change is lost.
+//! Chooses which crash states to test for a power loss.
 
+use std::collections::HashSet;
 use std::ops::Range;
 
-use crate::durability::ChangeGroup;
+use super::injector::History;
+use super::{DEFAULT_STATES, tears};
+use crate::durability::{ChangeGroup, Changes, CrashState};
 use crate::fault::random;
 
 /// With at most this many unsynced changes, every combination of lost changes is tried.
@@ -11,9 +13,38 @@ const EXHAUSTIVE_MAX: usize = 4;
 /// The number of random crash states to try in addition to the systematically chosen ones.
 const SAMPLES: u64 = 3;
 
+/// Chooses at most `limit` crash states for the power loss that ends `history`.
+pub(super) fn choose(changes: &Changes, history: &History, seed: u64, limit: usize) -> Vec<CrashState> {
+    let writes = changes.writes();
+    let mut whole = combinations(&changes.groups(), seed, limit);
+    if let Some(call) = history.interrupted_write() {
+        // The next power loss has the states in which this write is complete.
+        for written in writes.iter().filter(|written| tears::is_written_by(written, call)) {
+            whole
+                .iter_mut()
+                .filter_map(|lost| lost.get_mut(written.change))
+                .for_each(|is_lost| *is_lost = true);
+        }
+    }
+    let mut torn = tears::choose(&writes, history, whole.len(), seed);
+    // Tears may displace a quarter of the other states.
+    whole.truncate(limit.saturating_sub(torn.len().min(limit / 4)).max(1));
+    if limit > DEFAULT_STATES {
+        torn.extend(tears::of_every_block(&writes).take(limit));
+    }
+
+    let whole = whole.into_iter().map(|mut lost| {
+        changes.lose_dependents(&mut lost);
+        CrashState::from(lost)
+    });
+    let torn = torn.into_iter().map(|tear| tears::state(tear, changes.len()));
+    let mut seen = HashSet::new();
+    whole.chain(torn).filter(|state| seen.insert(state.clone())).take(limit.max(1)).collect()
+}
+
 /// Chooses at most `limit` combinations of lost changes, starting with the one in which nothing is lost. Different
 /// combinations may produce identical disks.
-pub(super) fn choose(groups: &[ChangeGroup], seed: u64, limit: usize) -> Vec<Vec<bool>> {
+fn combinations(groups: &[ChangeGroup], seed: u64, limit: usize) -> Vec<Vec<bool>> {
     let count = groups.last().map_or(0, |group| group.changes.end);
     let names = groups.iter().filter(|group| group.is_names).count();
     let losing = |lost: Range<usize>| (0..count).map(|change| lost.contains(&change)).collect::<Vec<_>>();
@@ -43,7 +74,7 @@ pub(super) fn choose(groups: &[ChangeGroup], seed: u64, limit: usize) -> Vec<Vec
         states.extend((0..SAMPLES).map(|number| sample(random::draw(!seed, number))));
     }
 
-    let mut seen = std::collections::HashSet::new();
+    let mut seen = HashSet::new();
     states.retain(|state| seen.insert(state.clone()));
     states.truncate(limit.max(1));
     states
@@ -79,19 +110,19 @@ mod tests {
     use super::*;
 
     fn file(writes: usize) -> [ChangeGroup; 1] {
-        [ChangeGroup { changes: 0..writes, is_names: false, inode: None }]
+        [ChangeGroup { changes: 0..writes, is_names: false, inode: None, needs_journal: false }]
     }
 
     #[test]
     fn few_changes_get_every_state_and_many_get_each_alone() {
-        assert_eq!(choose(&[], 0, 100), [Vec::<bool>::new()]);
-        assert_eq!(choose(&file(4), 0, 100).len(), 16);
+        assert_eq!(combinations(&[], 0, 100), [Vec::<bool>::new()]);
+        assert_eq!(combinations(&file(4), 0, 100).len(), 16);
 
-        let states = choose(&file(10), 0, 100);
+        let states = combinations(&file(10), 0, 100);
         for write in 0..10 {
             assert!(states.contains(&(0..10).map(|change| change == write).collect()));
             assert!(states.contains(&(0..10).map(|change| change != write).collect()));
         }
-        assert!((15..=20).contains(&choose(&file(1_000), 0, 20).len()));
+        assert!((15..=20).contains(&combinations(&file(1_000), 0, 20).len()));
     }
 }

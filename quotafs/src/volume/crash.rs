@@ -66,6 +66,13 @@ impl Volume {
         record.take_snapshot(&root, directory, &|inode| self.path_inside(inode).unwrap_or_default())
     }
 
+    /// Leaves the synchronous write in progress unsynced, for the snapshot that follows.
+    pub(crate) fn interrupt_write(&self) {
+        if let Some(record) = &self.record {
+            record.interrupt_write();
+        }
+    }
+
     /// Lets `replace` change the backing directory, and treats the result as durable. Invalidates open files.
     pub(crate) fn reload(&self, replace: impl FnOnce() -> std::io::Result<()>) -> std::io::Result<()> {
         let _quiesced = self.running.write();

@@ -90,5 +90,47 @@ fn a_file_that_got_its_name_by_a_link_is_blamed_by_that_name() {
 #[test]
 fn a_rewrite_in_place_is_named_on_a_full_disk() {
     let sweep = power_loss("echo old > file", "echo new > file", "test -s file").faults([Fault::Full]);
-    assert_caught(sweep, "/file: truncated in place before its new content was written");
+    assert_caught(sweep, "/file: overwritten in place");
+}
+
+/// Writes a record of eight blocks with one call, behind the first block of a preallocated log. The check takes the
+/// record for committed if `marks` are in place, and then needs all of it.
+fn record(flags: &str, then: &str, marks: &str) -> Sweep {
+    let setup = "head -c 40960 /dev/zero > log; yes | head -c 32768 > record";
+    let workload = format!(
+        "dd if=record of=log bs=32768 seek=4096 oflag=seek_bytes{flags} conv=notrunc status=none; {then}"
+    );
+    let check = format!(
+        "for block in {marks}; do cmp -s -n 1 -i $((block * 4096)):0 log record || exit 0; done
+        cmp -n 32768 -i 4096:0 log record"
+    );
+    power_loss(setup, &workload, &check)
+}
+
+#[test]
+fn a_power_loss_keeps_some_blocks_of_one_write() {
+    let torn = "/log: a torn write is not recovered from";
+    for model in [Model::Posix, Model::Ext4] {
+        for marks in ["1 8", "8", "1"] {
+            assert_caught(record("", "sync log", marks).model(model), torn);
+        }
+        assert_caught(record(",dsync", ":", "1 8").model(model), torn);
+    }
+    assert_passes(record("", "sync log", "1 2 3 4 5 6 7 8"));
+    assert_passes(record(",dsync", ":", "1 2 3 4 5 6 7 8"));
+}
+
+#[test]
+fn a_write_is_torn_together_with_the_mark_that_follows_it() {
+    let mark = "printf y | dd of=log conv=notrunc,fsync status=none";
+    let cause = "/log: unsynced changes reached the disk out of order: a sync between them is missing";
+    assert_caught(record("", mark, "0 1 8"), cause);
+    assert_passes(record("", &format!("sync log; {mark}"), "0 1 8"));
+}
+
+#[test]
+fn a_higher_limit_tries_every_block() {
+    for marks in ["1 3 4 5 6 7 8", "1 2 3 4 5 6 8"] {
+        assert_caught(record("", "sync log", marks).states(1000), "/log: a torn write is not recovered from");
+    }
 }

@@ -1,7 +1,9 @@
 //! Tests that a sweep detects classic durability bugs and reports their cause, and that the corrected version of each
 //! program passes.
 
+mod causes;
 mod crash_states;
+mod full_disk;
 mod planted;
 mod runs;
 mod sqlite;
@@ -24,4 +26,13 @@ fn assert_passes(sweep: Sweep) {
 fn assert_caught(sweep: Sweep, cause: &str) {
     let report = run(sweep);
     assert!(report.failures.iter().any(|failure| failure.cause == cause), "expected {cause}\n{report}");
+}
+
+#[track_caller]
+fn assert_causes(sweep: Sweep, causes: &[&str]) {
+    let report = run(sweep);
+    assert!(
+        report.failures.iter().map(|failure| &failure.cause).eq(causes),
+        "expected only {causes:?}\n{report}"
+    );
 }

@@ -52,7 +52,7 @@ fn a_missing_directory_sync_is_caught() {
 #[test]
 fn a_rewrite_in_place_is_caught_although_its_error_handler_repairs_it() {
     let sweep = replace("{ echo new > conf && sync conf; } || { echo old > conf; exit 1; }; echo saved");
-    assert_caught(sweep, "/conf: truncated in place before its new content was written");
+    assert_caught(sweep, "/conf: overwritten in place");
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn a_removal_before_the_rename_is_caught() {
 #[test]
 fn an_ignored_write_error_is_caught() {
     let sweep = replace(&REPLACE.replace("> tmp;", "> tmp || true;"));
-    assert_caught(sweep, "/tmp: ENOSPC from write went unreported: the workload exited with 0");
+    assert_caught(sweep, "/tmp: an error from write went unreported: the workload exited with 0");
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn a_read_error_taken_for_an_empty_file_is_caught() {
         let script = format!("n=$(cat count) || {on_error}; echo $((n + 1)) > tmp; sync tmp; mv tmp count");
         Sweep::new(shell(&script), shell("read -r n < count; [ $n -ge 7 ]")).setup(shell("echo 7 > count"))
     };
-    assert_caught(count("n=0"), "/count: EIO from read went unreported: the workload exited with 0");
+    assert_caught(count("n=0"), "/count: an error from read went unreported: the workload exited with 0");
     assert_passes(count("exit 1"));
 }
 
@@ -172,7 +172,7 @@ fn an_ignored_short_write_is_caught() {
 #[test]
 fn an_ignored_enospc_from_a_change_of_names_is_caught() {
     let sweep = replace(&REPLACE.replace("mv tmp conf", "mv tmp conf || true")).faults([Fault::Full]);
-    assert_caught(sweep, "/tmp: ENOSPC from rename went unreported: the workload exited with 0");
+    assert_caught(sweep, "/tmp: an error from rename went unreported: the workload exited with 0");
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn an_ignored_error_from_close_is_caught() {
     let replace = |write: &str| replace(&format!("{write}; mv tmp conf")).faults([Fault::Close]);
     assert_caught(
         replace("echo new > tmp"),
-        "/tmp: EIO from close went unreported: the workload exited with 0",
+        "/tmp: an error from close went unreported: the workload exited with 0",
     );
     assert_passes(replace("echo new | dd of=tmp status=none"));
 }
