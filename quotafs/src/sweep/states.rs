@@ -16,14 +16,27 @@ const SAMPLES: u64 = 3;
 /// Chooses at most `limit` crash states for the power loss that ends `history`.
 pub(super) fn choose(changes: &Changes, history: &History, seed: u64, limit: usize) -> Vec<CrashState> {
     let writes = changes.writes();
-    let mut whole = combinations(&changes.groups(), seed, limit);
+    let groups = changes.groups();
+    let mut whole = combinations(&groups, seed, limit);
     if let Some(call) = history.interrupted_write() {
-        // The next power loss has the states in which this write is complete.
-        for written in writes.iter().filter(|written| tears::is_written_by(written, call)) {
-            whole
-                .iter_mut()
-                .filter_map(|lost| lost.get_mut(written.change))
-                .for_each(|is_lost| *is_lost = true);
+        // Lose this write, and the length that it gives a file without other unsynced data. The next power loss has the states that keep them.
+        let mut own: Vec<_> = writes
+            .iter()
+            .filter(|written| tears::is_written_by(written, call))
+            .map(|written| written.change)
+            .collect();
+        let is_own = |group: &&ChangeGroup| {
+            group.changes.len() > 1
+                && group.changes.clone().all(|it| own.contains(&it) || group.inode == Some(it))
+        };
+        let inode = groups.iter().find(is_own).and_then(|group| group.inode);
+        if call.is_resize() {
+            own.extend(inode);
+        }
+        for lost in &mut whole {
+            for (change, is_lost) in lost.iter_mut().enumerate() {
+                *is_lost |= own.contains(&change);
+            }
         }
     }
     let mut torn = tears::choose(&writes, history, whole.len(), seed);

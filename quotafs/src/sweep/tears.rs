@@ -11,10 +11,9 @@ use super::point::Observed;
 use crate::durability::{CrashState, Tear, WrittenBlocks};
 use crate::fault::{Operation, random};
 
-/// The number of tears for the latest write.
+/// The number of tears for the latest write. It is halved for a synchronous write in progress, which `torn-write` tears
+/// too, and again if the file has had a write of that length before.
 const LATEST_TEARS: usize = 4;
-/// The number of tears for a synchronous write in progress, which `torn-write` tears too.
-const INTERRUPTED_TEARS: usize = 2;
 /// Before a sync, earlier writes get one tear for this many other states, and at least [`EARLIER_TEARS_MIN`].
 const STATES_PER_EARLIER_TEAR: usize = 4;
 const EARLIER_TEARS_MIN: usize = 2;
@@ -36,10 +35,16 @@ pub(super) fn choose(
     let latest = interrupted
         .or(last_change)
         .filter(|call| matches!(call.traced.operation, Operation::Write | Operation::CopyFileRange));
+    let mut count = LATEST_TEARS;
+    if interrupted.is_some() {
+        count /= 2;
+    }
+    if latest.is_some_and(|call| is_repeat(call, history)) {
+        count /= 2;
+    }
+
     let (latest, mut earlier): (Vec<_>, Vec<_>) =
         writes.iter().partition(|written| latest.is_some_and(|call| is_written_by(written, call)));
-
-    let count = if interrupted.is_some() { INTERRUPTED_TEARS } else { LATEST_TEARS };
     let mut tears = in_turns(&latest, count, seed);
     if history.hit().is_none_or(|call| call.traced.operation.is_sync()) {
         earlier.sort_by_key(|written| random::draw(seed, written.change as u64));
@@ -47,6 +52,14 @@ pub(super) fn choose(
         tears.extend(in_turns(&earlier, count, seed));
     }
     tears
+}
+
+fn is_repeat(Observed { traced: call, .. }: &Observed, history: &History) -> bool {
+    let mut earlier =
+        history.calls.iter().map(|other| &other.traced).take_while(|other| other.number < call.number);
+    earlier.any(|other| {
+        (other.operation, &other.path, other.length) == (call.operation, &call.path, call.length)
+    })
 }
 
 /// Up to `count` tears: the first of each write, then the second of each, and so on.
@@ -57,7 +70,8 @@ fn in_turns(writes: &[&WrittenBlocks], count: usize, seed: u64) -> Vec<Tear> {
     tears.into_iter().map(|(_, tear)| tear).take(count).collect()
 }
 
-/// Loses all but the ends, the first block, the last block, and one block between them.
+/// Loses all but the ends. Then loses the first block, the last block and one between them, starting where the seed
+/// says.
 fn of_write(WrittenBlocks { change, blocks, .. }: &WrittenBlocks, seed: u64) -> Vec<Tear> {
     let count = blocks.end - blocks.start;
     let mut lost = Vec::new();
@@ -69,6 +83,9 @@ fn of_write(WrittenBlocks { change, blocks, .. }: &WrittenBlocks, seed: u64) -> 
     }
     if count >= 4 {
         lost.push(single(blocks.start + 1 + random::draw(seed, blocks.start) % (count - 2)));
+    }
+    if let Some(singles) = lost.get_mut(1..).filter(|singles| !singles.is_empty()) {
+        singles.rotate_left((random::draw(!seed, blocks.start) % singles.len() as u64) as usize);
     }
     lost.into_iter().map(|blocks| Tear { change: *change, blocks: vec![blocks] }).collect()
 }
