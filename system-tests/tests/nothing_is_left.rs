@@ -30,6 +30,11 @@ fn what_a_killed_run_left_is_removed_by_the_next() -> anyhow::Result<()> {
     runner.kill()?;
     runner.wait()?;
     has_ended(broker)?;
+    wait::until(TIMEOUT, || {
+        let is_mounted =
+            quotafs::control::mounted()?.iter().any(|(path, _)| path.starts_with(directory.path()));
+        Ok(Probe::holds(!is_mounted, || "a disk is still mounted".into()))
+    })?;
     let (mut runner, _) = start(directory.path())?;
     interrupt(&mut runner)?;
     is_empty(directory.path())
