@@ -24,6 +24,7 @@ use fuser::{InitFlags, KernelConfig, Request};
 use rustix::io::Errno;
 
 use crate::fault::{self, Caching, Call, Faults, Operation, Plan};
+use crate::quota::blocks_of;
 use crate::trace::Observation;
 use crate::volume::{InodeId, Result, Volume};
 pub(crate) use kernel::Kernel;
@@ -32,7 +33,7 @@ pub(crate) use turns::Turns;
 use workers::Workers;
 
 /// The maximum size of a FUSE write request under the kernel's default `max_pages_limit`.
-const WRITE_BYTES_MAX: u32 = 1 << 20;
+pub(crate) const WRITE_BYTES_MAX: u32 = 1 << 20;
 /// The maximum number of pending background requests: readahead and asynchronous I/O.
 const BACKGROUND_MAX: u16 = 64;
 
@@ -75,6 +76,8 @@ struct Planned {
     plan: Option<Plan>,
     caching: Caching,
     observation: Option<Observation>,
+    /// The files whose mappings must be written back before the call takes space.
+    mapped_at_risk: Vec<InodeId>,
 }
 
 /// The target of a request: an inode, and optionally a name in it.
@@ -93,7 +96,17 @@ impl<'a> From<Subject<'a>> for Subjects<'a> {
 struct CallTarget<'a> {
     volume: &'a Volume,
     subjects: Subjects<'a>,
-    is_paging: bool,
+    transfer: Transfer,
+}
+
+/// How a request moves data.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Transfer {
+    Ordinary,
+    /// A fill or a writeback of the page cache.
+    Paging,
+    /// A write that is durable when it returns.
+    Synchronous,
 }
 
 impl CallTarget<'_> {
@@ -137,7 +150,15 @@ impl fault::Subject for CallTarget<'_> {
     }
 
     fn is_paging(&self) -> bool {
-        self.is_paging
+        self.transfer == Transfer::Paging
+    }
+
+    fn is_synchronous(&self) -> bool {
+        self.transfer == Transfer::Synchronous
+    }
+
+    fn needs_space(&self, offset: u64, length: u64) -> bool {
+        !self.volume.blocks_to_allocate(self.subjects.0.0, blocks_of(offset, length)).is_empty()
     }
 }
 
@@ -217,7 +238,7 @@ impl Server {
         let _turn = self.turns.take();
         self.dispatch(
             self.may_block(call.operation),
-            self.plan(call, subject.into(), false),
+            self.plan(call, subject.into(), Transfer::Ordinary),
             reply,
             operation,
         );
@@ -238,11 +259,11 @@ impl Server {
     }
 
     /// Determines which faults to inject into a call, and reports the call to observers such as traces.
-    fn plan(&self, call: Call, subjects: Subjects<'_>, is_paging: bool) -> Planned {
+    fn plan(&self, call: Call, subjects: Subjects<'_>, transfer: Transfer) -> Planned {
         let id = subjects.0.0;
-        let target = CallTarget { volume: &self.volume, subjects, is_paging };
+        let target = CallTarget { volume: &self.volume, subjects, transfer };
         let (plan, caching) = self.faults.plan(&call, &target);
-        let mut planned = Planned { call, id, plan, caching, observation: None };
+        let mut planned = Planned { call, id, plan, caching, observation: None, mapped_at_risk: Vec::new() };
         if self.kernel.observers.is_observed() {
             let (observation, effects) = self.kernel.observers.begin(&call, &target);
             planned.observation = Some(observation);
@@ -254,6 +275,11 @@ impl Server {
             if self.maps_uncached_files && matches!(call.operation, Operation::Open | Operation::Create) {
                 planned.caching = Caching::Nothing;
             }
+        }
+        if matches!(call.operation, Operation::Write | Operation::Fallocate | Operation::CopyFileRange) {
+            let blocks = blocks_of(call.offset, call.length);
+            planned.mapped_at_risk =
+                self.volume.mapped_files_at_risk(id, blocks, transfer == Transfer::Paging);
         }
         planned
     }
@@ -267,7 +293,8 @@ impl Server {
         reply: R,
         operation: impl FnOnce(&Volume, &mut R, Option<&Plan>) -> Result<T> + Send + 'static,
     ) {
-        let needs_thread = planned.plan.as_ref().is_some_and(Plan::needs_thread);
+        let needs_thread =
+            planned.plan.as_ref().is_some_and(Plan::needs_thread) || !planned.mapped_at_risk.is_empty();
         if !needs_thread && let Some(_permit) = self.workers.inline_permit(may_block) {
             return serve_now(&self.kernel, &self.faults, planned, reply, operation);
         }
@@ -281,13 +308,18 @@ impl Server {
 fn serve_now<T, R: SendReply<T>>(
     kernel: &Kernel,
     faults: &Faults,
-    Planned { call, id, plan, caching, observation }: Planned,
+    Planned { call, id, plan, caching, observation, mapped_at_risk }: Planned,
     mut reply: R,
     operation: impl FnOnce(&Volume, &mut R, Option<&Plan>) -> Result<T>,
 ) {
     // Check for a simulated power loss while holding the volume's lock, so that none can occur between the check
     // and the operation.
     let work = || {
+        if !mapped_at_risk.is_empty() {
+            kernel
+                .volume()
+                .write_back_mapped(&mapped_at_risk, Some((id, blocks_of(call.offset, call.length))));
+        }
         run(kernel.volume(), |volume| match faults.has_no_power(&call) {
             true => Err(Errno::IO),
             false => operation(volume, &mut reply, plan.as_ref()),

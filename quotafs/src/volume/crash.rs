@@ -66,6 +66,13 @@ impl Volume {
         record.take_snapshot(&root, directory, &|inode| self.path_inside(inode).unwrap_or_default())
     }
 
+    /// Leaves the synchronous write in progress unsynced, for the snapshot that follows.
+    pub(crate) fn interrupt_write(&self) {
+        if let Some(record) = &self.record {
+            record.interrupt_write();
+        }
+    }
+
     /// Lets `replace` change the backing directory, and treats the result as durable. Invalidates open files.
     pub(crate) fn reload(&self, replace: impl FnOnce() -> std::io::Result<()>) -> std::io::Result<()> {
         let _quiesced = self.running.write();
@@ -110,6 +117,7 @@ impl Volume {
     /// Drops all in-memory state and rescans the backing directory.
     fn restart(&self) -> std::result::Result<(), CrashError> {
         self.handles.clear();
+        self.mapped.clear();
         self.paths.renamed();
         self.backing.restart();
         self.accounts.clear();
