@@ -100,13 +100,16 @@ pub(super) async fn until_returned(admin: &Admin, timeout: Duration) -> anyhow::
     let started = Instant::now();
     let mut progress = Progress::default();
     let mut lacking_since = None;
+    let mut activity = Activity::new();
     while started.elapsed() < RETURN_DELAY_MAX.saturating_add(timeout) {
         let now = disks::measure(admin).await?;
         let full = now.iter().filter(|disk| disk.is_full()).count();
         // Tolerate a brief lack of space. A directory appears full again while it recreates its ballast, the file
         // that reserves space for recovering from a full disk.
         lacking_since = now.iter().any(Disk::lacks_room).then(|| lacking_since.unwrap_or_else(Instant::now));
-        if full == 0 || lacking_since.is_some_and(|since| since.elapsed() >= STEADY) {
+        // On a slow disk that takes longer, but the free space keeps changing.
+        activity.observe(now.iter().filter(|disk| disk.is_full()).map(|disk| disk.usable_bytes).sum());
+        if full == 0 || lacking_since.is_some_and(|since| since.max(activity.changed_at).elapsed() >= STEADY) {
             return Ok(true);
         }
         progress.show(&format!("Waiting for {} with space to come back online", count(full, "disk")));
