@@ -109,7 +109,8 @@ pub(super) async fn until_returned(admin: &Admin, timeout: Duration) -> anyhow::
         lacking_since = now.iter().any(Disk::lacks_room).then(|| lacking_since.unwrap_or_else(Instant::now));
         // On a slow disk that takes longer, but the free space keeps changing.
         activity.observe(now.iter().filter(|disk| disk.is_full()).map(|disk| disk.usable_bytes).sum());
-        if full == 0 || lacking_since.is_some_and(|since| since.max(activity.changed_at).elapsed() >= STEADY) {
+        if full == 0 || lacking_since.is_some_and(|since| since.max(activity.changed_at).elapsed() >= STEADY)
+        {
             return Ok(true);
         }
         progress.show(&format!("Waiting for {} with space to come back online", count(full, "disk")));

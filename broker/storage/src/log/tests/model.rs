@@ -159,9 +159,18 @@ impl Model {
                 if writer.next_sequence == 0 || writer.last_offset < self.start {
                     return Ok(());
                 }
-                let bytes = transactional(producer, writer.next_sequence - 1, "again");
-                let appended = self.log().append_leader(bytes, EPOCH, Origin::Client, NOW_MS)?;
-                assert!(appended.last_offset < end, "{appended:?}");
+                let bytes =
+                    transactional(producer, writer.next_sequence - 1, &self.records[&writer.last_offset]);
+                match self.log().append_leader(bytes, EPOCH, Origin::Client, NOW_MS) {
+                    Err(AppendError::Producer(_)) => assert_eq!(writer.transaction_start, None),
+                    appended => {
+                        assert_eq!(appended?.last_offset, writer.last_offset);
+                        assert!(
+                            writer.transaction_start.is_some(),
+                            "a batch of an ended transaction is acknowledged"
+                        );
+                    }
+                }
             }
             Step::End { producer, committed } => {
                 let writer = self.producers.get(&producer).copied().unwrap_or_default();
