@@ -3,7 +3,7 @@
 use coordinator::group::{GroupConfig, MigrationPolicy, ProtocolSettings, Topic, Topics};
 use metadata::image::ConfigResource;
 use metadata::{BrokerImage, MetadataImage, TopicImage};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use wire::ids::{BrokerId, TopicId, TopicName};
 
@@ -21,6 +21,13 @@ pub(super) struct LiveTopics {
 }
 
 impl LiveTopics {
+    fn current_name_changes(&self) -> MutexGuard<'_, NameChanges> {
+        let mut changes = self.name_changes.lock();
+        let Metadata { image, offset, .. } = self.metadata.borrow().clone();
+        changes.advance(&image, offset.0);
+        changes
+    }
+
     fn find(&self, find: impl FnOnce(&MetadataImage) -> Option<&TopicImage>) -> Option<Topic> {
         let metadata = self.metadata.borrow();
         let topic = find(&metadata.image)?;
@@ -103,13 +110,12 @@ impl Topics for LiveTopics {
     }
 
     fn names_changed_since(&self, version: i64) -> Option<Vec<TopicName>> {
-        let mut changes = self.name_changes.lock();
-        let Metadata { image, offset, .. } = self.metadata.borrow().clone();
-        changes.advance(&image, offset.0);
-        changes.since(version)
+        self.current_name_changes().since(version)
     }
 
     fn names(&self) -> Vec<TopicName> {
+        // The caller will ask what has changed since now.
+        drop(self.current_name_changes());
         self.metadata.borrow().image.topics().map(|topic| topic.name.clone()).collect()
     }
 }
