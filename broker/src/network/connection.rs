@@ -1,6 +1,6 @@
 //! Serves one connection: reads its requests, and writes the responses in request order.
 //!
-//! Rare steps are boxed, so that the state which every request touches spans few cache lines.
+//! Rare steps are boxed, so that an idle connection takes little memory.
 
 use std::pin::pin;
 use std::sync::Arc;

@@ -29,6 +29,9 @@ use crate::share::{AcquiredBatches, SessionAction, Shared, Wanted};
 /// The limit on records if the request sets none.
 const RECORDS_MAX: i32 = 500;
 
+/// The most that is read of one partition. Clients allow 50 MiB, and then acquire only a few hundred records of it.
+const READ_BYTES_MAX: usize = 8 << 20;
+
 /// The acquire mode in which the record limit applies even in the middle of a batch.
 const RECORD_LIMIT: i8 = 1;
 
@@ -202,7 +205,7 @@ async fn read(
                 Ok(open) => {
                     // Register the watcher before reading, so a concurrent append is not missed.
                     watchers.push(open.wait(&notify));
-                    let granted_bytes = memory.reserve(left.bytes_max);
+                    let granted_bytes = memory.reserve(left.bytes_max.min(READ_BYTES_MAX));
                     let bytes_max = left.bytes_max.min(granted_bytes.max(ReadMemory::FIRST_READ_BYTES));
                     if granted_bytes < bytes_max && !results.is_empty() {
                         break;
