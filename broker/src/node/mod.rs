@@ -347,9 +347,9 @@ impl RunningBroker {
             running.connections.spawn(running.stop.clone().run_until_cancelled_owned(run));
         }
 
-        metrics.starting("waiting for the controller to unfence the broker");
         let server =
             Arc::new(Server { metrics: metrics.add_broker(&broker, &admission), admission, service: broker });
+        metrics.starting("waiting for the controller to unfence the broker");
         // Wait until the broker is unfenced before accepting clients. A client that connected earlier would get
         // metadata without partition leaders.
         let mut broker_status = running.lifecycle.broker_status();

@@ -251,14 +251,13 @@ impl Model {
         self.aborted.retain(|(_, marker)| *marker < end);
         // The model cannot roll its producers back, so it rebuilds them from the log.
         let log = self.log.as_ref().unwrap();
-        let before = std::mem::take(&mut self.producers);
         self.producers = log
             .active_producers()
             .map(|(id, producer)| {
                 let writer = Writer {
                     next_sequence: producer.last_sequence() + 1,
                     transaction_start: producer.transaction_start,
-                    last_offset: before.get(&id.0).map_or(end, |writer| writer.last_offset).min(end.plus(-1)),
+                    last_offset: producer.last_offset().unwrap_or(end.plus(-1)),
                 };
                 (id.0, writer)
             })
