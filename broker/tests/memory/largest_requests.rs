@@ -6,6 +6,7 @@ use std::time::Duration;
 use broker::api::broker::Broker;
 use broker::network::{Service as _, element_charge};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{CreatePartitionsRequest, MetadataRequest};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -28,12 +29,11 @@ const SETTINGS: [(&str, &str); 6] = [
     ("super.users", "User:ANONYMOUS"),
 ];
 
-/// The integer, the byte, the name and the inner arrays' length of a [`Filling`]. As a resource type, 2 is a topic, 4 a
-/// broker, 8 a broker's loggers, and 32 a group.
-const VALUES: [(i64, u8, &str, usize); 9] = [
-    (1, 0, "t", 1),
-    (1, 0, "t", 0),
+/// The integer, the byte, the name and the inner arrays' length of a [`Filling`]. All but the first two are for configs.
+/// As a resource type, 2 is a topic, 4 a broker, 8 a broker's loggers, and 32 a group.
+const VALUES: [(i64, u8, &str, usize); 8] = [
     (-1, 2, "t", 1),
+    (1, 0, "t", 0),
     (-1, 2, "t", 0),
     (1, 2, "t", 0),
     (1, 4, "1", 0),
@@ -55,8 +55,14 @@ async fn is_answered(address: SocketAddr, frame: &[u8]) -> bool {
 
 /// Makes sure that the topic `t` has a partition 1, and returns its id.
 async fn prepare(client: &Client) -> Uuid {
-    let topics = client.call(MetadataRequest::default().with_topics(None)).await.unwrap().topics;
-    if let Some(topic) = topics.iter().find(|topic| topic.name == Some(one_node::text("t"))) {
+    let wanted = MetadataRequestTopic::default().with_name(Some(one_node::text("t")));
+    let topic = client
+        .call(MetadataRequest::default().with_topics(Some(vec![wanted])))
+        .await
+        .unwrap()
+        .topics
+        .remove(0);
+    if topic.error_code == 0 {
         return topic.topic_id;
     }
     let id = one_node::create(client, "t").await.0;
@@ -74,10 +80,10 @@ fn around_the_limit(schema: &Schema, filling: Filling) -> [Vec<u8>; 2] {
         frame.len() + element_charge(&RequestHeader::take(&mut rest).unwrap(), &rest, usize::MAX)
     };
     let of_length = |length| schema.frame(Filling { length, ..filling });
-    let [short, long] = [1000, 2000].map(|length| charge(&of_length(length)));
+    let [short, long] = [100, 200].map(|length| charge(&of_length(length)));
     // Distinct names get longer, so allow some bytes more for each.
-    let each_bytes = (long - short) / 1000;
-    let length = (CHARGE_BYTES_MAX - short.saturating_sub(1000 * each_bytes) - 1000) / (each_bytes + 4);
+    let each_bytes = (long - short) / 100;
+    let length = (CHARGE_BYTES_MAX - short.saturating_sub(100 * each_bytes) - 1000) / (each_bytes + 4);
     [of_length(length), of_length(length + length / 20 + 2)]
 }
 
@@ -96,9 +102,10 @@ async fn long_every_api_stays_within_its_charge() {
     for api in Broker::APIS {
         let Some(schema) = Schema::of(api.key, api.versions.max) else { continue };
         let mut most_bytes = 0;
+        let values = if api.name().contains("Configs") { &VALUES[..] } else { &VALUES[..2] };
         for long_array in 0..schema.arrays {
             for ((integer, byte, name, inner_length), is_distinct) in
-                VALUES.into_iter().flat_map(|it| [(it, false), (it, true)])
+                values.iter().copied().flat_map(|it| [(it, false), (it, true)])
             {
                 let topic_id = prepare(&client).await;
                 let filling = Filling {
