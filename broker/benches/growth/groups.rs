@@ -48,7 +48,7 @@ pub(crate) async fn groups(node: &mut Node, size: usize) -> Costs {
 /// Groups with a regex subscription, beside `size` topics.
 pub(crate) async fn regex_groups(node: &mut Node, size: usize) -> Costs {
     prepare(node, 1).await;
-    create_topics(node, 1..size, 1).await;
+    repeat(size / 500, async |it| create_topics(node, (it * 500).max(1)..(it + 1) * 500, 1).await).await;
     let heartbeat = async |group: usize, epoch| {
         let request = ConsumerGroupHeartbeatRequest::default()
             .with_group_id(name(GROUP + group))
