@@ -226,8 +226,7 @@ impl World {
     fn has_min_isr(&self, (topic, index): (usize, usize), since_ms: u64) -> bool {
         let topic = &self.plan.topics[topic];
         let view = self.view.borrow();
-        let Some(assignment) = view.topics.get(&topic.name).and_then(|partitions| partitions.get(index))
-        else {
+        let Some(assignment) = view.partition(&topic.name, index) else {
             return false;
         };
         let in_sync = assignment
